@@ -1,6 +1,7 @@
 /** What a benchmark is, and the little arithmetic and printing that all of them share. */
 import { randomFillSync } from "node:crypto"
 import { buildBatch } from "../build-batch.ts"
+import { type ThroughputOptions } from "./throughput/flags.ts"
 
 /** Nested numbers by name: what ends up in the last line of the output. */
 export interface Figures {
@@ -18,14 +19,17 @@ export interface BenchmarkOptions {
   readonly backupMinutes?: number | undefined
   /** The number of segments per second that `recovery` writes after its backup. */
   readonly segmentRate?: number | undefined
-  /** The names, or the beginnings of the names, of the cases that `scale` runs. */
+  /** The names, or the beginnings of the names, of the cases that `scale` and `produce-consume` run. */
   readonly cases?: ReadonlyArray<string> | undefined
+  readonly throughput?: ThroughputOptions
 }
 
 export interface Benchmark {
   readonly name: string
   /** Whether a real Apache Kafka is needed beside Meridian. */
   readonly needsKafka: boolean
+  /** Returns the reason if the benchmark cannot run because another program is missing. */
+  readonly missing?: () => Promise<string | undefined>
   readonly run: (options: BenchmarkOptions) => Promise<Figures>
 }
 
@@ -33,6 +37,11 @@ export const recordBytes = 1024
 
 export function median(values: readonly number[]): number {
   return quantile(values, 0.5)
+}
+
+/** Unlike `median`, this averages the two middle values of an even number of values, which matters if there are few. */
+export function exactMedian(values: readonly number[]): number {
+  return (median(values) - median(values.map((value) => -value))) / 2
 }
 
 /** The value that so large a part of all values does not exceed. */

@@ -1,11 +1,16 @@
 /** What a process costs, as the kernel counts it. */
-import { readdirSync, readFileSync, statSync } from "node:fs"
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs"
 
 const ticksPerSecond = 100
 
-export function cpuSeconds(pid: number): number {
+/** Returns the fields of /proc/PID/stat that follow the command's name. */
+function readStat(pid: number): string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8")
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ")
+  return stat.slice(stat.lastIndexOf(")") + 2).split(" ")
+}
+
+export function cpuSeconds(pid: number): number {
+  const fields = readStat(pid)
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond
 }
 
@@ -33,3 +38,50 @@ export function connectionsTo(pid: number, port: number): number {
     .map((row) => row.trim().split(/\s+/))
     .filter((fields) => Number.parseInt(fields[2]!.split(":")[1]!, 16) === port && own.has(Number(fields[9]))).length
 }
+
+/** Makes `peakResidentMiB` start again from the present size. */
+export const resetPeakResident = (pid: number): void => writeFileSync(`/proc/${pid}/clear_refs`, "5")
+
+export interface Usage {
+  readonly cpuMs: number
+  readonly mainThreadMs: number
+  readonly pageFaults: number
+}
+
+/** Returns a function that reports what the processes have used together since this call. */
+export function startUsageMeter(pids: readonly number[]): () => Usage {
+  const before = readCounters(pids)
+  return () => {
+    const after = readCounters(pids)
+    const usedMs = (tid: number): number => after.threadMs.get(tid)! - (before.threadMs.get(tid) ?? 0)
+    // The times of threads are exact, but lack the threads that have exited. The times of processes include those
+    // threads, but their user and system parts are each rounded to a tick.
+    const roundingMs = (2 * pids.length * 1_000) / ticksPerSecond
+    return {
+      cpuMs: Math.max(sum([...after.threadMs.keys()].map(usedMs)), after.processMs - before.processMs - roundingMs),
+      mainThreadMs: sum(pids.map(usedMs)),
+      pageFaults: after.pageFaults - before.pageFaults
+    }
+  }
+}
+
+const readCounters = (pids: readonly number[]) => ({
+  threadMs: new Map(pids.flatMap(readThreadTimes)),
+  processMs: sum(pids.map(cpuSeconds)) * 1_000,
+  pageFaults: sum(pids.map(readStat).map((fields) => Number(fields[7]) + Number(fields[9])))
+})
+
+function readThreadTimes(pid: number): Array<readonly [tid: number, ms: number]> {
+  return readdirSync(`/proc/${pid}/task`).flatMap((tid) => {
+    try {
+      return [
+        [Number(tid), Number.parseInt(readFileSync(`/proc/${pid}/task/${tid}/schedstat`, "utf8"), 10) / 1e6] as const
+      ]
+    } catch {
+      // The thread has just exited.
+      return []
+    }
+  })
+}
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)

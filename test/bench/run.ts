@@ -25,13 +25,14 @@ import { mirrorLoad } from "./mirror-load.ts"
 import { mirror } from "./mirror.ts"
 import { partitions } from "./partitions.ts"
 import { peerBytes } from "./peer-bytes.ts"
-import { produceConsume } from "./produce-consume.ts"
 import { rebalance } from "./rebalance.ts"
 import { returningClients } from "./returning-clients.ts"
 import { scale } from "./scale/scale.ts"
 import { scaleCosts } from "./scale/measure-costs.ts"
 import { startUp } from "./start-up.ts"
 import { takeover } from "./takeover.ts"
+import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./throughput/flags.ts"
+import { produceConsume } from "./throughput/produce-consume.ts"
 import { tls } from "./tls.ts"
 import { transactions } from "./transactions.ts"
 import { abortedReads } from "./aborted-reads.ts"
@@ -75,15 +76,16 @@ async function main(): Promise<number> {
     `  --old-mib N  \`reads\` and \`merge\` catch up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and do nothing else`,
     `  --backup-minutes N  \`recovery\` restores a backup of this age, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
-    "  --case NAME  `scale` runs only the cases whose names start with NAME (repeatable; `--case list` lists them)",
-    `  names        ${known.join(", ")} (default: all)`
+    "  --case NAME  `scale` and `produce-consume` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    `  names        ${known.join(", ")} (default: all)\n`,
+    THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()
   if (typeof given === "string") {
     console.error(`${given}\n${usage}`)
     return 2
   }
-  const { values, positionals, oldMebibytes, backupMinutes, segmentRate } = given
+  const { values, positionals, oldMebibytes, backupMinutes, segmentRate, throughput } = given
   if (values.help) {
     console.log(usage)
     return 0
@@ -99,10 +101,11 @@ async function main(): Promise<number> {
   const noKafka = chosen.some(({ needsKafka }) => needsKafka) ? await kafkaMissing() : undefined
   const all: Record<string, Figures> = {}
   let failures = 0
-  for (const { name, needsKafka, run: runBenchmark } of chosen) {
+  for (const { name, needsKafka, missing, run: runBenchmark } of chosen) {
     console.log(`\n${name}`)
-    if (needsKafka && noKafka !== undefined) {
-      console.log(`  left out: ${noKafka}`)
+    const reason = (needsKafka ? noKafka : undefined) ?? (await missing?.())
+    if (reason !== undefined) {
+      console.log(`  left out: ${reason}`)
       continue
     }
     const dir = mkdtempSync(join(tmpdir(), `meridian-bench-${name}-`))
@@ -115,7 +118,8 @@ async function main(): Promise<number> {
         oldMebibytes,
         backupMinutes,
         segmentRate,
-        cases: values.case
+        cases: values.case,
+        throughput
       })
       rmSync(dir, { recursive: true, force: true })
     } catch (error) {
@@ -140,6 +144,7 @@ function readArguments() {
         "backup-minutes": { type: "string" },
         "segment-rate": { type: "string" },
         case: { type: "string", multiple: true },
+        ...THROUGHPUT_FLAGS,
         help: { type: "boolean", default: false }
       }
     })
@@ -150,7 +155,7 @@ function readArguments() {
       return `--backup-minutes is a whole number from 1 to ${backupMinutesMax}`
     const segmentRate = values["segment-rate"] === undefined ? undefined : Number(values["segment-rate"])
     if (!isSize(segmentRate, segmentRateMax)) return `--segment-rate is a whole number from 1 to ${segmentRateMax}`
-    return { values, positionals, oldMebibytes, backupMinutes, segmentRate }
+    return { values, positionals, oldMebibytes, backupMinutes, segmentRate, throughput: parseThroughputFlags(values) }
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   }

@@ -1,5 +1,11 @@
 /** Go, which builds some of the peers. */
+import { createHash } from "node:crypto"
+import { existsSync, readdirSync, readFileSync } from "node:fs"
+import { join } from "node:path"
+import { peerCache } from "./apache-kafka/installation.ts"
 import { isInstalled, run } from "./child-process.ts"
+
+const BUILD_DEADLINE_MS = 300_000
 
 /** What is missing for a program that needs Go 1.`minorMin`, or undefined. */
 export async function goMissing(minorMin: number): Promise<string | undefined> {
@@ -8,4 +14,23 @@ export async function goMissing(minorMin: number): Promise<string | undefined> {
   const [, major, minor] = /go(\d+)\.(\d+)/.exec(version) ?? []
   if (Number(major) > 1 || Number(minor) >= minorMin) return undefined
   return `Go ${major}.${minor} is too old: install Go 1.${minorMin} or newer`
+}
+
+const builds = new Map<string, Promise<string>>()
+
+/** Builds the Go module in a folder into the peer cache, unless the cache has it already. Returns the program's path. */
+export const buildGoProgram = (name: string, folder: string): Promise<string> =>
+  builds.get(name) ?? builds.set(name, build(name, folder)).get(name)!
+
+/** The Go tool renames a finished program into place itself, so a half-built one is never run. */
+async function build(name: string, folder: string): Promise<string> {
+  const digest = createHash("sha256")
+  for (const file of readdirSync(folder).filter((each) => !each.endsWith(".ts")))
+    digest.update(readFileSync(join(folder, file)))
+  const program = join(peerCache(), `${name}-${digest.digest("hex").slice(0, 12)}`)
+  if (!existsSync(program)) {
+    const options = { cwd: folder, deadlineMs: BUILD_DEADLINE_MS, env: { CGO_ENABLED: "0" } }
+    await run("go", ["build", "-o", program, "."], options)
+  }
+  return program
 }

@@ -32,6 +32,8 @@ export interface ClusterOptions {
   readonly restart?: "always" | "never"
   /** "npm" starts by `npm start`, as a user does; "program" the bundle itself, which a kill ends at once. */
   readonly by?: "npm" | "program"
+  /** The bundle of another version, which runs instead of the working tree's. */
+  readonly program?: string
   /** Of its topology file, beside the playground's own or in their place. */
   readonly settings?: Readonly<Record<string, string>>
   /** Further flags of the playground. */
@@ -211,7 +213,7 @@ async function launch(
       heard = (heard + text).slice(-10_000)
     }
   }
-  const program = options.limits === undefined ? bundle : sources
+  const program = options.program ?? (options.limits === undefined ? bundle : sources)
   if (options.by !== "npm" && program === bundle) await build()
   const startedAtMs = performance.now()
   const running =

@@ -1,0 +1,37 @@
+/** The versions of Meridian that a run measures: the working tree, and the commits that `--commit` names. */
+import { readFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import { run } from "../../peers/child-process.ts"
+import { releasedSources } from "../../peers/released-meridian.ts"
+import { build, bundle } from "../../system/harness.ts"
+
+export interface Build {
+  readonly name: string
+  /** The directory with the sources and `dist/`. */
+  readonly root: string
+  /** The `--setting` flags for its agents. */
+  readonly flags: readonly string[]
+}
+
+export const WORKING_TREE = "Meridian"
+
+/** Merging would run during later turns, and take CPU time from whichever side is measured then. */
+const NO_MERGING = "merge.delay.ms=0"
+
+export async function prepareBuilds(revisions: readonly string[], given: readonly string[]): Promise<Build[]> {
+  const settings = given.some((each) => each.startsWith("merge.delay.ms=")) ? given : [NO_MERGING, ...given]
+  const root = dirname(dirname(bundle))
+  await build()
+  const builds = [{ name: WORKING_TREE, root, flags: flagsOf(settings) }]
+  for (const revision of revisions) {
+    const args = ["rev-parse", "--verify", "--end-of-options", `${revision}^{commit}`]
+    const commit = (await run("git", args, { cwd: root, deadlineMs: 10_000 })).stdout.toString().trim()
+    const sources = await releasedSources(commit)
+    const documented = readFileSync(join(sources, "docs", "settings.md"), "utf8")
+    const known = settings.filter((each) => documented.includes(`| \`${each.split("=")[0]}\` |`))
+    builds.push({ name: commit.slice(0, 7), root: sources, flags: flagsOf(known) })
+  }
+  return builds
+}
+
+const flagsOf = (settings: readonly string[]): string[] => settings.flatMap((each) => ["--setting", each])

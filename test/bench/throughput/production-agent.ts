@@ -1,0 +1,104 @@
+/** One agent as it runs in production: started by its launcher, with a TLS listener and three S3 buckets over HTTPS. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { pathToFileURL } from "node:url"
+import { MiB } from "#core/model/byte-units.ts"
+import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
+import { TEST_AUTHORITY } from "../../certificates.ts"
+import { type Running, start, stop } from "../../peers/child-process.ts"
+import { type LoadTarget } from "../../peers/load/load.ts"
+import { type S3Sink, startS3Sink } from "../../peers/object-stores/s3-sink/s3-sink.ts"
+import { agentAt } from "../../system/cluster-agent.ts"
+import { freePorts } from "../../system/harness.ts"
+import { until } from "../../until.ts"
+import { type Build } from "./builds.ts"
+
+export interface ProductionAgent extends AsyncDisposable {
+  readonly name: string
+  readonly sink: S3Sink
+  readonly pid: () => number
+  readonly target: (topic: string, hasTls: boolean) => LoadTarget
+  /** Replaces the process, which empties the cache. */
+  readonly restart: () => Promise<void>
+}
+
+const READY_DEADLINE_MS = 60_000
+/** This is the default for 2 GiB of memory. It is set so that all builds and machines have the same cache. */
+const CACHE_BYTES = 256 * MiB
+
+export async function startProductionAgent(
+  dir: string,
+  build: Build,
+  environment: Readonly<Record<string, string>>
+): Promise<ProductionAgent> {
+  mkdirSync(dir, { recursive: true })
+  await using started = new AsyncDisposableStack()
+  const identity = TEST_AUTHORITY.identity()
+  const sink = started.use(await startS3Sink(dir, identity))
+  const port = await freePorts()
+  const [tlsPort, peerPort, httpPort] = [port + 1, port + 2, port + 3]
+  const [caFile, logFile] = [join(dir, "ca.pem"), join(dir, "agent.log")]
+  writeFileSync(caFile, identity.ca)
+  writeFileSync(join(dir, "agent.pem"), `${identity.cert}\n${identity.key}`)
+  writeFileSync(join(dir, "topology.yaml"), JSON.stringify(topologyOf(sink.endpoint, port, tlsPort), null, 2))
+
+  const args = ["agent", "--config", "topology.yaml", "--region", PLAYGROUND_REGIONS[0], "--host", "127.0.0.1"]
+  args.push("--peer-port", String(peerPort), "--http-port", String(httpPort), ...build.flags)
+  const env = { ...environment, NODE_EXTRA_CA_CERTS: caFile, SINK_SECRET: "unchecked" }
+  const launch = (): Running => start(process.execPath, launcherArguments(build, args), { cwd: dir, env, logFile })
+  let launcher = launch()
+  started.defer(() => stop(launcher))
+  const pid = (): number => agentBelow(launcher.pid)
+  const { http } = agentAt({ name: build.name, region: 0, httpPort, pid })
+  const untilReady = () =>
+    until(`the agent is ready (see ${logFile})`, READY_DEADLINE_MS, async () => {
+      if (!launcher.isRunning()) throw new Error(`the agent exited:\n${readFileSync(logFile, "utf8").slice(-2_000)}`)
+      return (await http("/ready")).status === 200
+    })
+  await untilReady()
+
+  const owned = started.move()
+  return {
+    name: build.name,
+    sink,
+    pid,
+    target: (topic, hasTls) =>
+      hasTls ? { topic, brokers: `127.0.0.1:${tlsPort}`, caFile } : { topic, brokers: `127.0.0.1:${port}` },
+    restart: async () => {
+      await stop(launcher)
+      launcher = launch()
+      await untilReady()
+    },
+    [Symbol.asyncDispose]: () => owned.disposeAsync()
+  }
+}
+
+const topologyOf = (endpoint: string, port: number, tlsPort: number) => ({
+  cluster: "production",
+  regions: PLAYGROUND_REGIONS.map((name) => ({ name })),
+  buckets: PLAYGROUND_REGIONS.map((name) => ({
+    name,
+    region: name,
+    url: `s3://${name}?region=${name}&endpoint=${endpoint}`,
+    credentials: { accessKeyId: "bench", secretAccessKey: "${env:SINK_SECRET}" }
+  })),
+  metadata: { url: "sqlite:metadata.db?fsync=false" },
+  listeners: [
+    { name: "plain", port },
+    { name: "secure", port: tlsPort, protocol: "SSL" }
+  ],
+  security: { tls: { certificate: "agent.pem", key: "agent.pem" } },
+  settings: { "cache.bytes": CACHE_BYTES }
+})
+
+/** Runs the build's own launcher as an installed package does, so that the agent gets that build's Node flags. */
+function launcherArguments({ root }: Build, args: readonly string[]): string[] {
+  const launcher = pathToFileURL(join(root, "bin", "launcher", "program.mjs")).href
+  const script = `const { runProgram } = await import(${JSON.stringify(launcher)})
+    process.exitCode = await runProgram(${JSON.stringify(root)}, ${JSON.stringify(args)})`
+  return ["--input-type=module", "--eval", script]
+}
+
+/** Returns the launcher's child process, or the launcher itself if it has replaced itself with the agent. */
+const agentBelow = (pid: number): number =>
+  Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"), 10) || pid

@@ -1,0 +1,3 @@
+module meridian/peers/s3-sink
+
+go 1.26.0
