@@ -34,6 +34,8 @@ export interface ClusterOptions {
   readonly by?: "npm" | "program"
   /** The bundle of another version, which runs instead of the working tree's. */
   readonly program?: string
+  /** The working directory of its processes, unless npm starts them. */
+  readonly cwd?: string
   /** Of its topology file, beside the playground's own or in their place. */
   readonly settings?: Readonly<Record<string, string>>
   /** Further flags of the playground. */
@@ -219,7 +221,7 @@ async function launch(
   const running =
     options.by === "npm"
       ? start("npm", ["start", "--", ...flags], { ...settings, cwd: root })
-      : start(process.execPath, [program, "playground", ...flags], settings)
+      : start(process.execPath, [program, "playground", ...flags], { ...settings, cwd: options.cwd ?? process.cwd() })
   await until("the playground says that it is ready", readyDeadlineMs, () => {
     if (!running.isRunning()) throw new Error(`the playground ended:\n${tailOf(settings.logFile)}`)
     return /ready in [\d.]+ s/.test(heard)

@@ -92,7 +92,9 @@ async function startKafkaSide(plan: Plan, nodes: number): Promise<Side> {
 async function startPlaygroundSide(plan: Plan, { name, root, flags }: Build): Promise<Side> {
   const dir = mkdtempSync(join(plan.dir, `${name}-`))
   const program = join(root, "dist", "meridian.mjs")
-  const cluster = await startPlayground(dir, { program, flags, restart: "never", env: profiledEnvironment(plan, name) })
+  // A profiled agent leaves V8's log files in its working directory.
+  const options = { program, flags, cwd: dir, env: profiledEnvironment(plan, name) }
+  const cluster = await startPlayground(dir, { ...options, restart: "never" })
   return {
     name,
     brokers: cluster.bootstrap[0]!,
