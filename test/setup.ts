@@ -1,8 +1,13 @@
 /** Runs before every test file. */
 import { Effect, Random } from "effect"
 import { beforeEach } from "vitest"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { seededRandom } from "./contract/seeded-random.ts"
 import { testSeed } from "./random-runs.ts"
+
+// Released buffers are overwritten, in this process and in the agents that it starts.
+bufferPool.isPoisoning = true
+process.env["MERIDIAN_POISON_BUFFERS"] = "1"
 
 const defaultRandom = Effect.runSync(Random.Random)
 

@@ -1,25 +1,12 @@
 /**
- * Helpers for the bytes of objects: chunks, ranges and checksums [pure]. The worker threads of directory buckets load
+ * Helpers for the bytes of objects: ranges and checksums [pure]. The worker threads of directory buckets load
  * this file too, so it imports no classes from the `ObjectStore` interface's module, which loads Effect.
  */
 import type { ByteRange } from "#core/ports/object-store.ts"
 
-export const bytesOf = (chunks: ReadonlyArray<Uint8Array>): number => {
-  let bytes = 0
-  for (const chunk of chunks) bytes += chunk.length
-  return bytes
-}
-
-/** Joins the chunks in a newly allocated buffer, so that the result does not keep a larger block of memory alive. */
-export const copyChunks = (chunks: ReadonlyArray<Uint8Array>): Buffer => {
-  const copy = Buffer.allocUnsafeSlow(bytesOf(chunks))
-  let at = 0
-  for (const chunk of chunks) {
-    copy.set(chunk, at)
-    at += chunk.length
-  }
-  return copy
-}
+/** Returns the buffer for the result of a get: the start of `into` if that is large enough, or else a new buffer. */
+export const targetOf = (into: Buffer | undefined, length: number): Buffer =>
+  into !== undefined && length <= into.length ? into.subarray(0, length) : Buffer.allocUnsafeSlow(length)
 
 /**
  * Returns the part of an object that a range selects. Returns undefined if the range starts at or after the end of the

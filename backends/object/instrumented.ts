@@ -7,7 +7,7 @@
 import { Effect, Exit } from "effect"
 import { type ObjectStoreCounters, type OperationCounters } from "#core/ports/object-store-counters.ts"
 import { type ObjectStore, type ObjectStoreError, ObjectStoreReason } from "#core/ports/object-store.ts"
-import { bytesOf } from "./bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 
 interface InstrumentedObjectStore {
   readonly store: ObjectStore
@@ -39,7 +39,7 @@ export const make = (inner: ObjectStore): InstrumentedObjectStore => {
     put: (key, chunks) => counted(counters.put, inner.put(key, chunks), () => bytesOf(chunks)),
     // A replace is counted as a put, because it has the same price.
     replace: (key, chunks) => counted(counters.put, inner.replace(key, chunks), () => bytesOf(chunks)),
-    get: (key, range) => counted(counters.get, inner.get(key, range), ({ bytes }) => bytes.length),
+    get: (key, range, into) => counted(counters.get, inner.get(key, range, into), ({ bytes }) => bytes.length),
     head: (key) => counted(counters.head, inner.head(key), () => 0),
     list: (options) => counted(counters.list, inner.list(options), () => 0),
     deleteMany: (keys) => counted(counters.delete, inner.deleteMany(keys), () => 0)

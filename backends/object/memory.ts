@@ -15,7 +15,8 @@ import {
 } from "#core/ports/object-store.ts"
 import { directoriesOf } from "./key-directories.ts"
 import { checkingRequests, invalidRequest, type ListRequest, type PutMode } from "./request-check.ts"
-import { copyChunks, resolveRange } from "./bytes.ts"
+import { copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { resolveRange, targetOf } from "./bytes.ts"
 
 export const make = ({ bucket }: { readonly bucket: string }): ObjectStore => {
   const objects = new Map<string, Buffer>()
@@ -50,13 +51,14 @@ export const make = ({ bucket }: { readonly bucket: string }): ObjectStore => {
     bucket,
     put: (key, chunks) => put(key, chunks, "if-absent"),
     replace: (key, chunks) => put(key, chunks, "replacing"),
-    get: (key, range) =>
+    get: (key, range, into) =>
       Effect.suspend(() => {
         const body = objects.get(key)
         if (body === undefined) return fail("get", key, "NotFound")
         const part = resolveRange(range, body.length)
         if (part === undefined) return fail("get", key, "RangeNotSatisfiable")
-        const bytes = copyChunks([body.subarray(part.offset, part.offset + part.length)])
+        const bytes = targetOf(into, part.length)
+        copyInto(bytes, 0, body.subarray(part.offset, part.offset + part.length))
         return Effect.succeed({ bytes, objectBytes: body.length })
       }),
     head: (key) =>

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { type ByteRange, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { bytesOf } from "./bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 import { BUCKET_MARKER, TEMPORARY_DIRECTORY } from "./directory/layout.ts"
 
 export type ObjectOperation = ObjectStoreError["operation"]
@@ -33,7 +33,8 @@ export const checkingRequests = (store: ObjectStore): ObjectStore => {
       Effect.suspend(() => refusal("put", key, findPutProblem(key, chunks)) ?? store.put(key, chunks)),
     replace: (key, chunks) =>
       Effect.suspend(() => refusal("put", key, findPutProblem(key, chunks)) ?? store.replace(key, chunks)),
-    get: (key, range) => Effect.suspend(() => refusal("get", key, findGetProblem(key, range)) ?? store.get(key, range)),
+    get: (key, range, into) =>
+      Effect.suspend(() => refusal("get", key, findGetProblem(key, range)) ?? store.get(key, range, into)),
     head: (key) => Effect.suspend(() => refusal("head", key, findKeyProblem(key)) ?? store.head(key)),
     list: (request) =>
       Effect.suspend(() => refusal("list", request.prefix, findListProblem(request)) ?? store.list(request)),

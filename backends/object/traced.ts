@@ -2,7 +2,7 @@
 import { type Effect } from "effect"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { noTracing, type SpanSpec, type Tracing } from "#core/telemetry/tracing.ts"
-import { bytesOf } from "./bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 
 export const traced = (inner: ObjectStore, tracing: Tracing): ObjectStore => {
   if (tracing === noTracing) return inner
@@ -27,7 +27,7 @@ export const traced = (inner: ObjectStore, tracing: Tracing): ObjectStore => {
     },
     put: (key, chunks) => span("put", inner.put(key, chunks), written(key, chunks)),
     replace: (key, chunks) => span("replace", inner.replace(key, chunks), written(key, chunks)),
-    get: (key, range) => span("get", inner.get(key, range), () => ({ "meridian.key": key })),
+    get: (key, range, into) => span("get", inner.get(key, range, into), () => ({ "meridian.key": key })),
     head: (key) => span("head", inner.head(key), () => ({ "meridian.key": key })),
     list: (options) => span("list", inner.list(options)),
     deleteMany: (keys) => span("delete", inner.deleteMany(keys))

@@ -54,8 +54,10 @@ export const budgetsOf = (memoryBytes: number, explicit: Partial<MemoryBudgets> 
 }
 
 /** Returns the memory that an agent needs, apart from its log state, if all of its budgets are used up at once. */
-export const peakBytesOf = (budgets: MemoryBudgets): number =>
-  configLimits.fixedMemoryBytes +
+export const peakBytesOf = (budgets: MemoryBudgets): number => configLimits.fixedMemoryBytes + recordBytesOf(budgets)
+
+/** Returns the memory for records if all budgets are used up at once. It is also the size of the buffer pool. */
+export const recordBytesOf = (budgets: MemoryBudgets): number =>
   // Large requests have an additional pool (request-budget.ts), and so have responses (agent.ts).
   1.75 * budgets.requestBytesInFlight +
   1.5 * budgets.fetchBytesInFlight +

@@ -79,10 +79,19 @@ export class ObjectStoreError extends Schema.TaggedError<ObjectStoreError>()("Ob
 export type ByteRange = { readonly offset: number; readonly length: number } | { readonly last: number }
 
 export interface ObjectBytes {
-  /** The caller owns this buffer exclusively. It is shorter than requested only if the object ends first. */
+  /**
+   * The caller owns this buffer exclusively. It is a view of `into` or an ordinary buffer, and it is shorter than
+   * requested only if the object ends first.
+   */
   readonly bytes: Buffer
   /** The size of the whole object. */
   readonly objectBytes: number
+}
+
+/** The chunks of an object, in order. */
+export interface ObjectBody extends ReadonlyArray<Uint8Array> {
+  /** The CRC-32C of all chunks, if the caller knows it. Otherwise a store that needs the checksum computes it. */
+  readonly crc32c?: number
 }
 
 export interface ObjectHead {
@@ -100,13 +109,17 @@ export interface ObjectStore {
   readonly interruptFrees?: boolean | undefined
   /**
    * Writes the chunks, in order, as one object. They must not be modified until the effect has completed, even if it is
-   * interrupted.
+   * interrupted. The store retains leased chunks (core/model/buffer-pool.ts) for as long as it may read them.
    */
-  readonly put: (key: string, chunks: ReadonlyArray<Uint8Array>) => Effect.Effect<void, ObjectStoreError>
+  readonly put: (key: string, chunks: ObjectBody) => Effect.Effect<void, ObjectStoreError>
   /** Like `put`, but overwrites. It is only for repairing damaged copies. Its errors have the operation "put". */
-  readonly replace: (key: string, chunks: ReadonlyArray<Uint8Array>) => Effect.Effect<void, ObjectStoreError>
-  /** Reads the whole object, or one range of it, in a single request. */
-  readonly get: (key: string, range?: ByteRange) => Effect.Effect<ObjectBytes, ObjectStoreError>
+  readonly replace: (key: string, chunks: ObjectBody) => Effect.Effect<void, ObjectStoreError>
+  /**
+   * Reads the whole object, or one range of it, in a single request. If the bytes fit into `into`, the store may use
+   * that buffer, and retains it for as long as it may write to it. After a failure or an interruption, the caller must
+   * not use `into` again.
+   */
+  readonly get: (key: string, range?: ByteRange, into?: Buffer) => Effect.Effect<ObjectBytes, ObjectStoreError>
   readonly head: (key: string) => Effect.Effect<ObjectHead, ObjectStoreError>
   /**
    * Lists up to `limit` keys (<= portLimits.listKeysMax) that start with `prefix` and sort after `after`. It returns

@@ -30,7 +30,7 @@ export const checkedStore = (
     },
     put: (key, chunks) => call("put", key, (store) => store.put(key, chunks)),
     replace: (key, chunks) => call("put", key, (store) => store.replace(key, chunks)),
-    get: (key, range) => call("get", key, (store) => store.get(key, range)),
+    get: (key, range, into) => call("get", key, (store) => store.get(key, range, into)),
     head: (key) => call("head", key, (store) => store.head(key)),
     list: (options) => call("list", options.prefix, (store) => store.list(options)),
     deleteMany: (keys) => call("delete", keys[0] ?? "", (store) => store.deleteMany(keys))

@@ -23,7 +23,7 @@ import {
 } from "@azure/storage-blob"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf } from "#backends/object/bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 import { type HttpResponse, type HttpConnections } from "#backends/object/http/exchange.ts"
 
 interface Upload {

@@ -14,7 +14,7 @@
 import { type Stats, constants } from "node:fs"
 import { directoriesOf } from "#backends/object/key-directories.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf } from "#backends/object/bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 import { makeDirectory, requireBucketBlocking, syncDirectory, temporaryPath } from "./bucket.ts"
 import type { DirectoryBucket } from "./bucket.ts"
 import { blockingCalls } from "./call.ts"

@@ -22,7 +22,8 @@ import {
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { bytesOf, rangeHeader } from "#backends/object/bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
+import { rangeHeader } from "#backends/object/bytes.ts"
 import { deleteEach, listPages, findPrefixProblem, successorOf } from "#backends/object/http/keys.ts"
 import { partOf, wholeOf } from "#backends/object/http/range.ts"
 import { type CloudBucket, openCloudStore } from "#backends/object/http/store.ts"

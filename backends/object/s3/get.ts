@@ -14,7 +14,8 @@ import { GetObjectCommand, type GetObjectCommandOutput, type S3Client } from "@a
 import { limits } from "#core/model/limits.ts"
 import { type ByteRange, type ObjectBytes } from "#core/ports/object-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { copyChunks, crcText, rangeHeader, resolveRange } from "#backends/object/bytes.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
+import { crcText, rangeHeader, resolveRange } from "#backends/object/bytes.ts"
 import { S3Fault } from "./client.ts"
 
 interface ReadObject {

@@ -14,7 +14,8 @@
  */
 import { crc32c } from "#core/records/crc32c.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf, crcText } from "#backends/object/bytes.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
+import { crcText } from "#backends/object/bytes.ts"
 import { LentBodies } from "#backends/object/lent-bodies.ts"
 
 interface JoinedBody {
