@@ -52,6 +52,7 @@ import { ControlPlane } from "./control-plane.ts"
 import { databaseReport } from "./database-report.ts"
 import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
+import { configureBufferPool, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 
 /** The parts of the process that survive a restart of the agent. */
@@ -84,8 +85,9 @@ export const runAgent = (plan: AgentPlan, process: AgentProcess): Effect.Effect<
     const tokens = yield* watchBearerTokens(plan.topology.settings)
     const credentials = yield* watchCredentials(plan.topology.security)
     process.http.tokens = credentials.httpTokens
+    configureBufferPool(plan.topology.settings)
     return yield* agent({ ...plan, ...process, certificate, tokens, credentials })
-  }).pipe(Effect.scoped)
+  }).pipe(Effect.scoped, Effect.provide(threadsLayer(plan.topology.settings)))
 
 const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<never, CommandFailed, Scope.Scope> {
   const { name, region, zone, version, topology, http } = options

@@ -105,6 +105,7 @@ const bundle = async (root, outdir, state) => {
       absWorkingDir: root,
       entryPoints: [
         { in: "bin/meridian.ts", out: "meridian" },
+        { in: "bin/agent/worker.ts", out: "agent-worker" },
         { in: "backends/metadata/sqlite/worker.ts", out: "sqlite-worker" },
         { in: "backends/object/directory/worker.ts", out: "fs-worker" }
       ],
@@ -150,7 +151,7 @@ const excludeOldChunks = (dist, fresh) => {
  * first line marks the build as complete. Each source map is moved before its file.
  */
 const moveInto = (dist, fresh) => {
-  const rank = (name) => (name.startsWith("meridian.") ? 4 : /^(sqlite|fs)-worker/.test(name) ? 2 : 0)
+  const rank = (name) => (name.startsWith("meridian.") ? 4 : /^(agent|sqlite|fs)-worker/.test(name) ? 2 : 0)
   const order = (name) => rank(name) + (name.endsWith(".map") ? 0 : 1)
   const names = readdirSync(fresh).sort((a, b) => order(a) - order(b))
   for (const name of names) renameSync(join(fresh, name), join(dist, name))

@@ -1,10 +1,11 @@
-/** Reads the settings of this process: its environment and flags, which override the topology, and its memory. */
-import { totalmem } from "node:os"
+/** Reads the settings of this process: its environment and flags, which override the topology, and its resources. */
+import { availableParallelism, totalmem } from "node:os"
 import { Effect } from "effect"
 import { memoryOfProcess } from "#core/config/memory-budgets.ts"
 import { MEMORY_SETTINGS } from "#core/config/memory-settings.ts"
 import { type Problem, problemText } from "#core/config/problem.ts"
 import { overridesOf, type SettingOverride } from "#core/config/setting-sources.ts"
+import { defaultThreadsOf, THREAD_SETTINGS } from "#core/config/thread-settings.ts"
 import { type CommandFailed, invalid } from "./command-failed.ts"
 
 /** Each item of `flags` has the form `NAME=VALUE`. The error lists all problems at once. */
@@ -17,11 +18,11 @@ export const readOverrides = (
   })
 
 /**
- * Like `readOverrides`, but includes the memory of this process. Commands that only read a topology must not use it,
+ * Like `readOverrides`, but includes the memory and the cores of this process. Commands that only read a topology must not use it,
  * because their results would depend on the machine on which they run.
  */
 export const readAgentOverrides: typeof readOverrides = (flags) =>
-  Effect.map(readOverrides(flags), (overrides) => [detectMemory(), ...overrides])
+  Effect.map(readOverrides(flags), (overrides) => [detectMemory(), detectThreads(), ...overrides])
 
 /**
  * Node reads the limits of the process's own cgroup, and returns the lower one: `memory.max` or `memory.high` in
@@ -30,6 +31,13 @@ export const readAgentOverrides: typeof readOverrides = (flags) =>
 const detectMemory = (): SettingOverride => ({
   name: MEMORY_SETTINGS.memoryBytes.name,
   value: memoryOfProcess(process.constrainedMemory(), totalmem()),
+  source: "detected"
+})
+
+/** Node takes the CPU affinity and the CPU quota of the cgroup into account. */
+const detectThreads = (): SettingOverride => ({
+  name: THREAD_SETTINGS.workerThreads.name,
+  value: defaultThreadsOf(availableParallelism(), Math.min(process.constrainedMemory() || Infinity, totalmem())),
   source: "detected"
 })
 

@@ -18,6 +18,7 @@ import { REWRITE_SETTINGS } from "./rewrite-settings.ts"
 import { nearestName, type Problem } from "./problem.ts"
 import { boolean, integer, parseSetting, type Setting, type ValueOf } from "./setting.ts"
 import { ACL_SETTINGS } from "./acl-settings.ts"
+import { THREAD_SETTINGS } from "./thread-settings.ts"
 import { TLS_SETTINGS } from "./tls-settings.ts"
 
 const DAY_MS = 86_400_000
@@ -300,6 +301,7 @@ const MEMBERSHIP_SETTINGS = {
 /** All settings, keyed by the field of `Settings` that holds the value. */
 export const SETTINGS = {
   ...MEMORY_SETTINGS,
+  ...THREAD_SETTINGS,
   ...WRITE_SETTINGS,
   ...READ_SETTINGS,
   ...REPAIR_SETTINGS,
@@ -319,6 +321,7 @@ export const SETTINGS = {
 /** The settings grouped by their heading in the reference. */
 export const SETTING_SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting>>>> = {
   Memory: MEMORY_SETTINGS,
+  Threads: THREAD_SETTINGS,
   Writing: WRITE_SETTINGS,
   Reading: READ_SETTINGS,
   Repair: REPAIR_SETTINGS,

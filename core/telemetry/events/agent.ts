@@ -11,6 +11,9 @@ export const AGENT_EVENTS = {
     "the limit on open files is too low: clients will be refused before max.connections is reached"
   ),
   "agent.memory_low": warning("the agent's budgets need more memory than it has: it may run out of memory under load"),
+  "agent.worker_thread_lost": warning(
+    "a worker thread crashed or hung: its connections are closed, its other work is retried, and it is replaced"
+  ),
   "agent.heap_limit_low": warning("V8's heap limit is too low for the log state that this agent's memory allows"),
   "agent.advertised_address_unspecified": warning(
     "the advertised address is a wildcard address: clients and agents on other machines cannot connect to it"

@@ -1,0 +1,102 @@
+/**
+ * An agent's worker threads (decision 38). Every thread offers every service, and each priority has its own threads.
+ *
+ * A thread starts only when a service finds all threads occupied, and exits when it has been idle for a minute. An idle
+ * agent therefore has none. If no thread is available, the caller does the work on the main thread, so the agent keeps
+ * working while threads start or are replaced.
+ */
+import type { WorkPriority } from "#core/ports/workers.ts"
+import { threadLimits } from "./limits.ts"
+import { WorkerThread } from "./worker-thread.ts"
+
+export interface ThreadPoolOptions {
+  /** The program that each thread runs. It must call `serveThread`. */
+  readonly program: URL
+  readonly threadsMax: Readonly<Record<WorkPriority, number>>
+  readonly onLoss: (priority: WorkPriority, why: string) => void
+}
+
+interface Group {
+  /** The threads that accept work, oldest first. */
+  readonly threads: Array<WorkerThread>
+  /** The number of threads that have not exited, including stopped ones. */
+  aliveCount: number
+  /** After a loss, no thread starts until the next check, so that a thread that cannot start costs little. */
+  isPaused: boolean
+}
+
+export class ThreadPool {
+  readonly #options: ThreadPoolOptions
+  readonly #groups: Readonly<Record<WorkPriority, Group>> = { foreground: makeGroup(), background: makeGroup() }
+  #isClosed = false
+
+  constructor(options: ThreadPoolOptions) {
+    this.#options = options
+  }
+
+  get threads(): ReadonlyArray<WorkerThread> {
+    return [...this.#groups.foreground.threads, ...this.#groups.background.threads]
+  }
+
+  /**
+   * Returns the responsive thread with the fewest channels of the service, or undefined if there is none. If that
+   * thread is occupied, another one is started for later calls. A caller that `canWait` may get a thread that is still
+   * starting, which takes about 0.1 s.
+   */
+  pick(service: string, priority: WorkPriority, { canWait = false } = {}): WorkerThread | undefined {
+    const { threads } = this.#groups[priority]
+    let best: WorkerThread | undefined
+    for (const thread of threads) {
+      const isUsable = thread.isResponsive || (canWait && thread.isStarting)
+      if (isUsable && (best === undefined || isLessLoaded(thread, best, service))) best = thread
+    }
+    if (best?.channelCount(service) === 0 || threads.some((thread) => thread.isStarting)) return best
+    const started = this.#start(priority)
+    return canWait ? (started ?? best) : best
+  }
+
+  /** The owner of the pool must call this every `threadLimits.checkMs`. */
+  check(): void {
+    for (const group of Object.values(this.#groups)) group.isPaused = false
+    for (const thread of this.threads) thread.check()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const thread of this.threads) thread.stop()
+  }
+
+  #start(priority: WorkPriority): WorkerThread | undefined {
+    const { program, threadsMax, onLoss } = this.#options
+    const group = this.#groups[priority]
+    const isFull = group.threads.length >= threadsMax[priority]
+    const hasStuckThreads = group.aliveCount - group.threads.length >= threadLimits.stuckThreadsMax
+    if (this.#isClosed || group.isPaused || isFull || hasStuckThreads) return undefined
+    const lose = (why: string): void => {
+      group.isPaused = true
+      onLoss(priority, why)
+    }
+    try {
+      const thread: WorkerThread = new WorkerThread({
+        program,
+        priority,
+        onStop: (loss) => {
+          group.threads.splice(group.threads.indexOf(thread), 1)
+          if (loss !== undefined) lose(loss)
+        },
+        onExit: () => group.aliveCount--
+      })
+      group.aliveCount++
+      group.threads.push(thread)
+      return thread
+    } catch (error) {
+      lose(`it could not be started: ${String(error)}`)
+      return undefined
+    }
+  }
+}
+
+const makeGroup = (): Group => ({ threads: [], aliveCount: 0, isPaused: false })
+
+const isLessLoaded = (thread: WorkerThread, other: WorkerThread, service: string): boolean =>
+  (thread.channelCount(service) - other.channelCount(service) || thread.channelCount() - other.channelCount()) < 0
