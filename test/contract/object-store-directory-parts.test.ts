@@ -107,6 +107,7 @@ describe("reading all bytes", () => {
         readAll(
           3,
           { offset: 5, length: 10 },
+          Buffer.alloc(10),
           readerOf(() => 4, end)
         )
       )
@@ -118,7 +119,8 @@ describe("reading all bytes", () => {
     it(`goes on after partial reads (seed ${seed})`, () => {
       const random = seededRandom(seed)
       const read = readerOf(() => 1 + Math.floor(random() * 6))
-      const bytes = Buffer.from(readAll(3, { offset: 3, length: 15 }, read))
+      const bytes = Buffer.alloc(15)
+      readAll(3, { offset: 3, length: 15 }, bytes, read)
       assert.isTrue(bytes.equals(content.subarray(3, 18)))
     })
   }

@@ -7,22 +7,22 @@
  */
 import { constants } from "node:fs"
 import { limits } from "#core/model/limits.ts"
-import type { ByteRange } from "#core/ports/object-store.ts"
 import { type DirectoryBucket, requireBucketBlocking } from "./bucket.ts"
 import { blockingCalls } from "./call.ts"
 import { DirectoryFault, isAbsence } from "./error.ts"
+import type { GetRequest } from "./messages.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 
 const { open, fstat, read, close } = blockingCalls
 
 interface FileBytes {
-  /** Exactly the requested range, in a buffer of its own. */
-  readonly bytes: ArrayBuffer
+  /** The requested range in a buffer of its own, or only its length if it was read into `into`. */
+  readonly bytes: ArrayBuffer | number
   readonly objectBytes: number
 }
 
 /** Throws errors that error.ts can classify. */
-export const getFile = (bucket: DirectoryBucket, key: string, range: ByteRange | undefined): FileBytes => {
+export const getFile = (bucket: DirectoryBucket, { key, range, into }: GetRequest): FileBytes => {
   const descriptor = openObject(bucket, key)
   try {
     const status = fstat(descriptor)
@@ -37,31 +37,31 @@ export const getFile = (bucket: DirectoryBucket, key: string, range: ByteRange |
         `one get returns at most ${limits.objectBytesMax} bytes: request a range`
       )
     }
-    return { bytes: readAll(descriptor, part), objectBytes: status.size }
+    const fits = into !== undefined && part.length <= into.length
+    // A new buffer does not come from Node's pool, because it is transferred as a whole.
+    const target = fits ? into : Buffer.allocUnsafeSlow(part.length)
+    readAll(descriptor, part, target)
+    return { bytes: fits ? part.length : (target.buffer as ArrayBuffer), objectBytes: status.size }
   } finally {
     close(descriptor)
   }
 }
 
-/** `readOnce` is a parameter so that tests can simulate short reads. */
+/** Reads the part into the start of `target`. `readOnce` is a parameter so that tests can simulate short reads. */
 export const readAll = (
   descriptor: number,
   part: { readonly offset: number; readonly length: number },
+  target: Uint8Array,
   readOnce: ReadOnce = read
-): ArrayBuffer => {
-  if (part.length === 0) return new ArrayBuffer(0)
-  // The buffer does not come from Node's pool, because it is transferred as a whole. It is not zeroed, because it is
-  // either filled completely or discarded.
-  const bytes = Buffer.allocUnsafeSlow(part.length)
+): void => {
   let at = 0
   while (at < part.length) {
-    const bytesRead = readOnce(descriptor, bytes, at, part.length - at, part.offset + at)
+    const bytesRead = readOnce(descriptor, target, at, part.length - at, part.offset + at)
     if (bytesRead === 0) {
       throw new DirectoryFault("Corrupt", `the file ended ${part.length - at} bytes before its reported size`)
     }
     at += bytesRead
   }
-  return bytes.buffer
 }
 
 export type ReadOnce = (descriptor: number, into: Uint8Array, at: number, length: number, position: number) => number

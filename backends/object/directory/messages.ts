@@ -1,7 +1,7 @@
 /**
- * The messages between the agent's thread and a bucket's threads. They are plain data. The body of a put is in shared
- * memory, and the bytes of a get are transferred. Both sides send batches, because waking the other thread costs more
- * than reading a whole cached file.
+ * The messages between the agent's thread and a bucket's threads. They are plain data. Buffers in shared memory are
+ * passed by reference, and other buffers are transferred. Both sides send batches, because waking the other thread
+ * costs more than reading a whole cached file.
  */
 import type { ByteRange, ObjectStoreReason } from "#core/ports/object-store.ts"
 import type { DirectoryBucket } from "./bucket.ts"
@@ -23,8 +23,8 @@ export interface PutRequest {
   /** The call's index in `abandoned`. */
   readonly slot: number
   readonly key: string
-  /** The body, in shared memory. The agent does not change it until the thread has finished with the call. */
-  readonly pieces: ReadonlyArray<Uint8Array>
+  /** The agent does not change the body until the thread has responded. */
+  readonly chunks: ReadonlyArray<Uint8Array>
   readonly mode: PutMode
 }
 
@@ -34,17 +34,22 @@ export interface GetRequest {
   readonly slot: number
   readonly key: string
   readonly range: ByteRange | undefined
+  /** A buffer in shared memory. The thread reads into it if the bytes fit. */
+  readonly into: Uint8Array | undefined
 }
 
 export type ToThread = ReadonlyArray<PutRequest | GetRequest>
 
-/**
- * Each call gets one result: `put`, `got` or `failed`. A `left` message follows when the thread has finished with the
- * call.
- */
+/** Each call gets one response, when the thread has finished with the call and its buffers. */
 export type ThreadResponse =
   | { readonly kind: "put"; readonly id: number }
-  | { readonly kind: "got"; readonly id: number; readonly bytes: ArrayBuffer; readonly objectBytes: number }
+  | {
+      readonly kind: "got"
+      readonly id: number
+      /** The bytes that were read, or only their number if they are in `into`. */
+      readonly bytes: ArrayBuffer | number
+      readonly objectBytes: number
+    }
   | {
       readonly kind: "failed"
       readonly id: number
@@ -52,6 +57,5 @@ export type ThreadResponse =
       readonly reason: ObjectStoreReason
       readonly message: string
     }
-  | { readonly kind: "left"; readonly id: number }
 
 export type FromThread = ReadonlyArray<ThreadResponse>

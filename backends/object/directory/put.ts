@@ -7,9 +7,9 @@
  * its name, and the name is on disk before the put completes. To replace an object, the put renames the temporary file
  * over the object instead, so the name always refers to one complete body.
  *
- * Without fsync, a put makes three system calls before it completes (open, write, link) and two afterwards (close,
- * unlink). These calls block, and run on one of the bucket's own threads (worker.ts), because dispatching each call to
- * libuv's threads costs three times as much CPU as the call itself.
+ * Without fsync, a put makes five system calls: open, write, link, close and unlink. These calls block, and run on one
+ * of the bucket's own threads (worker.ts), because dispatching each call to libuv's threads costs three times as much
+ * CPU as the call itself.
  */
 import { type Stats, constants } from "node:fs"
 import { directoriesOf } from "#backends/object/key-directories.ts"
@@ -50,7 +50,7 @@ export const putFile = async (
   if (file.descriptor >= 0) cleanUp(file)
 }
 
-/** Runs after the call has completed. A leftover temporary file is removed when the bucket is next opened. */
+/** A leftover temporary file is removed when the bucket is next opened. */
 const cleanUp = (file: PutFile): void => {
   try {
     close(file.descriptor)
@@ -63,7 +63,7 @@ const tryUnlink = (path: string): void => {
   try {
     unlink(path)
   } catch {
-    // The call has already completed, so there is nobody to report the error to.
+    // The error does not affect the result of the put.
   }
 }
 

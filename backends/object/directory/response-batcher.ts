@@ -21,7 +21,7 @@ export class ResponseBatcher {
   add(response: ThreadResponse, nowMs: number): void {
     if (this.#responses.length === 0) this.#heldSinceMs = nowMs
     this.#responses.push(response)
-    if (response.kind === "got") this.#transferred.push(response.bytes)
+    if (response.kind === "got" && typeof response.bytes !== "number") this.#transferred.push(response.bytes)
   }
 
   /** Must be called before anything that may block. */

@@ -88,10 +88,10 @@ const makeStore = ({ bucket, putThreads, getThreads }: OpenStore): ObjectStore =
     bucket: bucket.bucket,
     put: (key, chunks) => put(key, chunks, "if-absent"),
     replace: (key, chunks) => put(key, chunks, "replacing"),
-    get: (key, range) =>
+    get: (key, range, into) =>
       runLimited<ObjectBytes>(
         { bucket, limiter: gets, operation: "get", key, onGiveUp: (call) => getThreads.giveUp(call) },
-        (call) => getThreads.get(key, range, call)
+        (call) => getThreads.get({ key, range, into }, call)
       ),
     head: (key) =>
       runLimited({ bucket, limiter: others, operation: "head", key }, (call) => headFile(bucket, key, call)),

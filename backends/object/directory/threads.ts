@@ -6,12 +6,18 @@
  * the outcome of its puts is unknown. A later call starts a new thread after a pause. A thread that hangs still holds
  * its calls and their bodies, even after the callers have timed out. If all put threads hang, new puts are therefore
  * rejected, so that their bodies do not accumulate.
+ *
+ * Invariant: the leased buffers of a call are retained until its thread has responded or exited, even if the caller
+ * gives up earlier. A slow system call therefore never reads or writes memory that has been leased again.
  */
 import { Worker } from "node:worker_threads"
+import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ByteRange, ObjectBytes } from "#core/ports/object-store.ts"
 import { watchThread } from "#backends/running-threads.ts"
+import { Outbox } from "#backends/threads/messages.ts"
 import { type DirectoryBucket } from "./bucket.ts"
 import { type DirectoryCall } from "./call.ts"
 import { type DirectoryPut } from "./put.ts"
@@ -23,7 +29,6 @@ import {
   type ThreadResponse,
   type ThreadOptions
 } from "./messages.ts"
-import { lendBody } from "./shared-bodies.ts"
 
 export interface BucketThreadsOptions {
   readonly bucket: DirectoryBucket
@@ -39,9 +44,15 @@ export interface BucketThreadsOptions {
   readonly behindMs: number
 }
 
+interface DirectoryGet {
+  readonly key: string
+  readonly range?: ByteRange | undefined
+  readonly into?: Buffer | undefined
+}
+
 /** A call that has been handed to a thread. */
 interface PendingCall {
-  readonly key: string
+  readonly request: PutRequest | GetRequest
   readonly requestedAtMs: number
   readonly call: DirectoryCall<void> | DirectoryCall<ObjectBytes>
   readonly left: () => void
@@ -72,15 +83,16 @@ export class BucketThreads {
    * Resolves when the thread has finished with the call, which may be long after the call completed or was abandoned.
    */
   put({ key, chunks, mode }: DirectoryPut, call: DirectoryCall<void>): Promise<void> {
-    return this.#run(key, call, (id, slot) => {
-      const body = lendBody(chunks)
-      return { request: { kind: "put", id, slot, key, pieces: body.pieces, mode }, release: body.release }
-    })
+    return this.#run(key, call, (id, slot) => ({ kind: "put", id, slot, key, chunks: lendChunks(chunks), mode }))
   }
 
   /** Resolves when the thread has finished with the call. */
-  get(key: string, range: ByteRange | undefined, call: DirectoryCall<ObjectBytes>): Promise<void> {
-    return this.#run(key, call, (id, slot) => ({ request: { kind: "get", id, slot, key, range }, release: nothing }))
+  get({ key, range, into }: DirectoryGet, call: DirectoryCall<ObjectBytes>): Promise<void> {
+    return this.#run(key, call, (id, slot) => {
+      const shared = into !== undefined && isShared(into) ? into : undefined
+      if (shared !== undefined) bufferPool.retain(shared)
+      return { kind: "get", id, slot, key, range, into: shared }
+    })
   }
 
   /**
@@ -101,10 +113,11 @@ export class BucketThreads {
     for (const thread of this.#threads) thread.end()
   }
 
+  /** `prepare` returns a request that has one reference to each of its buffers. */
   #run(
     key: string,
     call: PendingCall["call"],
-    prepare: (id: number, slot: number) => { readonly request: PutRequest | GetRequest; readonly release: () => void }
+    prepare: (id: number, slot: number) => PutRequest | GetRequest
   ): Promise<void> {
     return new Promise((left) => {
       const thread = this.#freeSlots.length === 0 ? undefined : this.#pickThread()
@@ -113,17 +126,18 @@ export class BucketThreads {
         call.fail({ key, changing: false, cause: unavailable(`the bucket's ${this.#options.work} ${why}`) })
         return left()
       }
+      // The slot is taken afterwards, because `prepare` throws if the caller has released a buffer too early.
+      const request = prepare(this.#nextId++, this.#freeSlots.at(-1)!)
       const slot = this.#freeSlots.pop()!
       Atomics.store(this.#abandoned, slot, 0)
       this.#slots.set(call, slot)
-      const { request, release } = prepare(this.#nextId++, slot)
       const leave = (): void => {
         this.#slots.delete(call)
         this.#freeSlots.push(slot)
-        release()
+        for (const buffer of buffersOf(request)) bufferPool.release(buffer)
         left()
       }
-      return thread.run(request, { key, requestedAtMs: performance.now(), call, left: leave })
+      return thread.run({ request, requestedAtMs: performance.now(), call, left: leave })
     })
   }
 
@@ -169,8 +183,9 @@ class BucketThread {
   readonly #worker: Worker
   readonly #work: "put" | "get"
   readonly #pending = new Map<number, PendingCall>()
-  /** The requests from this tick of the event loop. They are sent together at the end of the tick. */
-  #unsent: Array<PutRequest | GetRequest> = []
+  readonly #outbox = new Outbox<PutRequest | GetRequest>((requests, transfer) =>
+    this.#worker.postMessage(requests, transfer)
+  )
   #onlineAtMs = Infinity
   #isEnding = false
 
@@ -216,10 +231,15 @@ class BucketThread {
     return false
   }
 
-  run(request: PutRequest | GetRequest, pending: PendingCall): void {
+  run(pending: PendingCall): void {
+    const { request } = pending
     this.#pending.set(request.id, pending)
-    this.#unsent.push(request)
-    if (this.#unsent.length === 1) queueMicrotask(() => this.#send())
+    // The only ordinary buffers in a request are the copies that `lendChunks` has made.
+    const copies = buffersOf(request).filter((buffer) => !isShared(buffer))
+    this.#outbox.add(
+      request,
+      copies.map(({ buffer }) => buffer as ArrayBuffer)
+    )
   }
 
   end(): void {
@@ -227,29 +247,18 @@ class BucketThread {
     this.#endIfIdle()
   }
 
-  #send(): void {
-    const requests = this.#unsent
-    this.#unsent = []
-    this.#worker.postMessage(requests)
-  }
-
   /**
    * Handles a batch of responses. The slots of finished calls are released before the callers get their results,
    * because a caller may send its next call immediately.
    */
   #receive(responses: FromThread): void {
-    const calls = responses.map(({ id }) => this.#pending.get(id))
-    for (const { kind, id } of responses) {
-      if (kind !== "left") continue
+    const calls = responses.map(({ id }) => {
       const call = this.#pending.get(id)
       this.#pending.delete(id)
       call?.left()
-    }
-    for (let index = 0; index < responses.length; index++) {
-      const response = responses[index]!
-      const call = calls[index]
-      if (response.kind !== "left" && call !== undefined) completeCall(call, response)
-    }
+      return call
+    })
+    for (const [index, call] of calls.entries()) if (call !== undefined) completeCall(call, responses[index]!)
     this.#endIfIdle()
   }
 
@@ -259,7 +268,8 @@ class BucketThread {
 
   #failAll(cause: unknown): void {
     const changing = this.#work === "put"
-    for (const { key, call, left } of this.#pending.values()) {
+    for (const { request, call, left } of this.#pending.values()) {
+      const { key } = request
       call.fail({ key, changing, cause: unavailable(`the bucket's ${this.#work} thread failed: ${String(cause)}`) })
       left()
     }
@@ -274,20 +284,42 @@ class BucketThread {
  */
 const HEAP_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 4 }
 
-const completeCall = (
-  { key, call }: PendingCall,
-  response: Exclude<ThreadResponse, { readonly kind: "left" }>
-): void => {
+/**
+ * Returns the body in a form that can be passed to a thread, with one reference to each chunk. Chunks in shared memory
+ * are not copied. Adjacent ordinary chunks are joined in a lease, which is an ordinary buffer if they are small.
+ */
+const lendChunks = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> => {
+  const lent: Array<Uint8Array> = []
+  const ordinary: Array<Uint8Array> = []
+  const joinOrdinary = (): void => {
+    if (ordinary.length > 0) lent.push(copyChunks(ordinary.splice(0), (bytes) => bufferPool.lease(bytes)))
+  }
+  for (const chunk of chunks) {
+    if (isShared(chunk)) {
+      bufferPool.retain(chunk)
+      joinOrdinary()
+      lent.push(chunk)
+    } else if (chunk.length > 0) ordinary.push(chunk)
+  }
+  joinOrdinary()
+  return lent
+}
+
+const buffersOf = (request: PutRequest | GetRequest): ReadonlyArray<Uint8Array> => {
+  if (request.kind === "put") return request.chunks
+  return request.into === undefined ? [] : [request.into]
+}
+
+const completeCall = ({ request, call }: PendingCall, response: ThreadResponse): void => {
   if (response.kind === "failed") {
     const { changing, reason, message } = response
-    call.fail({ key, changing, cause: new DirectoryFault(reason, message) })
+    call.fail({ key: request.key, changing, cause: new DirectoryFault(reason, message) })
   } else if (response.kind === "put") (call as DirectoryCall<void>).succeed()
   else {
-    const { bytes, objectBytes } = response
-    ;(call as DirectoryCall<ObjectBytes>).succeed({ bytes: Buffer.from(bytes), objectBytes })
+    const { bytes: read, objectBytes } = response
+    const bytes = typeof read === "number" ? (buffersOf(request)[0] as Buffer).subarray(0, read) : Buffer.from(read)
+    ;(call as DirectoryCall<ObjectBytes>).succeed({ bytes, objectBytes })
   }
 }
 
 const unavailable = (why: string): DirectoryFault => new DirectoryFault("Unavailable", why)
-
-const nothing = (): void => {}

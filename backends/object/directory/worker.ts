@@ -36,43 +36,34 @@ const addFailure = (id: number, changing: boolean, cause: unknown): void =>
     performance.now()
   )
 
-const get = ({ id, slot, key, range }: GetRequest): void => {
+const get = (request: GetRequest): void => {
+  const { id, slot } = request
   try {
     if (isAbandoned(slot))
       throw new DirectoryFault("Unavailable", "the call was cancelled before the object was opened")
-    const { bytes, objectBytes } = getFile(bucket, key, range)
+    const { bytes, objectBytes } = getFile(bucket, request)
     responses.add({ kind: "got", id, bytes, objectBytes }, performance.now())
   } catch (error) {
     addFailure(id, false, error)
   }
 }
 
-/**
- * The result is sent immediately, before the temporary file is cleaned up, because a quorum write is waiting for it.
- */
-const put = ({ id, slot, key, pieces, mode }: PutRequest): Promise<void> =>
-  putFile(
-    bucket,
-    { key, chunks: pieces, mode },
-    {
-      isAbandoned: () => isAbandoned(slot),
-      succeed: () => {
-        responses.add({ kind: "put", id }, performance.now())
-        responses.send()
-      },
-      fail: ({ changing, cause }) => {
-        addFailure(id, changing, cause)
-        responses.send()
-      }
-    }
-  )
+/** The response is not held back, because a quorum write is waiting for it. */
+const put = async (request: PutRequest): Promise<void> => {
+  const { id, slot } = request
+  await putFile(bucket, request, {
+    isAbandoned: () => isAbandoned(slot),
+    succeed: () => responses.add({ kind: "put", id }, performance.now()),
+    fail: ({ changing, cause }) => addFailure(id, changing, cause)
+  })
+  responses.send()
+}
 
 const run = async (): Promise<void> => {
   for (let request = requests.shift(); request !== undefined; request = requests.shift()) {
     responses.sendIfDue(performance.now())
     if (request.kind === "get") get(request)
     else await put(request)
-    responses.add({ kind: "left", id: request.id }, performance.now())
   }
   responses.send()
   isRunning = false

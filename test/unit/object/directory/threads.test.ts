@@ -2,7 +2,17 @@
 // Method: real threads on a temporary directory. An object that hangs is a named pipe, which blocks whoever opens it until
 // someone opens its other end; threads that die or count are small programs in the real one's place.
 import { execFileSync } from "node:child_process"
-import { closeSync, constants, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs"
+import {
+  closeSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync
+} from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
@@ -12,6 +22,7 @@ import { type CallFailure, type DirectoryCall } from "#backends/object/directory
 import { reasonOf } from "#backends/object/directory/error.ts"
 import { BucketThreads, type BucketThreadsOptions } from "#backends/object/directory/threads.ts"
 import { runningThreads } from "#backends/running-threads.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectBytes } from "#core/ports/object-store.ts"
@@ -79,9 +90,9 @@ const callOf = <A>() => {
   return { call, outcome: outcome.promise }
 }
 
-const getting = (threads: BucketThreads, key: string) => {
+const getting = (threads: BucketThreads, key: string, into?: Buffer) => {
   const { call, outcome } = callOf<ObjectBytes>()
-  return { call, outcome, left: threads.get(key, undefined, call) }
+  return { call, outcome, left: threads.get({ key, into }, call) }
 }
 
 const textOf = async ({ outcome }: { readonly outcome: Promise<Outcome<ObjectBytes>> }): Promise<string> =>
@@ -131,7 +142,7 @@ describe("threads that hang or die", () => {
       const { call, outcome } = callOf<unknown>()
       const left =
         work === "get"
-          ? threads.get("k", undefined, call as never)
+          ? threads.get({ key: "k" }, call as never)
           : threads.put({ key: "k", chunks: [Buffer.from("x")], mode: "if-absent" }, call as never)
       const { failure } = await outcome
       assert.deepStrictEqual([reasonOf(failure?.cause), failure?.changing], ["Unavailable", work === "put"])
@@ -153,7 +164,7 @@ describe("threads that hang or die", () => {
        let held = []
        setInterval(() => {
          if (!existsSync(${JSON.stringify(goOn)})) return
-         parentPort.postMessage(held.flatMap(({ id }) => [{ kind: "put", id }, { kind: "left", id }]))
+         parentPort.postMessage(held.map(({ id }) => ({ kind: "put", id })))
          held = []
        }, 1)
        parentPort.on("message", (requests) => {
@@ -195,7 +206,7 @@ describe("messages and memory", () => {
     // Asked at the very moment of an answer, when the thread has left the call before.
     const { call } = callOf<ObjectBytes>()
     let next: Promise<string> | undefined
-    await threads.get("k", undefined, { ...call, succeed: () => (next = textOf(getting(threads, "k"))) })
+    await threads.get({ key: "k" }, { ...call, succeed: () => (next = textOf(getting(threads, "k"))) })
     assert.strictEqual(await next, "body")
     assert.lengthOf(runningThreads(), 1)
   })
@@ -204,10 +215,9 @@ describe("messages and memory", () => {
     const bucket = makeBucket()
     const workerUrl = program(
       bucket,
-      `parentPort.on("message", (requests) => parentPort.postMessage(requests.flatMap(({ id }) => [
-        { kind: "failed", id, changing: false, reason: "Unavailable", message: "of " + requests.length },
-        { kind: "left", id }
-      ])))`
+      `parentPort.on("message", (requests) => parentPort.postMessage(requests.map(({ id }) => (
+        { kind: "failed", id, changing: false, reason: "Unavailable", message: "of " + requests.length }
+      ))))`
     )
     const threads = makeThreads(bucket, { workerUrl })
     const gets = Array.from({ length: 30 }, () => getting(threads, "k"))
@@ -222,7 +232,7 @@ describe("messages and memory", () => {
     writeFileSync(join(bucket.directory, "k"), Buffer.alloc(100_000, "0123456789"))
     const threads = makeThreads(bucket)
     const { call, outcome } = callOf<ObjectBytes>()
-    await threads.get("k", { offset: 50_001, length: 70_000 }, call)
+    await threads.get({ key: "k", range: { offset: 50_001, length: 70_000 } }, call)
     const { bytes, objectBytes } = (await outcome).answer!
     assert.deepStrictEqual([bytes.length, bytes.buffer.byteLength, objectBytes], [49_999, 49_999, 100_000])
     assert.strictEqual(bytes.toString("latin1", 0, 5), "12345")
@@ -244,5 +254,71 @@ describe("messages and memory", () => {
     assert.isAbove(runningThreads().length, 0)
     letGo()
     await whenNoneRuns()
+  })
+})
+
+describe("leased buffers", () => {
+  const leaseOf = (text: string): Buffer => bufferPool.lease(text.length).fill(text)
+
+  it("a put writes leased and ordinary chunks in order, although the caller releases its lease at once", async () => {
+    const bucket = makeBucket()
+    const leasedBytes = bufferPool.counters.leasedBytes
+    const lease = leaseOf("345")
+    const chunks = [Buffer.from("1"), Buffer.from("2"), lease, Buffer.alloc(0), lease.subarray(2), Buffer.from("6")]
+    const threads = makeThreads(bucket, { work: "put" })
+    const left = threads.put({ key: "k", chunks, mode: "if-absent" }, callOf<void>().call)
+    bufferPool.release(lease)
+    await left
+    assert.strictEqual(readFileSync(join(bucket.directory, "k"), "utf8"), "1234556")
+    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+  })
+
+  it("a put copies ordinary chunks when the pool has no lease for them", async () => {
+    const bucket = makeBucket()
+    vi.spyOn(bufferPool, "lease").mockImplementation((bytes) => Buffer.allocUnsafeSlow(bytes))
+    const chunks = [Buffer.alloc(3, "a")]
+    await makeThreads(bucket, { work: "put" }).put({ key: "k", chunks, mode: "if-absent" }, callOf<void>().call)
+    assert.deepStrictEqual([readFileSync(join(bucket.directory, "k"), "utf8"), String(chunks[0])], ["aaa", "aaa"])
+  })
+
+  it("a get reads into the caller's lease if the bytes fit, and into a new buffer otherwise", async () => {
+    const bucket = makeBucket()
+    writeFileSync(join(bucket.directory, "k"), "body")
+    const threads = makeThreads(bucket)
+    const [large, small] = [leaseOf("......"), leaseOf("...")]
+    const { bytes } = (await getting(threads, "k", large).outcome).answer!
+    assert.deepStrictEqual([String(bytes), String(large), bytes.buffer === large.buffer], ["body", "body..", true])
+    assert.deepStrictEqual([await textOf(getting(threads, "k", small)), String(small)], ["body", "..."])
+    assert.strictEqual(await textOf(getting(threads, "k", Buffer.alloc(10))), "body")
+    for (const lease of [large, small]) bufferPool.release(lease)
+  })
+
+  it("an abandoned get retains its lease until the thread has responded", async () => {
+    const bucket = makeBucket()
+    const letGo = hangingObject(bucket, "hanging")
+    const threads = makeThreads(bucket)
+    const leasedBytes = bufferPool.counters.leasedBytes
+    const into = leaseOf("....")
+    const hanging = getting(threads, "hanging", into)
+    threads.giveUp(hanging.call)
+    bufferPool.release(into)
+    assert.isAbove(bufferPool.counters.leasedBytes, leasedBytes)
+    letGo()
+    await hanging.left
+    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+  })
+
+  it("a released buffer is rejected without using up a slot, and a crashed thread releases its buffers", async () => {
+    const bucket = makeBucket()
+    const workerUrl = program(bucket, 'parentPort.on("message", () => process.exit(1))')
+    const threads = makeThreads(bucket, { workerUrl, callsMax: 1 })
+    const leasedBytes = bufferPool.counters.leasedBytes
+    const [released, into] = [leaseOf("...."), leaseOf("....")]
+    bufferPool.release(released)
+    assert.match(await getting(threads, "k", released).left.then(String, String), /after its last release/)
+    const get = getting(threads, "k", into)
+    bufferPool.release(into)
+    assert.match(String((await get.outcome).failure?.cause), /thread failed/)
+    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
   })
 })
