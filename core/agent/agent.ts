@@ -30,7 +30,6 @@ import { MetadataCache } from "./metadata-cache.ts"
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
 import { Budget } from "#core/model/budget.ts"
 import { FetchSessions } from "#core/fetch/fetch-sessions.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { ConnectionAdmission } from "#core/server/connection-admission.ts"
 import { type ConnectionPolicy, makeConnectionSet } from "#core/server/connection-set.ts"
 import { makeKafkaDispatcher } from "./kafka-dispatcher.ts"
@@ -143,7 +142,6 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     beginLogin: yield* makeLogins(options),
     loginBudget: new LoginBudget(),
     admitPrincipal: yield* limitPrincipalConnections(configs),
-    framePool: new FramePool(),
     frameBytesMax: settings.requestBytesMax,
     requestsInFlightMax: agentLimits.requestsInFlightPerConnection
   }

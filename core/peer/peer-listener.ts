@@ -9,7 +9,6 @@
 import { Clock, Effect, type Scope } from "effect"
 import { type ConnectionPolicy, makeConnectionSet } from "#core/server/connection-set.ts"
 import { makeDispatcher, type RequestCounters } from "#core/server/dispatcher.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ListenError, Network } from "#core/ports/network.ts"
@@ -51,8 +50,6 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
   const clock = yield* Clock.Clock
   const counters = makeCounters()
   const requestBudget = new RequestBudget(peerLimits.peerRequestBytesInFlight, peerLimits.peerRequestBytesSmall)
-  // Frames are never reused, because the log state keeps references to the bytes of entries.
-  const framePool = new FramePool(0)
   const connections = yield* makeConnectionSet({
     isPaced: false,
     listener: LISTENER,
@@ -71,7 +68,6 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
     const acceptedAtMs = monotonicMsOf(clock)
     return {
       dispatcher: makeDispatcher({ served: session.served(), counters, clock }),
-      framePool,
       get frameBytesMax() {
         return session.isAccepted ? limits.peerFrameBytesMax : peerLimits.peerHelloBytesMax
       },

@@ -6,6 +6,7 @@
  */
 import { Context, type Effect, Schema } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type ObjectBody } from "./object-store.ts"
 
 /** Identifies a segment and its location. Every log entry that refers to a segment contains its address. */
 export interface SegmentAddress {
@@ -56,14 +57,10 @@ export class SegmentStore extends Context.Service<
     /**
      * Writes the segment to all buckets of its set concurrently, and returns once a quorum of them, in distinct failure
      * domains, has it. The other PUTs continue in the background, and a PUT that fails is recorded as a missing copy.
-     * The chunks must not be modified until `released` is called, which happens once, after the last PUT. `released` is
-     * not called if a PUT was abandoned and may still read the chunks.
+     * The chunks must never be modified. If they are leased (core/model/buffer-pool.ts), the caller holds its reference
+     * until the effect has completed, and each PUT holds its own.
      */
-    readonly write: (
-      address: SegmentAddress,
-      chunks: ReadonlyArray<Uint8Array>,
-      released?: () => void
-    ) => Effect.Effect<SegmentWritten, QuorumNotReached>
+    readonly write: (address: SegmentAddress, chunks: ObjectBody) => Effect.Effect<SegmentWritten, QuorumNotReached>
     /**
      * Reads a byte range that passes `isValid`, trying the nearest bucket first. If a bucket lacks the object, fails,
      * or returns corrupt bytes, the problem is reported and the next bucket is tried. The caller owns the returned

@@ -5,12 +5,15 @@
  *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
  *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/decisions/0006).
  *   If the interval is 0, the agent writes as soon as the previous segment is durable.
+ * - Sealing copies the batches into one leased buffer, which all PUTs share. The request frames are released then, so
+ *   a slow bucket never keeps them in use.
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
  * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment that was not written to a quorum of
  *   buckets is never committed, and its id is never reused.
  */
 import { Clock, Context, Deferred, Effect, Fiber, Latch, Layer, type Scope } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
 import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
@@ -32,14 +35,8 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 type BatchFailure = QuorumNotReached | CommitLogError
 export type BatchOutcome = BatchCommitResult | BatchFailure
 
-interface AppendListener {
-  /** Called once, with an outcome for each batch. */
-  readonly resolved: (outcomes: ReadonlyArray<BatchOutcome>) => void
-  /**
-   * Called once, when the batches' bytes are no longer in use. If the agent cannot be sure of that, it is never called.
-   */
-  readonly released: () => void
-}
+/** Called once, with an outcome for each batch. */
+type OnResolved = (outcomes: ReadonlyArray<BatchOutcome>) => void
 
 interface SegmentBufferOptions {
   readonly segmentBytes: number
@@ -54,8 +51,8 @@ interface SegmentBufferOptions {
 export class SegmentBuffer extends Context.Service<
   SegmentBuffer,
   {
-    /** Adds the batches, in order and synchronously. */
-    readonly append: (batches: ReadonlyArray<SegmentBatch>, listener: AppendListener) => void
+    /** Adds the batches, in order and synchronously. It retains leased batches until it has copied them. */
+    readonly append: (batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved) => void
     /**
      * Records a batch that this agent has temporarily refused, so that its producer's later batches are refused too.
      * See lost-batches.ts.
@@ -70,8 +67,7 @@ export class SegmentBuffer extends Context.Service<
 interface PendingAppend {
   readonly outcomes: Array<BatchOutcome>
   unresolved: number
-  unreleased: number
-  readonly listener: AppendListener
+  readonly onResolved: OnResolved
 }
 
 /** A batch in a segment. `index` is its index in its `append` call. */
@@ -90,6 +86,8 @@ interface OpenSegment {
    * has failed.
    */
   failure: BatchFailure | undefined
+  /** The buffers to which the segment holds a reference: its batches until it is sealed, and then its body. */
+  readonly retained: Array<Buffer>
 }
 
 type UnackedCommit = Omit<CommitSegment, "ackedBuckets">
@@ -105,7 +103,7 @@ interface CommitOrder {
   readonly previous: Submitted
 }
 
-const open = (): OpenSegment => ({ builder: new SegmentBuilder(), waiting: [], failure: undefined })
+const open = (): OpenSegment => ({ builder: new SegmentBuilder(), waiting: [], failure: undefined, retained: [] })
 
 interface BufferState {
   readonly options: SegmentBufferOptions
@@ -161,23 +159,23 @@ const make = Effect.fnUntraced(function* (options: SegmentBufferOptions) {
   }
   yield* state.metrics.observe("segmentsInFlight", () => [{ value: state.inFlight }])
   yield* trackLimit("segments_in_flight", () => state.inFlight / options.segmentsInFlight)
+  yield* Effect.addFinalizer(() => Effect.sync(() => segmentsOf(state).forEach(releaseBuffers)))
   yield* Effect.forkScoped(flushForever(state))
   return SegmentBuffer.of({
-    append: (batches, listener) => append(state, batches, listener),
+    append: (batches, onResolved) => append(state, batches, onResolved),
     refuse: (batch) => state.lost.add(batch, monotonicMsOf(state.clock))
   })
 })
 
-const append = (state: BufferState, batches: ReadonlyArray<SegmentBatch>, listener: AppendListener): void => {
+const append = (state: BufferState, batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved): void => {
   assert(batches.length > 0, "an append must contain batches")
   const nowMs = monotonicMsOf(state.clock)
-  const pending: PendingAppend = { outcomes: [], unresolved: batches.length, unreleased: batches.length, listener }
+  const pending: PendingAppend = { outcomes: [], unresolved: batches.length, onResolved }
   for (let index = 0; index < batches.length; index++) {
     const batch = batches[index]!
     if (state.lost.isBehindLost(batch, state.log.state, nowMs)) {
       pending.outcomes[index] = behindLost()
       pending.unresolved--
-      pending.unreleased--
       continue
     }
     if (state.current.builder.byteLength >= state.options.segmentBytes || state.current.failure !== undefined) {
@@ -188,14 +186,26 @@ const append = (state: BufferState, batches: ReadonlyArray<SegmentBatch>, listen
       assert(state.current.builder.add(batch) >= 0, "an empty builder must accept any batch")
     }
     state.current.waiting.push({ pending, index, batch })
+    bufferPool.retain(batch.batch)
+    state.current.retained.push(batch.batch)
   }
-  if (pending.unresolved === 0) listener.resolved(pending.outcomes)
-  if (pending.unreleased === 0) listener.released()
+  if (pending.unresolved === 0) onResolved(pending.outcomes)
   if (state.current.builder.isEmpty && state.closedEarly.length === 0) return
   if (state.closedEarly.length > 0 || state.current.builder.byteLength >= state.options.segmentBytes) {
     state.full.openUnsafe()
   }
   state.notEmpty.openUnsafe()
+}
+
+/** Returns all segments that are not committed yet, in order. */
+const segmentsOf = (state: BufferState): ReadonlyArray<OpenSegment> => [
+  ...state.unconfirmed,
+  ...state.closedEarly,
+  state.current
+]
+
+const releaseBuffers = ({ retained }: OpenSegment): void => {
+  for (const buffer of retained.splice(0)) bufferPool.release(buffer)
 }
 
 const closeEarly = (state: BufferState): void => {
@@ -260,7 +270,7 @@ const flushInOrder = (
         failed(state, segment, new CommitLogError({ reason: "Unavailable", outcome: "indefinite", cause }))
       )
     ),
-    Effect.ensuring(Effect.sync(() => state.unconfirmed.delete(segment))),
+    Effect.andThen(Effect.sync(() => state.unconfirmed.delete(segment))),
     Effect.andThen(Deferred.await(previous)),
     // Let the next segment proceed even if this one was never submitted. Making `submitted` wait for `previous` instead
     // would build an unbounded chain of Deferreds during an outage.
@@ -280,7 +290,9 @@ const flush = Effect.fnUntraced(function* (state: BufferState, segment: OpenSegm
   if (segment.failure !== undefined) return yield* segment.failure
   const segmentId = state.written.segmentIdOf(state.entropy.uuid())
   const createdAtMs = state.log.nowMs()
-  const sealed = segment.builder.seal({ segmentId, createdAtMs })
+  const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.lease(bytes))
+  releaseBuffers(segment)
+  segment.retained.push(sealed.chunks[0])
   const flushing = writeAndCommit(state, sealed, {
     ...order,
     segment,
@@ -317,29 +329,6 @@ const trackStale = (state: BufferState, batch: SegmentBatch, outcome: BatchCommi
   return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome
 }
 
-/**
- * Writes the segment, and copies it into the read cache once it is durable. The last PUT may end before or after that
- * copy, so `released` is called when both are done with the chunks.
- */
-const writeAndKeep = (
-  { store, written }: BufferState,
-  unacked: UnackedCommit,
-  sealed: SealedSegment,
-  released: () => void
-): Effect.Effect<ReadonlyArray<string>, QuorumNotReached> => {
-  let users = 2
-  const leave = (): void => {
-    if (--users === 0) released()
-  }
-  return store.write(unacked, sealed.chunks, leave).pipe(
-    Effect.map(({ ackedBuckets }) => {
-      written.keep({ ...unacked, ackedBuckets }, sealed)
-      return ackedBuckets
-    }),
-    Effect.ensuring(Effect.sync(leave))
-  )
-}
-
 const writeAndCommit = Effect.fnUntraced(function* (
   state: BufferState,
   sealed: SealedSegment,
@@ -352,7 +341,9 @@ const writeAndCommit = Effect.fnUntraced(function* (
 ) {
   const { counters, record } = state.metrics
   const startedMs = yield* monotonicMs
-  const ackedBuckets = yield* writeAndKeep(state, unacked, sealed, () => release(segment.waiting))
+  const { ackedBuckets } = yield* state.store.write(unacked, sealed.chunks)
+  state.written.keep({ ...unacked, ackedBuckets }, sealed)
+  releaseBuffers(segment)
   const writtenMs = yield* monotonicMs
   yield* Deferred.await(previous)
   if (segment.failure !== undefined) return yield* segment.failure
@@ -375,6 +366,7 @@ const writeAndCommit = Effect.fnUntraced(function* (
 const failed = Effect.fnUntraced(function* (state: BufferState, segment: OpenSegment, error: BatchFailure) {
   state.metrics.counters.segmentsFailed++
   failFollowers(state, segment)
+  releaseBuffers(segment)
   const others = state.failureLog.admit("", yield* monotonicMs)
   if (others !== undefined) {
     const batches = segment.waiting.length
@@ -438,7 +430,7 @@ const failFollowers = (state: BufferState, lost: OpenSegment): void => {
   lose(lost)
   if (producers.size === 0) return
   let isBehind = false
-  for (const segment of [...state.unconfirmed, ...state.closedEarly, state.current]) {
+  for (const segment of segmentsOf(state)) {
     const isConcerned = isBehind && segment.failure === undefined
     if (isConcerned && [...producersOf(segment)].some((producer) => producers.has(producer))) {
       segment.failure = behindLost()
@@ -459,13 +451,6 @@ const resolve = (waiting: ReadonlyArray<Waiting>, outcomeOf: (ticket: number) =>
     const { pending, index } = waiting[ticket]!
     pending.outcomes[index] = outcomeOf(ticket)
     pending.unresolved--
-    if (pending.unresolved === 0) pending.listener.resolved(pending.outcomes)
-  }
-}
-
-const release = (waiting: ReadonlyArray<Waiting>): void => {
-  for (const { pending } of waiting) {
-    pending.unreleased--
-    if (pending.unreleased === 0) pending.listener.released()
+    if (pending.unresolved === 0) pending.onResolved(pending.outcomes)
   }
 }

@@ -1,15 +1,17 @@
 /**
  * Builds a segment from batches [pure].
  *
- * Batches are sorted by (topicId, partition), and keep their arrival order within a partition. Their bytes are not
- * copied (except when there are thousands of tiny batches), so they must not be modified until the segment is written.
+ * Batches are sorted by (topicId, partition), and keep their arrival order within a partition. Their bytes are copied
+ * once, when the segment is sealed, and must not be modified until then.
  *
- * Invariant: a sealed segment decodes (segment-format.ts) to exactly the runs in its commit. Run CRCs are computed as
- * batches are added, right after each batch's own CRC was checked and while its bytes are in the CPU cache. If a buffer
- * is accidentally modified before the write, the first reader therefore detects it.
+ * Invariant: a sealed segment decodes (segment-format.ts) to exactly the runs in its commit. The CRCs of the runs and
+ * of the whole object are derived from the CRCs that the batches had when they were added. If a buffer is accidentally
+ * modified before the write, a bucket that verifies checksums rejects the object, and any reader detects the damage.
  *
  * The caller decides when to seal, and must seal when `add` refuses a batch.
  */
+import { copyChunks } from "#core/model/copy-bytes.ts"
+import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { AssertionFailed, assert, assertCount } from "#core/model/assert.ts"
@@ -23,8 +25,10 @@ export interface SegmentBatch {
   readonly topicId: Uuid
   readonly partition: number
   readonly timestampType: "create" | "append"
-  /** These bytes must not be modified until the segment is written. */
+  /** These bytes must not be modified until the segment is sealed. */
   readonly batch: Buffer
+  /** The CRC-32C of `batch` (core/records/derived-crc.ts). If it is omitted, the builder reads the bytes. */
+  readonly crc?: number
   readonly summary: BatchSummary
   /**
    * Set only for a mirrored batch (see RunSummary). Such a batch starts at the expected offset, or later if the source
@@ -40,8 +44,8 @@ interface BatchSlot {
 }
 
 export interface SealedSegment {
-  /** The object's bytes in order: header, batches, footer and trailer. */
-  readonly chunks: ReadonlyArray<Buffer>
+  /** The body for a PUT: the whole object in one chunk, and its checksum. */
+  readonly chunks: readonly [Buffer] & { readonly crc32c: number }
   readonly segmentBytes: number
   /** The boundaries of the segment's cache blocks (see `blockOffsetsOf`). */
   readonly blockOffsets: ReadonlyArray<number>
@@ -100,13 +104,16 @@ export class SegmentBuilder {
     run.byteLength += batch.length
     run.offsetCount += summary.offsetCount
     if (summary.maxTimestampMs > run.maxTimestampMs) run.maxTimestampMs = summary.maxTimestampMs
-    run.crc = crc32c(batch, run.crc)
+    run.crc = entry.crc === undefined ? crc32c(batch, run.crc) : combineCrc32c(run.crc, entry.crc, batch.length)
     this.#byteLength += batch.length
     return ticket
   }
 
-  /** Finishes the segment. It may be called only once. */
-  seal(identity: { readonly segmentId: Uuid; readonly createdAtMs: number }): SealedSegment {
+  /** Finishes the segment, in a buffer from `allocate`. It may be called only once. */
+  seal(
+    identity: { readonly segmentId: Uuid; readonly createdAtMs: number },
+    allocate?: (bytes: number) => Buffer
+  ): SealedSegment {
     assert(!this.#sealed, "a segment must be sealed only once")
     assert(!this.isEmpty, "a segment must contain at least one batch")
     this.#sealed = true
@@ -123,7 +130,7 @@ export class SegmentBuilder {
     assert(byteOffset === SEGMENT_HEADER_BYTES + this.#byteLength, "the runs must add up to the size of the batches")
     const tail = encodeSegmentTail({ ...identity, runs })
     return {
-      chunks: buildChunks(runs, this.batchCount, tail),
+      chunks: buildBody(runs, tail, allocate),
       segmentBytes: byteOffset + tail.length,
       blockOffsets: blockOffsetsOf(runs),
       runs: summaries,
@@ -216,36 +223,21 @@ const refuse = ({ batch, summary }: SegmentBatch): never => {
   )
 }
 
-/**
- * Returns the segment's chunks. If there are more chunks than a single `writev` call accepts (IOV_MAX), adjacent tiny
- * batches are concatenated. With 10,000 batches of 200 bytes, the copy takes 0.3 ms once, and cuts each bucket's write
- * from 1.4 ms to 0.7 ms. With fewer or larger batches, the copy costs more than it saves.
- */
-const buildChunks = (runs: ReadonlyArray<OpenRun>, batchCount: number, tail: Buffer): ReadonlyArray<Buffer> => {
-  const gatheredBytesMax = batchCount > CHUNKS_UNGATHERED_MAX ? GATHERED_BATCH_BYTES_MAX : 0
-  const chunks: Array<Buffer> = [encodeSegmentHeader()]
-  let tiny: Array<Buffer> = []
-  for (const { chunks: batches } of runs) {
-    for (let index = 0; index < batches.length; index++) {
-      const batch = batches[index]!
-      const isTiny = batch.length <= gatheredBytesMax
-      if (isTiny) tiny.push(batch)
-      if (tiny.length > 0 && (!isTiny || tiny.length === GATHERED_BATCHES_MAX)) {
-        chunks.push(Buffer.concat(tiny))
-        tiny = []
-      }
-      if (!isTiny) chunks.push(batch)
-    }
+const buildBody = (
+  runs: ReadonlyArray<OpenRun>,
+  tail: Buffer,
+  allocate: ((bytes: number) => Buffer) | undefined
+): SealedSegment["chunks"] => {
+  const header = encodeSegmentHeader()
+  const parts = [header]
+  let crc = crc32c(header)
+  for (const run of runs) {
+    for (const batch of run.chunks) parts.push(batch)
+    crc = combineCrc32c(crc, run.crc, run.byteLength)
   }
-  if (tiny.length > 0) chunks.push(Buffer.concat(tiny))
-  chunks.push(tail)
-  return chunks
+  parts.push(tail)
+  return Object.assign([copyChunks(parts, allocate)] as const, { crc32c: crc32c(tail, crc) })
 }
-
-/** The value of IOV_MAX on Linux. */
-const CHUNKS_UNGATHERED_MAX = 1_024
-const GATHERED_BATCH_BYTES_MAX = 512
-const GATHERED_BATCHES_MAX = 1_024
 
 const summaryOf = (run: OpenRun): RunSummary => ({
   topicId: run.topicId,
@@ -260,7 +252,7 @@ const summaryOf = (run: OpenRun): RunSummary => ({
 
 /**
  * Returns the `slotOf` function of a sealed segment. That function captures only numbers and no batches, so that the
- * batches' memory can be released once the segment is written, before it is committed.
+ * batches' memory can be released as soon as the segment is sealed.
  */
 const slotFinder = (ticketRun: ReadonlyArray<OpenRun>, ticketBatch: ReadonlyArray<number>) => {
   const runs = Int32Array.from(ticketRun, (run) => run.index)

@@ -15,10 +15,10 @@
  * The connection knows nothing about APIs. `RequestDispatcher` runs the requests.
  */
 import { type Effect, Exit, type Fiber } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type AcceptedTransport } from "#core/ports/network.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { foreignProtocol } from "./foreign-protocol.ts"
-import { FrameLease, type FramePool } from "./frame-pool.ts"
 import { FRAME_BYTES_MIN, FrameReader } from "./frame-reader.ts"
 import { serverLimits } from "./limits.ts"
 import { type LoginBudget, type LoginShare } from "./login-budget.ts"
@@ -44,7 +44,6 @@ export interface ConnectionContext {
   /** The principal from the client's certificate. The default is anonymous. */
   readonly principal?: string | undefined
   readonly requestBudget: RequestBudget
-  readonly framePool: FramePool
   /** The maximum frame size. It may change, so the connection reads this property again for each frame. */
   readonly frameBytesMax: number
   /** The number of requests that may be held before the socket is paused. */
@@ -80,12 +79,11 @@ export interface ConnectionContext {
 interface Slot {
   readonly frameBytes: number
   readonly kind: RequestKind
-  readonly lease: FrameLease
+  /** Undefined once the request has parked or ended. */
+  frame: Buffer | undefined
   readonly order: ProduceOrder
   /** See `RequestHandles.takeBudget`. */
   isBudgetTaken: boolean
-  /** See `RequestHandles.park`. */
-  isParked: boolean
   response: ResponseFrame | Hangup | undefined
   fiber: Fiber.Fiber<ResponseFrame | Hangup> | undefined
   /** See `RequestHandles.onEndLongPolls`. */
@@ -169,7 +167,7 @@ export class Connection {
         return frameBytesMax()
       },
       isBeforeLogin: () => login?.isPending === true,
-      pool: context.framePool,
+      isLeased: () => this.#kindRead === "durable",
       admit: (bytes, head) => {
         this.#kindRead = this.#kindOf(head, bytes)
         return this.#admit(bytes)
@@ -188,11 +186,12 @@ export class Connection {
       this.#outputFull = false
       this.#start()
     })
-    transport.onClose(() =>
-      this.#lingering === undefined
-        ? this.end("closed by the peer", "orderly")
-        : this.end(this.#lingering.reason, "fault")
-    )
+    transport.onClose(() => {
+      if (this.#lingering === undefined) this.end("closed by the peer", "orderly")
+      else this.end(this.#lingering.reason, "fault")
+      // Until now, the socket could still write to an incomplete frame.
+      this.#reader.close()
+    })
     transport.readInto({
       nextBuffer: () => this.#reader.nextBuffer(),
       received: (bytes) => {
@@ -294,11 +293,11 @@ export class Connection {
     this.#cancelThrottle?.()
     const { requestBudget } = this.#context
     if (this.#reader.admittedBytes > 0) requestBudget.release(this.#reader.admittedBytes, this.#kindRead)
-    for (const frame of this.#frames.splice(0)) requestBudget.release(frame.length, this.#kindOf(frame))
+    for (const frame of this.#frames.splice(0)) this.#dropFrame(frame)
     const slots = [...this.#slots.splice(0), ...this.#unordered]
     this.#unordered.clear()
     for (const slot of slots) {
-      if (!slot.isBudgetTaken) requestBudget.release(slot.frameBytes, slot.kind)
+      this.#releaseBudget(slot)
       slot.fiber?.interruptUnsafe()
       releaseAll(slot.held)
     }
@@ -419,8 +418,13 @@ export class Connection {
     this.#transport.resume()
   }
 
+  #dropFrame(frame: Buffer): void {
+    this.#context.requestBudget.release(frame.length, this.#kindOf(frame))
+    bufferPool.release(frame)
+  }
+
   #onFrame(frame: Buffer): void {
-    if (this.#ended) return this.#context.requestBudget.release(frame.length, this.#kindOf(frame))
+    if (this.#ended) return this.#dropFrame(frame)
     this.#frames.push(frame)
     this.#seenSeqs.push(this.#context.dispatcher.appliedSeq?.() ?? 0)
     const { beginInTurn } = this.#context
@@ -438,14 +442,12 @@ export class Connection {
       if (this.#slots.length > 0 && !(overlaps && this.#startedOverlap)) return
       this.#frames.shift()
       if (!isUnordered) this.#startedOverlap = overlaps
-      const lease = new FrameLease(this.#context.framePool, frame)
       const slot: Slot = {
         frameBytes: frame.length,
         kind: this.#kindOf(frame),
-        lease,
+        frame,
         order: new ProduceOrder(this.#slots.at(-1)?.order),
         isBudgetTaken: false,
-        isParked: false,
         response: undefined,
         fiber: undefined,
         endWait: undefined,
@@ -469,19 +471,16 @@ export class Connection {
       return () => this.#context.requestBudget.release(slot.frameBytes, slot.kind)
     }
     const park = (): void => {
-      if (this.#ended) return
       takeBudget()()
-      slot.isParked = true
-      slot.lease.release()
+      releaseFrame(slot)
     }
     const onEndLongPolls = (endWait: () => void): void => {
       slot.endWait = endWait
     }
-    const { lease, order } = slot
+    const { order } = slot
     const handles: RequestHandles = {
       seenSeq,
       hold,
-      lease,
       order,
       takeBudget,
       park,
@@ -492,11 +491,12 @@ export class Connection {
     handles.onWaiting?.()
     slot.fiber = fiber
     fiber.addObserver((exit) => {
-      // If the connection has ended, do not call `order.leave`. It would let later produce requests append their
-      // batches, although this request's batches may not have been appended.
+      releaseFrame(slot)
       if (this.#ended) return
-      order.leave()
       slot.response = Exit.isSuccess(exit) ? exit.value : { hangup: `a request failed: ${String(exit.cause)}` }
+      // If the connection ends, this request's batches may not have been appended. Later produce requests must then not
+      // append theirs, so they never get their turn.
+      if (!("hangup" in slot.response)) order.leave()
       slot.fiber = undefined
       if (this.#unordered.has(slot)) return this.#flushUnordered(slot, slot.response)
       if ("hangup" in slot.response) this.#hangsUp = true
@@ -520,7 +520,7 @@ export class Connection {
 
   #flushUnordered(slot: Slot, response: ResponseFrame | Hangup): void {
     this.#unordered.delete(slot)
-    this.#releaseRequest(slot)
+    this.#releaseBudget(slot)
     if ("hangup" in response) {
       releaseAll(slot.held)
       this.#hangsUp = true
@@ -531,9 +531,7 @@ export class Connection {
     this.#start()
   }
 
-  /** Releases the request's memory. That is safe because responses hold no views of request frames. */
-  #releaseRequest(slot: Slot): void {
-    if (!slot.isParked) slot.lease.release()
+  #releaseBudget(slot: Slot): void {
     if (!slot.isBudgetTaken) this.#context.requestBudget.release(slot.frameBytes, slot.kind)
   }
 
@@ -560,7 +558,7 @@ export class Connection {
     else releaseAll(held)
     // Release the memory only after writing the responses. This connection's next request may be waiting for the
     // memory, and its response could otherwise be written first.
-    for (const slot of completed) this.#releaseRequest(slot)
+    for (const slot of completed) this.#releaseBudget(slot)
     if (hangup !== undefined) return this.end(hangup, "fault")
     if (throttleMs > 0 && !this.#ended) this.#throttle(throttleMs)
     if (this.#queueFull && !this.#ended) this.#leaveFullQueue()
@@ -599,6 +597,12 @@ export class Connection {
     })
     if (state === "full") this.#outputFull = true
   }
+}
+
+/** Responses hold no views of request frames, so a frame is released before its response is written. */
+const releaseFrame = (slot: Slot): void => {
+  if (slot.frame !== undefined) bufferPool.release(slot.frame)
+  slot.frame = undefined
 }
 
 const releaseAll = (held: ReadonlyArray<() => void>): void => {

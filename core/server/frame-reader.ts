@@ -5,16 +5,19 @@
  * its own buffer. Between frames, all readers share one buffer, so an idle connection uses no memory. Bytes are copied
  * out of the shared buffer before the next read.
  *
- * A frame's buffer grows with the bytes that actually arrive, so a client that announces 100 MiB and sends ten bytes
- * costs little. For the same reason, `admit` is called only once the first 16 KiB (`serverLimits.requestBytesFirst`) or
- * the whole frame have arrived. If it returns false, the reader stops until `resume`.
+ * A client that announces 100 MiB and sends ten bytes costs little. `admit` is called only once the first 16 KiB
+ * (`serverLimits.requestBytesFirst`) or the whole frame have arrived. If it returns false, the reader stops until
+ * `resume`. A leased frame then gets its full size at once, because pages that are never written cost nothing. Any
+ * other frame grows with the bytes that arrive, because a large allocation would start a garbage collection.
  *
  * Before authentication, a frame may be a bare SASL token of any length. Such a frame is admitted only when it is
  * complete, so that unauthenticated clients hold none of the shared request budget. The reader then stops until
  * `proceed` is called, because the outcome of that frame determines which frames may follow.
  */
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { MiB } from "#core/model/byte-units.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
-import { type FramePool, POOLED_BYTES_MAX } from "./frame-pool.ts"
 import { serverLimits } from "./limits.ts"
 
 interface FrameReaderOptions {
@@ -25,14 +28,14 @@ interface FrameReaderOptions {
    * authentication is required.
    */
   readonly isBeforeLogin?: () => boolean
-  /** The receiver of a frame releases it to this pool. */
-  readonly pool: FramePool
+  /** Returns whether the frame that was just admitted gets its buffer from `bufferPool`. */
+  readonly isLeased: () => boolean
   /**
    * Requests `bytes` of memory for the next frame. `head` has at least its first FRAME_BYTES_MIN bytes, and is valid
    * only during the call. If this returns false, the reader waits for `resume`.
    */
   readonly admit: (bytes: number, head: Buffer) => boolean
-  /** Receives a complete frame without its length prefix. The receiver owns it. */
+  /** Receives a complete frame without its length prefix. The receiver must release it. */
   readonly onFrame: (frame: Buffer) => void
   /** Called if the length prefix is invalid. The reader then stops permanently. */
   readonly onInvalid: (announcedBytes: number) => void
@@ -40,6 +43,9 @@ interface FrameReaderOptions {
 
 /** The smallest frame that can be a request, with an API key, a version and a correlation id. */
 export const FRAME_BYTES_MIN = 8
+/** The first size of a buffer that grows. */
+const GROWING_BYTES_MIN = 2 * MiB
+
 const EMPTY = Buffer.alloc(0)
 /**
  * Reads between frames go into this buffer. Small requests fit into it, and only the start of a large request is copied
@@ -147,6 +153,13 @@ export class FrameReader {
     this.#read()
   }
 
+  /** Stops permanently, and releases an incomplete frame. Nothing may write to the last `nextBuffer` afterwards. */
+  close(): void {
+    this.#state = "dead"
+    bufferPool.release(this.#gathered)
+    this.#gathered = EMPTY
+  }
+
   /**
    * Stops permanently and frees the unconsumed bytes at once. If they were left to the garbage collector, tens of
    * megabytes of them could accumulate. This method must not be called from one of the reader's callbacks.
@@ -194,8 +207,7 @@ export class FrameReader {
     if (this.#rest.length === 0) return false
     const taken = Math.min(this.#rest.length, this.#frameBytes - this.#gatheredBytes)
     this.#grow(this.#gatheredBytes + taken)
-    this.#rest.copy(this.#gathered, this.#gatheredBytes, 0, taken)
-    this.#gatheredBytes += taken
+    this.#gatheredBytes = copyInto(this.#gathered, this.#gatheredBytes, this.#rest.subarray(0, taken))
     this.#rest = this.#rest.length === taken ? EMPTY : this.#rest.subarray(taken)
     if (this.#gatheredBytes < this.#frameBytes) return false
     this.#end(this.#gathered)
@@ -204,8 +216,12 @@ export class FrameReader {
 
   #grow(bytes: number): void {
     if (this.#gathered.length >= bytes) return
-    const wanted = Math.min(this.#frameBytes, Math.max(POOLED_BYTES_MAX, 2 * this.#gathered.length, bytes))
-    const larger = this.#options.pool.take(wanted)
+    if (this.#options.isLeased()) {
+      this.#gathered = bufferPool.lease(this.#frameBytes)
+      return
+    }
+    const wanted = Math.max(GROWING_BYTES_MIN, 2 * this.#gathered.length, bytes)
+    const larger = Buffer.allocUnsafe(Math.min(this.#frameBytes, wanted))
     this.#gathered.copy(larger, 0, 0, this.#gatheredBytes)
     this.#gathered = larger
   }

@@ -85,8 +85,6 @@ export const serverLimits = {
   loginBytesShared: 16 * MiB,
   /** A client whose authentication was rejected has this long to close its side of the connection. */
   lingerMs: 1_000,
-  /** The memory of completed requests that is kept for reuse. */
-  framePoolBytes: 8 * MiB,
   /**
    * How long redirected clients may keep their connections. The agent then tries repeatedly to close each one between
    * two requests.

@@ -5,7 +5,6 @@
 import { type Effect } from "effect"
 import { type TlsSession } from "#core/ports/network.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
-import { type FrameLease } from "./frame-pool.ts"
 import { type ProduceOrder } from "./produce-order.ts"
 import { type SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
 import { type SaslAuthenticate } from "#core/protocol/api/36-sasl-authenticate.ts"
@@ -31,7 +30,10 @@ export interface RequestTraits {
   readonly overlaps: boolean
   /** Whether the responses may be sent in any order. This requires `overlaps`. */
   readonly isUnordered?: boolean
-  /** Whether the requests hold their memory until their records are durable. */
+  /**
+   * Whether the requests carry records, and hold their budget until the records are durable. Only the frames of such
+   * requests are leased (core/model/buffer-pool.ts), so their handler must retain any view that outlives the request.
+   */
   readonly holdsUntilDurable?: boolean
 }
 
@@ -65,8 +67,6 @@ export interface RequestHandles {
    */
   readonly seenSeq: number
   readonly hold: Hold
-  /** The reference count of the request's frame. */
-  readonly lease: FrameLease
   readonly order: ProduceOrder
   /**
    * Keeps the request's share of the budget reserved, even after its response is sent or its connection ends, until the

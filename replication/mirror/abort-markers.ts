@@ -19,6 +19,6 @@ export const abortOpenTransactions = (
   const place = { topicId: topic.topicId, partition, expectedOffset: highWatermark }
   const { batch } = buildCopy(place, abortMarkers(producers, { baseOffset: highWatermark, timestampMs }))
   return Effect.callback((resume) => {
-    buffer.append([batch], { released: () => {}, resolved: ([outcome]) => resume(Effect.succeed(failureOf(outcome!))) })
+    buffer.append([batch], ([outcome]) => resume(Effect.succeed(failureOf(outcome!))))
   })
 }

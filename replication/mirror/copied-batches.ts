@@ -5,6 +5,7 @@
  * Several source batches are written as one unit. Gaps in the source's offsets are preserved. A consumer that fetches
  * an offset inside a gap receives the records after the gap.
  */
+import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
 import { type TransactionStep } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -91,7 +92,15 @@ export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, bat
   }
   const copied = { expectedOffset, transactions }
   return {
-    batch: { topicId, partition, timestampType: "create", batch: batches, summary, copied },
+    batch: {
+      topicId,
+      partition,
+      timestampType: "create",
+      batch: batches,
+      crc: deriveCrcOfBatches(batches),
+      summary,
+      copied
+    },
     nextOffset
   }
 }

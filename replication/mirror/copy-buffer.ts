@@ -22,17 +22,14 @@ export class CopyBuffer implements Appending {
     return this.#turn.withPermit(Effect.map(this.#hasRoom.await, write))
   }
 
-  readonly append: Appending["append"] = (batches, { released, resolved }) => {
+  readonly append: Appending["append"] = (batches, onResolved) => {
     const bytes = batches.reduce((sum, { batch }) => sum + batch.length, 0)
     this.#bytesLeft -= bytes
     if (this.#bytesLeft <= 0) this.#hasRoom.closeUnsafe()
-    this.#buffer.append(batches, {
-      released,
-      resolved: (outcomes) => {
-        this.#bytesLeft += bytes
-        if (this.#bytesLeft > 0) this.#hasRoom.openUnsafe()
-        resolved(outcomes)
-      }
+    this.#buffer.append(batches, (outcomes) => {
+      this.#bytesLeft += bytes
+      if (this.#bytesLeft > 0) this.#hasRoom.openUnsafe()
+      onResolved(outcomes)
     })
   }
 }

@@ -102,17 +102,14 @@ export class PartitionCopier {
     this.#bytesInFlight += bytes
     this.#isIdle.closeUnsafe()
     if (this.#bytesInFlight >= mirrorLimits.mirrorPartitionBytesInFlight) this.#hasRoom.closeUnsafe()
-    this.#buffer.append([batch], {
-      released: () => {},
-      resolved: ([outcome]) => {
-        this.#writesInFlight -= 1
-        this.#bytesInFlight -= bytes
-        const why = failureOf(outcome!)
-        if (why === undefined) onCommitted?.(copy)
-        else this.#failure ??= why
-        if (this.#bytesInFlight < mirrorLimits.mirrorPartitionBytesInFlight) this.#hasRoom.openUnsafe()
-        if (this.#writesInFlight === 0) this.#isIdle.openUnsafe()
-      }
+    this.#buffer.append([batch], ([outcome]) => {
+      this.#writesInFlight -= 1
+      this.#bytesInFlight -= bytes
+      const why = failureOf(outcome!)
+      if (why === undefined) onCommitted?.(copy)
+      else this.#failure ??= why
+      if (this.#bytesInFlight < mirrorLimits.mirrorPartitionBytesInFlight) this.#hasRoom.openUnsafe()
+      if (this.#writesInFlight === 0) this.#isIdle.openUnsafe()
     })
   }
 }

@@ -151,7 +151,7 @@ export const make = Effect.fnUntraced(function* (
 })
 
 const traced = ({ write, read }: SegmentStore["Service"], { span }: Tracing): SegmentStore["Service"] => ({
-  write: (address, chunks, released) => span({ name: "write quorum" }, write(address, chunks, released)),
+  write: (address, chunks) => span({ name: "write quorum" }, write(address, chunks)),
   read: (address, range, isValid) => {
     const attributes = () => ({ "meridian.segment": address.segmentId, "meridian.bytes": range.length })
     return span({ name: "read segment", attributes }, read(address, range, isValid))

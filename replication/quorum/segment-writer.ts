@@ -24,9 +24,11 @@
  * If the caller is interrupted, its copies continue. The segment then becomes an orphan, like any uncommitted segment.
  */
 import { Cause, Clock, Effect, Exit, type Fiber, Latch, Option, type Scope } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type ObjectBody, type ObjectStoreError } from "#core/ports/object-store.ts"
 import {
   QuorumNotReached,
   type SegmentAddress,
@@ -56,7 +58,7 @@ interface WriterOptions {
 
 export const makeWriter = (options: WriterOptions): SegmentStore["Service"]["write"] => {
   const writer: Writer = { ...options, late: new Set() }
-  return (address, chunks, released = () => {}) => write(writer, { address, chunks, released })
+  return (address, chunks) => write(writer, address, chunks)
 }
 
 interface Writer extends WriterOptions {
@@ -80,7 +82,7 @@ interface Copy {
 interface Write {
   readonly address: SegmentAddress
   readonly key: string
-  readonly chunks: ReadonlyArray<Uint8Array>
+  readonly chunks: ObjectBody
   readonly byteLength: number
   readonly needed: number
   copies: ReadonlyArray<Copy>
@@ -91,45 +93,34 @@ interface Write {
   readonly changed: Latch.Latch
   deadline: Fiber.Fiber<void> | undefined
   isOverdue: boolean
-  readonly released: () => void
-  /** The number of running PUTs, which all read the chunks. */
-  readers: number
-  /**
-   * True if a PUT was interrupted. Its store may still be reading the chunks, and the writer cannot tell when it stops.
-   */
-  isReadUnseen: boolean
-  isReleased: boolean
 }
 
 const write = Effect.fnUntraced(function* (
   writer: Writer,
-  segment: Pick<Write, "address" | "chunks" | "released">
+  address: SegmentAddress,
+  chunks: ObjectBody
 ): Effect.fn.Return<SegmentWritten, QuorumNotReached> {
-  const { address, chunks } = segment
   const { counters } = writer
   counters.writesStarted++
   const set = writer.sets.get(address.bucketSet)
   if (set === undefined) {
     counters.writesFailed++
-    segment.released()
     const failures = [`bucket set ${address.bucketSet} is not in the topology`]
     return yield* new QuorumNotReached({ segmentId: address.segmentId, needed: 1, acked: [], failures })
   }
   const clock = yield* Clock.Clock
   const work: Write = {
-    ...segment,
+    address,
+    chunks,
     key: segmentKey(address),
-    byteLength: chunks.reduce((bytes, chunk) => bytes + chunk.length, 0),
+    byteLength: bytesOf(chunks),
     needed: set.declared.writes,
     copies: [],
     phase: "open",
     result: undefined,
     changed: Latch.makeUnsafe(false),
     deadline: undefined,
-    isOverdue: false,
-    readers: 0,
-    isReadUnseen: false,
-    isReleased: false
+    isOverdue: false
   }
   planCopies(writer, work, set, monotonicMsOf(clock))
   failIfUnreachable(writer, work)
@@ -206,17 +197,21 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     copy.status = "running"
     copy.startedAtMs = monotonicMsOf(clock)
     copy.state.unfinishedPuts++
-    work.readers++
     notePut(copy.state, { event: { kind: "started" } }, copy.startedAtMs)
   }
   for (const copy of starting) {
     const { bucket, counters } = copy.state
+    // The copy may outlive the caller's reference, and retries read the chunks again.
+    const release = bufferPool.hold(work.chunks)
     const put = within(bucket, work.key, "put", limits.putStuckMs, putCopy({ store: bucket.store, ...work, counters }))
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
     // This is an observer and not a finalizer, because an observer is called even if the scope is already closed and
     // the effect never starts.
-    fiber.addObserver((exit) => endCopy(writer, copy, exit, clock))
+    fiber.addObserver((exit) => {
+      release()
+      endCopy(writer, copy, exit, clock)
+    })
     // The write may have failed while this copy was being started.
     if (hasWriteFailed(copy)) fiber.interruptUnsafe()
   }
@@ -248,23 +243,6 @@ const endCopy = (writer: Writer, copy: Copy, exit: Exit.Exit<void, ObjectStoreEr
     state.counters.putLateAcks++
   }
   if (!hasPendingCopies(copy.write)) copy.write.deadline?.interruptUnsafe()
-  endReading(copy.write, exit)
-}
-
-const endReading = (work: Write, exit: Exit.Exit<void, ObjectStoreError>): void => {
-  work.readers--
-  // A timeout also interrupts the PUT.
-  const timedOut =
-    Exit.isFailure(exit) && Option.getOrUndefined(Cause.findErrorOption(exit.cause))?.reason === "TimedOut"
-  if (timedOut || (Exit.isFailure(exit) && Cause.hasInterrupts(exit.cause))) work.isReadUnseen = true
-  releaseIfUnread(work)
-}
-
-/** Releases the chunks for reuse once the last PUT has finished and no other can start. */
-const releaseIfUnread = (work: Write): void => {
-  if (work.readers > 0 || work.phase === "open" || work.isReadUnseen || work.isReleased) return
-  work.isReleased = true
-  work.released()
 }
 
 const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void => {
@@ -359,7 +337,6 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
   for (const copy of work.copies) {
     if (!work.isOverdue || copy.state.bucket.store.interruptFrees === true) copy.fiber?.interruptUnsafe()
   }
-  releaseIfUnread(work)
 }
 
 /**

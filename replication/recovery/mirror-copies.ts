@@ -186,6 +186,6 @@ const commitBatch = Effect.fnUntraced(function* (parts: CopyParts, batch: Segmen
   builder.add(batch)
   const address = { segmentId: entropy.uuid(), createdAtMs: state.timeMs, bucketSet: QUORUM_SET }
   const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
-  const ackedBuckets = yield* makeDurable(parts, { address, bytes: Buffer.concat(chunks), validBuckets: [] })
+  const ackedBuckets = yield* makeDurable(parts, { address, bytes: chunks[0], validBuckets: [] })
   yield* recovery.commit({ kind: "commit-segment", ...address, ackedBuckets, segmentBytes, blockOffsets, runs })
 })

@@ -41,7 +41,6 @@ const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   blockBytes: [100, 2_000],
   lateCopyBytes: [500, 20_000],
   requestsInFlightPerConnection: [1, 2],
-  framePoolBytes: [0],
   blockReadsInFlight: [1, 2],
   peerBlockBytesMax: [300],
   peerBlockRunsMax: [1],

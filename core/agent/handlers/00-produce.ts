@@ -15,6 +15,7 @@
  * The request's timeout_ms is ignored, because writing and committing have their own timeouts.
  */
 import { Clock, Effect } from "effect"
+import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type TransactionRole } from "#core/log/format/transaction.ts"
@@ -147,6 +148,7 @@ const check = (
       partition: state.partition,
       timestampType: config.timestampType,
       batch: result.batch,
+      crc: deriveCrcOfBatches(result.batch),
       // The summary is a separate object, because it outlives the request's bytes.
       summary: {
         offsetCount: result.offsetCount,
@@ -306,29 +308,24 @@ const toPartitionResponse = (
 const appendAll = (
   services: AgentServices,
   accepted: ReadonlyArray<Accepted>,
-  { lease, takeBudget, order, apiVersion }: RequestContext
+  { park, takeBudget, order, apiVersion }: RequestContext
 ): Effect.Effect<void> => {
   if (accepted.length === 0) {
     order.leave()
     return Effect.void
   }
   return Effect.callback((resume) => {
-    // The batches are views of the request's frame. A slow PUT to one bucket may still read them long after the
-    // response is sent, so the frame is retained. The batches count against the request budget until their outcome is
-    // known, even if the client has disconnected.
-    lease.retain()
+    // The batches count against the request budget until their outcome is known, even if the client has disconnected.
     const releaseBudget = takeBudget()
-    services.buffer.append(accepted, {
-      released: () => lease.release(),
-      resolved: (outcomes) => {
-        releaseBudget()
-        for (let index = 0; index < accepted.length; index++) {
-          const each = accepted[index]!
-          each.partitionResponses[each.slot] = toPartitionResponse(services, each, outcomes[index]!, apiVersion)
-        }
-        resume(Effect.void)
+    services.buffer.append(accepted, (outcomes) => {
+      releaseBudget()
+      for (let index = 0; index < accepted.length; index++) {
+        const each = accepted[index]!
+        each.partitionResponses[each.slot] = toPartitionResponse(services, each, outcomes[index]!, apiVersion)
       }
+      resume(Effect.void)
     })
+    park()
     order.leave()
   })
 }

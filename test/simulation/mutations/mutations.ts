@@ -143,12 +143,12 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   },
   {
     name: "memory-used-again-too-early",
-    doc: "a request's memory is lent again while a slow bucket still reads it",
+    doc: "a request's memory is leased again before the open segment has copied its batches",
     edits: [
       {
-        file: SEGMENT_WRITER,
-        find: '  if (work.readers > 0 || work.phase === "open"',
-        replace: '  if (work.phase === "open"'
+        file: SEGMENT_BUFFER,
+        find: "    bufferPool.retain(batch.batch)\n    state.current.retained.push(batch.batch)\n",
+        replace: ""
       }
     ],
     scenario: "buckets",
@@ -368,7 +368,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "budget-not-released",
     doc: "the memory of a produce request stays reserved",
-    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "        releaseBudget()\n", replace: "" }],
+    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "      releaseBudget()\n", replace: "" }],
     scenario: "calm",
     caughtBy: ["bounded"]
   },

@@ -5,7 +5,6 @@ import { TestClock } from "effect/testing"
 import { agentLimits } from "#core/agent/limits.ts"
 import { redirectClientsWhenUnadvertised } from "#core/agent/redirect-clients.ts"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { fetchFrame, makeFetchAgent, partitionsAt } from "../fetch/fetch-agent.ts"
@@ -16,7 +15,7 @@ const startListener = Effect.gen(function* () {
   const requestBudget = new RequestBudget(1_000_000)
   const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 600_000, requestBudget, counters })
   const { dispatcher } = makeFetchAgent(1)
-  const policy = { framePool: new FramePool(), frameBytesMax: 1_000, requestsInFlightMax: 1, dispatcher }
+  const policy = { frameBytesMax: 1_000, requestsInFlightMax: 1, dispatcher }
   const connect = () => {
     const transport = new MemoryTransport()
     set.accept(transport, policy)

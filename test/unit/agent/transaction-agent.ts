@@ -43,7 +43,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
   }
   const buffer: SegmentBuffer["Service"] = {
     refuse: () => {},
-    append: (batches, { resolved }) => {
+    append: (batches, resolved) => {
       const runs = batches.map(({ summary, partition }) => runOf([summary], { partition }))
       submitted.push("commit-segment")
       const [result] = settle(state, [commitOf(state.seq, runs)])
@@ -86,7 +86,6 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
       peer: "127.0.0.1:50000",
       principal: "User:app",
       order: new ProduceOrder(undefined),
-      lease: { retain: () => {}, release: () => {} },
       takeBudget: () => () => {},
       park: () => {}
     } as unknown as RequestContext

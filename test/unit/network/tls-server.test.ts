@@ -15,7 +15,6 @@ import { subjectPrincipals } from "#core/agent/listener-tls.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { Network } from "#core/ports/network.ts"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { TlsHandshakes } from "#core/server/tls-handshakes.ts"
@@ -46,7 +45,6 @@ const listen = Effect.fnUntraced(function* ({ rules = "DEFAULT", ...settings } =
       }
     },
     principalOfSubject: subjectPrincipals({ ...defaultSettings, sslPrincipalMappingRules: rules }),
-    framePool: new FramePool(),
     frameBytesMax: 1 << 23,
     requestsInFlightMax: 2,
     onEnd: () => seen.ended++

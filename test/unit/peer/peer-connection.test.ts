@@ -8,7 +8,6 @@ import { Clock, Effect, Exit, Fiber, Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
 import { makeDispatcher } from "#core/server/dispatcher.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { buildApiVersionsResponse } from "#core/agent/handlers/18-api-versions.ts"
 import { advertisedVersions } from "#core/agent/kafka-dispatcher.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
@@ -176,7 +175,6 @@ const listenAsKafka = Effect.gen(function* () {
   })
   const policy = {
     dispatcher,
-    framePool: new FramePool(),
     frameBytesMax: 10_000,
     requestsInFlightMax: 10
   }

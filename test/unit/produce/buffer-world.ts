@@ -33,7 +33,6 @@ export const pending = (
 export interface Write {
   readonly segmentId: string
   readonly bytes: number
-  readonly released: () => void
   readonly done: Deferred.Deferred<SegmentWritten, QuorumNotReached>
 }
 export interface Commit {
@@ -58,11 +57,11 @@ export const setUp = (options: SetUp) =>
     let ids = 0
     let nextOffset = 0
     const store = Layer.succeed(SegmentStore, {
-      write: (address, chunks, released) =>
+      write: (address, chunks) =>
         Effect.suspend(() => {
           const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
           const done = Deferred.makeUnsafe<SegmentWritten, QuorumNotReached>()
-          writes.push({ segmentId: address.segmentId, bytes, done, released: released! })
+          writes.push({ segmentId: address.segmentId, bytes, done })
           return Deferred.await(done)
         }),
       read: () => Effect.die("not read")
@@ -108,11 +107,8 @@ export const setUp = (options: SetUp) =>
       (context) => context.mapUnsafe.get(SegmentBuffer.key) as SegmentBuffer["Service"]
     )
     const append = (...batches: ReadonlyArray<SegmentBatch>) => {
-      const outcome: { value?: ReadonlyArray<BatchOutcome>; isReleased: boolean } = { isReleased: false }
-      buffer.append(batches, {
-        resolved: (outcomes) => (outcome.value = outcomes),
-        released: () => (outcome.isReleased = true)
-      })
+      const outcome: { value?: ReadonlyArray<BatchOutcome> } = {}
+      buffer.append(batches, (outcomes) => (outcome.value = outcomes))
       return outcome
     }
     /** Lets everything run that can run without time passing. */

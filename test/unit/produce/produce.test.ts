@@ -42,7 +42,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
       producerAdmission: new ProducerAdmission(state, () => 0),
       traffic: new TopicTraffic(1, () => true),
       buffer: {
-        append: (pending: ReadonlyArray<SegmentBatch>, { resolved }: { resolved: (outcomes: unknown) => void }) => {
+        append: (pending: ReadonlyArray<SegmentBatch>, resolved: (outcomes: unknown) => void) => {
           kept.push(...pending)
           resolved(pending.map(() => ({ result: "accepted", baseOffset: 0, appendTimeMs: -1 })))
         },
@@ -51,7 +51,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
     } as unknown as AgentServices
     const context = {
       apiVersion: 9,
-      lease: { retain: () => {} },
+      park: () => {},
       takeBudget: () => () => {},
       order: { isFirst: true, leave: () => {} }
     } as unknown as RequestContext

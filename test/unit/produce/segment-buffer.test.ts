@@ -3,6 +3,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Logger } from "effect"
 import { TestClock } from "effect/testing"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { QuorumNotReached } from "#core/ports/segment-store.ts"
@@ -299,7 +300,6 @@ describe("SegmentBuffer", () => {
       const mixed = append(pending(0, "create", 7, 1), pending(0, "create", 8, 0))
       const late = append(pending(0, "create", 7, 2))
       assert.instanceOf(late.value![0], CommitLogError)
-      assert.isTrue(late.isReleased)
       yield* settle
       yield* written(1)
       yield* settle
@@ -438,35 +438,48 @@ describe("SegmentBuffer", () => {
         [["create"], ["append", "create"]]
       )
       assert.strictEqual(outcome.value!.length, 3)
-      writes[0]!.released()
-      assert.isFalse(outcome.isReleased, "another segment still reads its bytes")
-      writes[1]!.released()
-      assert.isTrue(outcome.isReleased)
     })
   )
+})
 
-  it.effect("keeps a segment's bytes until the read cache has copied them, even if all PUTs end first", () =>
+describe("leased batches", () => {
+  const PAGE_BYTES = 4_096
+  /** Returns a batch in a frame of three pages, and a function that reports the pages that were leased since. */
+  const leaseBatch = () => {
+    const before = bufferPool.counters.leasedBytes
+    const frame = bufferPool.lease(3 * PAGE_BYTES)
+    const batch = { ...pending(0), batch: frame.subarray(0, BATCH.copy(frame)) }
+    return { frame, batch, leasedPages: () => (bufferPool.counters.leasedBytes - before) / PAGE_BYTES }
+  }
+
+  it.effect.each(["written", "failed"])("are released by sealing, and their segment when it is %s", (outcome) =>
     Effect.gen(function* () {
       const { append, writes, kept, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const outcome = append(pending(0))
+      const { frame, batch, leasedPages } = leaseBatch()
+      append(batch)
+      bufferPool.release(frame)
+      assert.strictEqual(leasedPages(), 3)
       yield* settle
-      writes[0]!.released()
-      assert.isFalse(outcome.isReleased)
-      yield* written(0)
+      assert.strictEqual(leasedPages(), 1)
+      yield* outcome === "written" ? written(0) : Deferred.fail(writes[0]!.done, quorumNotReached(writes[0]!))
       yield* settle
-      assert.deepStrictEqual([kept, outcome.isReleased], [[writes[0]!.segmentId], true])
+      assert.deepStrictEqual([leasedPages(), kept.length], [0, outcome === "written" ? 1 : 0])
     })
   )
 
-  it.effect("releases the bytes of a segment that missed its quorum, and does not cache it", () =>
+  it.effect("are released when the agent stops, whether their segment is open or being written", () =>
     Effect.gen(function* () {
-      const { append, writes, kept, settle } = yield* setUp({ flushIntervalMs: 0 })
-      const outcome = append(pending(0))
-      yield* settle
-      writes[0]!.released()
-      yield* Deferred.fail(writes[0]!.done, new QuorumNotReached({ segmentId: "", needed: 2, acked: [], failures: [] }))
-      yield* settle
-      assert.deepStrictEqual([kept, outcome.isReleased], [[], true])
+      const { frame, batch, leasedPages } = leaseBatch()
+      const appendTwice = Effect.gen(function* () {
+        const { append, settle } = yield* setUp({})
+        append(batch)
+        yield* settle
+        append(batch)
+        bufferPool.release(frame)
+        assert.strictEqual(leasedPages(), 4)
+      })
+      yield* Effect.scoped(appendTwice)
+      assert.strictEqual(leasedPages(), 0)
     })
   )
 })

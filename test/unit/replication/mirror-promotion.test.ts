@@ -30,7 +30,7 @@ describe("open transactions of a copy", () => {
       const state = withOpenTransactions()
       const partition = state.topicById(TOPIC).partitions[0]
       const written = []
-      const append = ([batch], { resolved }) => {
+      const append = ([batch], resolved) => {
         written.push(batch.batch)
         const { offsetCount, ...summary } = batch.summary
         const run = runOf([batchOf({ offsetCount, ...summary })], { copied: batch.copied })

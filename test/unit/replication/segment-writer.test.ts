@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Cause, Clock, Effect, Exit, Fiber, Option, Result } from "effect"
 import { TestClock } from "effect/testing"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import * as memory from "#backends/object/memory.ts"
 import { limits } from "#core/model/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
@@ -116,70 +117,19 @@ describe("a write to three regions", () => {
     )
   }
 
-  it.effect("releases the chunks when the last copy has ended, once, and never while one may still read them", () =>
+  it.effect.each(["slow", "hang"] as const)("retains leased chunks until the last copy has ended (%s)", (third) =>
     Effect.gen(function* () {
-      for (const [third, isReleased] of [
-        ["ok", true],
-        ["slow", true],
-        ["full", true],
-        ["lost", true],
-        ["hang", false]
-      ] as const) {
-        const world = yield* makeWorld()
-        world.buckets.forEach((each, index) => setMode(each, index === 2 ? third : "ok", index))
-        let releases = 0
-        yield* timed(world.store.write(yield* makeAddress, CHUNKS, () => releases++))
-        assert.strictEqual(releases, isReleased ? 1 : 0, third)
-      }
       const world = yield* makeWorld()
-      world.buckets.forEach((each, index) => setMode(each, index === 2 ? "slow" : "ok", index))
-      let releases = 0
-      const writing = yield* Effect.forkChild(world.store.write(yield* makeAddress, CHUNKS, () => releases++))
+      world.buckets.forEach((each, index) => setMode(each, index === 2 ? third : "ok", index))
+      const before = bufferPool.counters.leasedBytes
+      const body = bufferPool.lease(10).fill(1)
+      const writing = yield* Effect.forkChild(world.store.write(yield* makeAddress, [body]))
       yield* TestClock.adjust(20)
       assert.isTrue(Exit.isSuccess(yield* Fiber.await(writing)))
-      assert.strictEqual(releases, 0, "the third copy is still being written")
-      yield* TestClock.adjust(2_000)
-      assert.strictEqual(releases, 1)
-    })
-  )
-
-  it.effect("releases the chunks where it fails before any copy was begun", () =>
-    Effect.gen(function* () {
-      const world = yield* makeWorld()
-      let releases = 0
-      const released = (): void => void releases++
-      const unknownSet = { ...(yield* makeAddress), bucketSet: "local" }
-      yield* Effect.flip(world.store.write(unknownSet, CHUNKS, released))
-      assert.strictEqual(releases, 1)
-      for (const each of world.buckets.slice(1)) setMode(each, "hang", 0)
-      for (let index = 0; index < limits.putsInFlightPerBucket; index++) {
-        const address = yield* makeAddress
-        yield* Effect.forkChild(Effect.exit(world.store.write(address, CHUNKS)), { startImmediately: true })
-      }
-      yield* Effect.flip(world.store.write(yield* makeAddress, CHUNKS, released))
-      assert.strictEqual(releases, 2)
-    })
-  )
-
-  it.effect("releases the chunks where its caller went before a suspended bucket was called in", () =>
-    Effect.gen(function* () {
-      const world = yield* makeWorld()
-      const [, second, third] = world.buckets
-      second!.plan.add({ operation: "put", fault: { kind: "storage-full" } })
-      for (let index = 0; index < 3; index++) yield* timed(world.store.write(yield* makeAddress, CHUNKS), 10)
-      assert.strictEqual(world.status.buckets()[1]!.writes, "suspended")
-      third!.plan.add({ operation: "put", fault: { kind: "delay", ms: 50 } })
-      third!.plan.add({ operation: "put", fault: { kind: "storage-full" } })
-      let releases = 0
-      const address = yield* makeAddress
-      const writing = yield* Effect.forkChild(
-        world.store.write(address, CHUNKS, () => releases++),
-        { startImmediately: true }
-      )
-      yield* Fiber.interrupt(writing)
-      yield* TestClock.adjust(limits.putTimeoutMs)
-      assert.strictEqual(releases, 1)
-      assert.strictEqual(world.status.counters.writesFailed, 1)
+      bufferPool.release(body)
+      assert.deepStrictEqual(body, Buffer.alloc(10, 1), "the third copy is still being written")
+      yield* TestClock.adjust(limits.putStuckMs)
+      assert.strictEqual(bufferPool.counters.leasedBytes, before)
     })
   )
 

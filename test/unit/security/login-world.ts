@@ -20,7 +20,6 @@ import { plainServer } from "#core/security/sasl/plain-server.ts"
 import { scramServer } from "#core/security/sasl/scram-server.ts"
 import { Connection } from "#core/server/connection.ts"
 import { makeDispatcher } from "#core/server/dispatcher.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { SaslSession } from "#core/server/sasl-session.ts"
 import { LogCollector } from "../../log-collector.ts"
@@ -112,7 +111,6 @@ export const loginWorld = ({ sessionMsMax = 0, admitPrincipal, barrier = Effect.
   const shared = {
     dispatcher: makeDispatcher({ served, counters, clock }),
     requestBudget: new RequestBudget(1_000_000),
-    framePool: new FramePool(),
     frameBytesMax: 100_000,
     requestsInFlightMax: 64,
     beginLogin: (connection) => new SaslSession(options, connection),

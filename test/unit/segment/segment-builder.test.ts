@@ -4,6 +4,7 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
+import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
 import { limits } from "#core/model/limits.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -102,15 +103,6 @@ describe("refusals", () => {
 })
 
 describe("a sealed segment", () => {
-  it("holds the given buffers themselves, not copies", () => {
-    const builder = new SegmentBuilder()
-    const batches = [3, 1, 2].map((partition) => made({ partition }))
-    for (const batch of batches) builder.add(batch)
-    const { chunks } = builder.seal(IDENTITY)
-    assert.deepStrictEqual(chunks.slice(1, -1), [batches[1]!.batch, batches[2]!.batch, batches[0]!.batch])
-    assert.strictEqual(chunks[1], batches[1]!.batch)
-  })
-
   it("has checksums of the bytes as they were added", () => {
     const builder = new SegmentBuilder()
     const batch = made()
@@ -155,11 +147,12 @@ describe("a sealed segment", () => {
     const builder = new SegmentBuilder()
     // Runs in reverse order: the builder has to sort them.
     for (const run of decoded.index.runs.toReversed()) {
+      assert.strictEqual(deriveCrcOfBatches(golden.subarray(run.byteOffset, run.byteOffset + run.byteLength)), run.crc)
       batchHeader.walkBatches(golden.subarray(run.byteOffset, run.byteOffset + run.byteLength), (at, length) => {
         const batch = golden.subarray(run.byteOffset + at, run.byteOffset + at + length)
         const offsetCount = batchHeader.lastOffsetDelta(batch, 0) + 1
         const summary = { ...made().summary, offsetCount, maxTimestampMs: batchHeader.maxTimestamp(batch, 0) }
-        builder.add({ ...run, batch, summary })
+        builder.add({ ...run, batch, crc: deriveCrcOfBatches(batch), summary })
       })
     }
     const { index } = decoded
@@ -189,7 +182,8 @@ describe("random segments agree with a plain model", () => {
             producerEpoch: 0,
             baseSequence: number
           }
-          return made({ topicId: topicId(partition % 7), partition, batch: bytes, summary })
+          const known = number % 2 === 0 ? { crc: crc32c(bytes) } : {}
+          return made({ topicId: topicId(partition % 7), partition, batch: bytes, summary, ...known })
         })
         const builder = new SegmentBuilder()
         for (const [ticket, batch] of added.entries()) assert.strictEqual(builder.add(batch), ticket)
@@ -200,6 +194,7 @@ describe("random segments agree with a plain model", () => {
         const sealed = builder.seal(IDENTITY)
         const { object, index } = indexOf(sealed)
         assert.strictEqual(object.length, sealed.segmentBytes)
+        assert.strictEqual(sealed.chunks.crc32c, crc32c(object))
         assert.deepStrictEqual([index.segmentId, index.createdAtMs], [IDENTITY.segmentId, IDENTITY.createdAtMs])
         const order = added.toSorted((a, b) =>
           a.topicId === b.topicId ? a.partition - b.partition : a.topicId < b.topicId ? -1 : 1

@@ -3,7 +3,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { LogCollector } from "../../log-collector.ts"
@@ -21,7 +20,6 @@ describe("a connection set", () => {
         counters
       })
       const policy = {
-        framePool: new FramePool(),
         frameBytesMax: 100,
         requestsInFlightMax: 1,
         dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
@@ -53,7 +51,7 @@ describe("a connection set", () => {
       const dispatcher = { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
       const misbehave = (peer: string): void => {
         const transport = Object.assign(new MemoryTransport(), { peer })
-        set.accept(transport, { framePool: new FramePool(), frameBytesMax: 100, requestsInFlightMax: 1, dispatcher })
+        set.accept(transport, { frameBytesMax: 100, requestsInFlightMax: 1, dispatcher })
         transport.receive(framed(Buffer.alloc(101)))
       }
       for (let port = 1; port <= 500; port++) misbehave(`10.0.0.1:${port}`)
@@ -80,7 +78,6 @@ describe("a connection set", () => {
       const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
       let ended = 0
       const policy = {
-        framePool: new FramePool(),
         frameBytesMax: 100,
         requestsInFlightMax: 1,
         dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never },
@@ -108,7 +105,6 @@ describe("a connection set", () => {
       const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
       let ended = 0
       const policy = {
-        framePool: new FramePool(),
         frameBytesMax: 100,
         requestsInFlightMax: 1,
         dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never },
@@ -135,7 +131,6 @@ describe("a connection set", () => {
         counters
       })
       const policy = {
-        framePool: new FramePool(),
         frameBytesMax: 100,
         requestsInFlightMax: 1,
         dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
@@ -158,7 +153,6 @@ describe("a connection set", () => {
       const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
       const slowClient = new MemoryTransport()
       set.accept(slowClient, {
-        framePool: new FramePool(),
         frameBytesMax: 50_000,
         requestsInFlightMax: 1,
         dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
@@ -181,7 +175,7 @@ describe("a connection set", () => {
       const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
       const patient = new MemoryTransport()
       const { dispatcher } = makeFetchAgent(1)
-      set.accept(patient, { framePool: new FramePool(), frameBytesMax: 1_000, requestsInFlightMax: 1, dispatcher })
+      set.accept(patient, { frameBytesMax: 1_000, requestsInFlightMax: 1, dispatcher })
       patient.receive(framed(frame))
       yield* TestClock.adjust(5_000)
       assert.lengthOf(patient.written, 0, "nobody waits")
@@ -201,7 +195,7 @@ describe("a connection set", () => {
         traitsOf: (head: Buffer) => ({ overlaps: true, holdsUntilDurable: head[1] === 0 }),
         dispatch: () => Effect.never
       }
-      const policy = { framePool: new FramePool(), frameBytesMax: 100, requestsInFlightMax: 2, dispatcher }
+      const policy = { frameBytesMax: 100, requestsInFlightMax: 2, dispatcher }
       const [producer, member] = [new MemoryTransport(), new MemoryTransport()]
       for (const transport of [producer, member]) set.accept(transport, policy)
       producer.receive(framed(Buffer.alloc(8, 0)))

@@ -6,7 +6,6 @@ import { Effect } from "effect"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { Connection } from "#core/server/connection.ts"
 import { type ResponseFrame, type Hangup } from "#core/server/request.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
 
 export const OVERLAPS = 0
@@ -34,7 +33,6 @@ export const setUp = (budgetBytes = 1_000_000, frameBytesMax = 1_000) => {
   let pauses = 0
   const connection = new Connection(transport, "local", {
     requestBudget: budget,
-    framePool: new FramePool(),
     frameBytesMax,
     requestsInFlightMax: IN_FLIGHT_MAX,
     unorderedRequestsMax: UNORDERED_MAX,

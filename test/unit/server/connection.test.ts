@@ -1,10 +1,18 @@
 // Goal: order, overlap and bounds of one connection. Method: connection-world.ts.
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { Connection } from "#core/server/connection.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
-import { ALONE, IN_FLIGHT_MAX, UNORDERED, UNORDERED_MAX, OVERLAPS, setUp } from "./connection-world.ts"
+import {
+  ALONE,
+  HOLDS_UNTIL_DURABLE,
+  IN_FLIGHT_MAX,
+  UNORDERED,
+  UNORDERED_MAX,
+  OVERLAPS,
+  setUp
+} from "./connection-world.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
 
 describe("Connection", () => {
@@ -21,6 +29,30 @@ describe("Connection", () => {
     await answer("a")
     assert.strictEqual(written(), "abc", "one write for all that can go")
     assert.strictEqual(budget.heldBytes, 0)
+  })
+
+  it("releases the leased frames of running, parked, queued and incomplete requests when it ends", async () => {
+    const before = bufferPool.counters.leasedBytes
+    const leasedPages = () => (bufferPool.counters.leasedBytes - before) / 4_096
+    const { send, answer, parks, transport } = setUp(1_000_000, 30_000)
+    for (const name of ["done", "parked", "runs"]) send(HOLDS_UNTIL_DURABLE, name)
+    send(ALONE, "other")
+    send(HOLDS_UNTIL_DURABLE, "queued")
+    transport.receive(framed(Buffer.alloc(6 * 4_096, Buffer.of(0, HOLDS_UNTIL_DURABLE))).subarray(0, -1))
+    assert.strictEqual(leasedPages(), 4 + 6)
+    await answer("done")
+    parks.get("parked")!()
+    assert.strictEqual(leasedPages(), 2 + 6)
+    transport.hangUp()
+    assert.strictEqual(leasedPages(), 0)
+  })
+
+  it("gives no turn to the produce requests behind a request that closes the connection", () => {
+    const { send, finish, turns, ends } = setUp()
+    send(OVERLAPS, "a")
+    send(OVERLAPS, "b")
+    finish.get("a")!({ hangup: "a thread was lost" })
+    assert.deepStrictEqual([turns, ends], [["a"], ["fault: a thread was lost"]])
   })
 
   it("starts another kind of request only when everything before it is answered", async () => {
@@ -338,7 +370,6 @@ describe("Connection", () => {
     const ends: Array<string> = []
     new Connection(transport, "local", {
       requestBudget: new RequestBudget(400),
-      framePool: new FramePool(),
       frameBytesMax: 100,
       requestsInFlightMax: IN_FLIGHT_MAX,
       fork: (effect) => Effect.runFork(effect),

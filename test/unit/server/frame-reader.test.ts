@@ -1,7 +1,7 @@
 // Goal: any cutting of a stream into chunks gives the same frames, within the memory that was admitted.
 // Method: seeded random frames and cuts, compared with the frames that went in; bounds and refusals one by one.
 import { assert, describe, it } from "vitest"
-import { FramePool } from "#core/server/frame-pool.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { serverLimits } from "#core/server/limits.ts"
 
@@ -16,12 +16,12 @@ const framed = (body: Buffer) => {
   return Buffer.concat([prefix, body])
 }
 
-const collect = (options: { admit?: (bytes: number) => boolean; frameBytesMax?: number } = {}) => {
+const collect = (options: { admit?: (bytes: number) => boolean; frameBytesMax?: number; isLeased?: boolean } = {}) => {
   const frames: Array<Buffer> = []
   const invalid: Array<number> = []
   const reader = new FrameReader({
     frameBytesMax: options.frameBytesMax ?? 10_000_000,
-    pool: new FramePool(),
+    isLeased: () => options.isLeased ?? false,
     admit: options.admit ?? (() => true),
     onFrame: (frame) => frames.push(frame),
     onInvalid: (bytes) => invalid.push(bytes)
@@ -84,6 +84,18 @@ describe("FrameReader", () => {
     reader.received(room.length)
     assert.strictEqual(frames[0]!.buffer, room.buffer)
     assert.isTrue(frames[0]!.equals(body))
+  })
+
+  it("leases a large frame once, at its full size, and releases it if the stream ends before the frame does", () => {
+    const before = bufferPool.counters.leasedBytes
+    const { reader } = collect({ isLeased: true })
+    const start = Buffer.alloc(4 + serverLimits.requestBytesFirst)
+    start.writeInt32BE(2 ** 23)
+    reader.push(start)
+    assert.strictEqual(reader.nextBuffer().length, 2 ** 23 - serverLimits.requestBytesFirst)
+    assert.strictEqual(bufferPool.counters.leasedBytes - before, 2 ** 23)
+    reader.close()
+    assert.strictEqual(bufferPool.counters.leasedBytes, before)
   })
 
   it("keeps no view of memory that it shares with other readers", () => {

@@ -2,7 +2,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, FiberSet } from "effect"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
-import { FramePool } from "#core/server/frame-pool.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { NewcomerTurns } from "#core/server/newcomer-turns.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
@@ -55,7 +54,7 @@ describe("the first requests of clients that come with many others", () => {
         return Effect.succeed({ chunks: [] })
       }
       const dispatcher = { traitsOf: () => ({ overlaps: true }), dispatch }
-      const policy = { framePool: new FramePool(), frameBytesMax: 100, requestsInFlightMax: 5, dispatcher }
+      const policy = { frameBytesMax: 100, requestsInFlightMax: 5, dispatcher }
       const transports = Array.from({ length: serverLimits.connectionsAtOnce + 10 }, () => new MemoryTransport())
       for (const transport of transports) set.accept(transport, policy)
       yield* TestClock.adjust(1_000)
