@@ -1,6 +1,8 @@
 /** Makes accepted sockets, with or without TLS, read directly into buffers that their owner provides. */
 import * as net from "node:net"
-import { type AcceptedTransport, type ByteSink } from "#core/ports/network.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
+import type { AcceptedTransport, ByteSink } from "#core/ports/network.ts"
 import { makeBaseTransport } from "./socket-transport.ts"
 
 /**
@@ -12,18 +14,23 @@ const BEFORE_SINK = Buffer.allocUnsafeSlow(64 * 1024)
 /**
  * Directs the reads of one socket to its sink, which provides the buffers. Until a sink is set, the socket stays
  * paused, except during a `peek`.
+ *
+ * Node requests a buffer after each read, and keeps it for the next one. A TLS socket writes to that buffer even after
+ * it has been paused or destroyed. The buffer is therefore retained until Node has another one, or the socket has closed.
  */
 export class SinkReads {
   #sink: ByteSink | undefined
   #onFirst: ((first: Buffer) => void) | undefined
   #peeked: Buffer | undefined
+  #isStopped = false
+  #bufferInUse: Buffer = BEFORE_SINK
 
   /** The value for the `onread` option of a Node socket. */
   readonly onread = {
-    buffer: (): Buffer => this.#sink?.nextBuffer() ?? BEFORE_SINK,
+    buffer: (): Buffer => this.#use(this.#sink?.nextBuffer() ?? BEFORE_SINK),
     callback: (bytes: number, memory: Buffer): boolean => {
       if (memory === BEFORE_SINK) this.push(memory.subarray(0, bytes))
-      else this.#sink!.received(bytes)
+      else this.#sink?.received(bytes)
       return true
     }
   }
@@ -42,18 +49,37 @@ export class SinkReads {
     this.#peeked = undefined
   }
 
+  /** Discards all further bytes. The sink is not called again, so its owner may release its buffers. */
+  stop(): void {
+    this.#isStopped = true
+    this.#sink = undefined
+  }
+
+  /** Must be called when the socket has closed. */
+  close(): void {
+    this.stop()
+    this.#use(BEFORE_SINK)
+  }
+
   /** Copies a chunk to the sink. It is used for bytes that were not read directly into the sink's buffer. */
   push(chunk: Buffer): void {
-    const sink = this.#sink
-    if (sink === undefined) {
+    if (this.#sink === undefined && !this.#isStopped) {
       this.#peeked = Buffer.from(chunk)
       return this.#onFirst?.(this.#peeked)
     }
-    for (let at = 0; at < chunk.length;) {
-      const bytes = chunk.copy(sink.nextBuffer(), 0, at)
-      sink.received(bytes)
+    for (let at = 0; at < chunk.length && this.#sink !== undefined;) {
+      const buffer = this.#sink.nextBuffer()
+      const bytes = copyInto(buffer, 0, chunk.subarray(at, at + buffer.length))
+      this.#sink.received(bytes)
       at += bytes
     }
+  }
+
+  #use(buffer: Buffer): Buffer {
+    bufferPool.retain(buffer)
+    bufferPool.release(this.#bufferInUse)
+    this.#bufferInUse = buffer
+    return buffer
   }
 }
 
@@ -98,9 +124,14 @@ export const readInPlace = (socket: net.Socket, reads: SinkReads): void => {
 export const makeAcceptedTransport = (socket: net.Socket, reads: SinkReads): AcceptedTransport => ({
   ...makeBaseTransport(socket),
   readInto: (sink) => {
+    socket.prependOnceListener("close", () => reads.close())
     // The socket is resumed first, because the sink may pause it again when it gets the peeked bytes.
     socket.resume()
     reads.into(sink)
+  },
+  destroy: () => {
+    reads.stop()
+    socket.destroy()
   },
   halfClose: () => void socket.end(),
   // The handle's count is exact, whereas `writableLength` decreases only when a whole write has completed.

@@ -1,6 +1,7 @@
 /** Adapts Node's sockets to the transports in core/ports/network.ts. */
 import type * as net from "node:net"
-import { type Transport } from "#core/ports/network.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import type { Transport } from "#core/ports/network.ts"
 
 /** Returns the parts of a transport that incoming and outgoing connections have in common. */
 export const makeBaseTransport = (socket: net.Socket) => ({
@@ -12,10 +13,14 @@ export const makeBaseTransport = (socket: net.Socket) => ({
       queueMicrotask(taken)
       return "more"
     }
+    const release = bufferPool.hold(chunks)
     // All chunks go out in one writev call, so they do not have to be concatenated.
     socket.cork()
     for (let index = 0; index < chunks.length - 1; index++) socket.write(chunks[index]!)
-    const more = socket.write(chunks[chunks.length - 1]!, () => taken())
+    const more = socket.write(chunks[chunks.length - 1]!, () => {
+      release()
+      taken()
+    })
     socket.uncork()
     return more ? "more" : "full"
   },

@@ -6,14 +6,14 @@
  * renegotiated, so each client's certificate is verified exactly once, against the current CAs.
  */
 import { constants, type X509Certificate } from "node:crypto"
-import { type Socket } from "node:net"
+import type { Socket } from "node:net"
 import * as tls from "node:tls"
-import { type Handshake, type ServerTls, type TlsIdentity, type TlsSession } from "#core/ports/network.ts"
+import type { Handshake, ServerTls, TlsIdentity, TlsSession } from "#core/ports/network.ts"
 import { certificateNames } from "#core/security/certificate-names.ts"
 import { distinguishedName, subjectOf } from "#core/security/distinguished-name.ts"
 import { makeAcceptedTransport, readInPlace, SinkReads } from "./accepted-socket.ts"
-import { type HandshakeTurns } from "./handshake-turns.ts"
-import { withTlsWrites } from "./tls-writes.ts"
+import type { HandshakeTurns } from "./handshake-turns.ts"
+import { makeTlsTransport } from "./tls-writes.ts"
 
 /**
  * Only ciphers with forward secrecy and authenticated encryption are allowed. AES-128 comes first, because it is the
@@ -104,9 +104,7 @@ const negotiate = (socket: Socket, { identity, clientAuth }: ServerTls, done: Do
   secure.once("secure", () => {
     secure.off("close", onClose)
     const verdict = verifyClient(secure)
-    done(
-      "problem" in verdict ? verdict : { ...withTlsWrites(secure, makeAcceptedTransport(secure, reads)), tls: verdict }
-    )
+    done("problem" in verdict ? verdict : { ...makeTlsTransport(secure, reads), tls: verdict })
   })
 }
 

@@ -10,19 +10,24 @@
  * socket is closed only after the response has been written. The peer then gets a `close_notify` alert, because some
  * clients report an error if that alert is missing.
  */
-import { type TLSSocket } from "node:tls"
-import { type AcceptedTransport } from "#core/ports/network.ts"
+import type { TLSSocket } from "node:tls"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
+import type { AcceptedTransport } from "#core/ports/network.ts"
+import { makeAcceptedTransport, type SinkReads } from "./accepted-socket.ts"
 import { networkLimits } from "./limits.ts"
 
 interface Write {
   readonly chunks: ReadonlyArray<Uint8Array>
+  readonly release: () => void
   readonly taken: () => void
   /** The chunk index and the offset of the first byte that is not in a slice yet. */
   index: number
   offset: number
 }
 
-export const withTlsWrites = (socket: TLSSocket, transport: AcceptedTransport): AcceptedTransport => {
+export const makeTlsTransport = (socket: TLSSocket, reads: SinkReads): AcceptedTransport => {
+  const transport = makeAcceptedTransport(socket, reads)
   /** The pending writes. The caller keeps this queue short by waiting for `onDrain`. */
   const writes: Array<Write> = []
   const drainListeners: Array<() => void> = []
@@ -35,7 +40,10 @@ export const withTlsWrites = (socket: TLSSocket, transport: AcceptedTransport): 
     isWriting = true
     transport.write(chunks, () => {
       unsentBytes -= bytes
-      for (const { taken } of finished) taken()
+      for (const { release, taken } of finished) {
+        release()
+        taken()
+      }
       if (writes.length > 0) return writeSlice()
       isWriting = false
       if (isEnding) return socket.destroySoon()
@@ -47,8 +55,8 @@ export const withTlsWrites = (socket: TLSSocket, transport: AcceptedTransport): 
   return {
     ...transport,
     write: (chunks, taken) => {
-      for (const { length } of chunks) unsentBytes += length
-      writes.push({ chunks, taken, index: 0, offset: 0 })
+      writes.push({ chunks, release: bufferPool.hold(chunks), taken, index: 0, offset: 0 })
+      unsentBytes += bytesOf(chunks)
       if (!isWriting) writeSlice()
       isFull ||= unsentBytes >= networkLimits.tlsUnsentBytesFull
       return isFull ? "full" : "more"
@@ -56,6 +64,7 @@ export const withTlsWrites = (socket: TLSSocket, transport: AcceptedTransport): 
     destroy: () => {
       if (isEnding || isFull || socket.destroyed) return transport.destroy()
       isEnding = true
+      reads.stop()
       socket.pause()
       const deadline = setTimeout(transport.destroy, networkLimits.tlsEndMs)
       socket.once("close", () => clearTimeout(deadline))

@@ -19,7 +19,7 @@ interface Connected {
   /**
    * Writes the chunks, which must not be modified until `taken` is called. `taken` is called when the operating system
    * has the last byte, or the connection has closed. If the result is `full`, wait for `onDrain` before writing much
-   * more.
+   * more. The transport holds its own references to leased chunks (core/model/buffer-pool.ts).
    */
   readonly write: (chunks: ReadonlyArray<Uint8Array>, taken: () => void) => "more" | "full"
   /** Stops reading until `resume` is called. Bytes that were already read may still be delivered. */
@@ -37,7 +37,10 @@ export interface Transport extends Connected {
   readonly onData: (listener: (chunk: Buffer) => void) => void
 }
 
-/** The receiver's memory, into which the kernel copies the bytes of a connection. */
+/**
+ * The receiver's memory, into which the kernel copies the bytes of a connection. The sink is not called after `destroy`
+ * or `onClose`. The transport retains a leased buffer while it may write to it, so the receiver can release it then.
+ */
 export interface ByteSink {
   /** Returns a non-empty buffer for the next read. It is called again after each `received`. */
   readonly nextBuffer: () => Buffer
