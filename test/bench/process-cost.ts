@@ -45,6 +45,8 @@ export const resetPeakResident = (pid: number): void => writeFileSync(`/proc/${p
 export interface Usage {
   readonly cpuMs: number
   readonly mainThreadMs: number
+  /** The CPU time of a JVM's compiler threads, which shows whether the JVM has warmed up. */
+  readonly compilerMs: number
   readonly pageFaults: number
 }
 
@@ -60,6 +62,7 @@ export function startUsageMeter(pids: readonly number[]): () => Usage {
     return {
       cpuMs: Math.max(sum([...after.threadMs.keys()].map(usedMs)), after.processMs - before.processMs - roundingMs),
       mainThreadMs: sum(pids.map(usedMs)),
+      compilerMs: sum([...after.threadMs.keys()].filter(isCompilerThread).map(usedMs)),
       pageFaults: after.pageFaults - before.pageFaults
     }
   }
@@ -71,17 +74,21 @@ const readCounters = (pids: readonly number[]) => ({
   pageFaults: sum(pids.map(readStat).map((fields) => Number(fields[7]) + Number(fields[9])))
 })
 
-function readThreadTimes(pid: number): Array<readonly [tid: number, ms: number]> {
-  return readdirSync(`/proc/${pid}/task`).flatMap((tid) => {
-    try {
-      return [
-        [Number(tid), Number.parseInt(readFileSync(`/proc/${pid}/task/${tid}/schedstat`, "utf8"), 10) / 1e6] as const
-      ]
-    } catch {
-      // The thread has just exited.
-      return []
-    }
+const readThreadTimes = (pid: number): Array<readonly [tid: number, ms: number]> =>
+  readdirSync(`/proc/${pid}/task`).flatMap((tid) => {
+    const text = readThreadFile(Number(tid), "schedstat")
+    return text === undefined ? [] : [[Number(tid), Number.parseInt(text, 10) / 1e6] as const]
   })
+
+const isCompilerThread = (tid: number): boolean => /^C[12] Compiler/.test(readThreadFile(tid, "comm") ?? "")
+
+/** Returns undefined if the thread has exited. */
+function readThreadFile(tid: number, name: string): string | undefined {
+  try {
+    return readFileSync(`/proc/${tid}/task/${tid}/${name}`, "utf8")
+  } catch {
+    return undefined
+  }
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)

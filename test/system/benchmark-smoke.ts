@@ -29,3 +29,14 @@ export const benchmarkSmoke = quickly("benchmark: quick mode", ["kafka"], [])
 
 /** For `.ci/run`, which has a minute for it. */
 export const someBenchmarks = quickly("benchmark: some in quick mode", [], ["start", "latency", "takeover"])
+
+/** Benchmarks and tests under load rely on the load generator to notice lost, duplicated and corrupted records. */
+export const loadVerification: SystemTest = {
+  name: "benchmark: the load generator detects damaged records",
+  needs: ["franz-go"],
+  deadlineMs,
+  run: async () => {
+    const cwd = fileURLToPath(new URL("../peers/load", import.meta.url))
+    await run("go", ["test", "."], { cwd, deadlineMs: deadlineMs - 10_000, env: { CGO_ENABLED: "0" } })
+  }
+}

@@ -17,7 +17,7 @@ import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../file-times.ts"
 import { killAll } from "../peers/child-process.ts"
-import { benchmarkSmoke, someBenchmarks } from "./benchmark-smoke.ts"
+import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { azureStore, gcsStore } from "./cloud-stores.ts"
 import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients.ts"
 import { agentWaits } from "./database-agents.ts"
@@ -197,6 +197,7 @@ const tests: readonly SystemTest[] = [
   terraformFolders,
   ...terraformDeployments,
   benchmarkSmoke,
+  loadVerification,
   someBenchmarks,
   randomTests
 ]

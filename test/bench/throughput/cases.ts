@@ -40,8 +40,15 @@ export interface Plan {
 const SMALL_BATCHES = { batchBytes: 16_384, linger: "5ms", bufferedBytes: 32 * MiB } as const
 const LARGE_BATCHES = { batchBytes: 1_000_000, linger: "25ms", bufferedBytes: 128 * MiB } as const
 
+export const SMALL_BATCH_CASE: ComparisonCase = {
+  name: "4-partitions",
+  partitions: 4,
+  batches: "defaults",
+  producer: SMALL_BATCHES
+}
+
 const COMPARISONS: readonly ComparisonCase[] = [
-  { name: "4-partitions", partitions: 4, batches: "defaults", producer: SMALL_BATCHES },
+  SMALL_BATCH_CASE,
   { name: "12-partitions", partitions: 12, batches: "large-batches", producer: LARGE_BATCHES },
   { name: "100-partitions", partitions: 100, batches: "large-batches", producer: LARGE_BATCHES }
 ]

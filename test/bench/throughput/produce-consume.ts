@@ -9,15 +9,16 @@ import { franzGoMissing } from "../../peers/franz-go/franz-go.ts"
 import { installLoad } from "../../peers/load/load.ts"
 import { type Benchmark } from "../benchmark.ts"
 import { CASE_NAMES, makePlan, type Plan } from "./cases.ts"
-import { measureComparisons } from "./comparison.ts"
+import { measureComparisons, measureThreeNodes } from "./comparison.ts"
 import { measureProduction } from "./production.ts"
 import { figuresOf, ratiosOf } from "./report.ts"
 import { printTargets } from "./targets.ts"
 
 /** Cases have fewer rounds if the run would otherwise take longer than this. */
-const RUN_MS = 280_000
-/** This part of the time is reserved for the production cases. */
-const PRODUCTION_MS = 70_000
+const RUN_MS = 275_000
+/** These parts of the time are reserved for the later phases. */
+const PRODUCTION_MS = 65_000
+const THREE_NODES_MS = 55_000
 
 export const produceConsume: Benchmark = {
   name: "produce-consume",
@@ -34,10 +35,10 @@ export const produceConsume: Benchmark = {
     console.log(`  Each turn has ${plan.records} records of 1 KiB. With merge.delay.ms=0, agents do not merge.`)
     for (const { name, flags } of plan.builds) console.log(`  ${name}: ${flags.join(" ")}`)
     const endMs = performance.now() + RUN_MS
-    const samples = [
-      ...(await measureComparisons(plan, endMs - (plan.productions.length > 0 ? PRODUCTION_MS : 0))),
-      ...(await measureProduction(plan, endMs))
-    ]
+    const productionEndMs = endMs - (plan.comparisons.length > 0 && plan.kafkaNodes.includes(3) ? THREE_NODES_MS : 0)
+    const samples = await measureComparisons(plan, productionEndMs - (plan.productions.length > 0 ? PRODUCTION_MS : 0))
+    samples.push(...(await measureProduction(plan, productionEndMs)))
+    samples.push(...(await measureThreeNodes(plan, samples, endMs)))
     return { ...ratiosOf(samples, plan), rows: figuresOf(samples), targets: printTargets(samples, plan) }
   }
 }

@@ -41,18 +41,22 @@ const LIMITS = ["serverCores", "clientCores", "requestKiB", "requestMs", "reques
 
 export const shown = (value: number, digits: number): string => (Number.isNaN(value) ? "" : value.toFixed(digits))
 
-export function printComparison(samples: readonly Sample[], name: string): void {
+export function printComparison(samples: readonly Sample[], isShown: (row: Selection) => boolean): void {
   const ratio = (heading: string, figure: Figure): Column => [
     heading,
     (row) => shown(medianOf(samples, row, figure) / medianOf(samples, { ...row, side: kafkaSide(1) }, figure), 2)
   ]
-  const rows = rowsOf(samples, ["produce", "consume"]).filter((row) => row.case === name)
+  const rows = rowsOf(samples, ["produce", "consume"]).filter(isShown)
   print(samples, rows, [
     ...columnsOf(samples, ["megabytesPerSecond"]),
     rangeColumn(samples),
     ratio("x Kafka", megabytesPerSecond),
     ...columnsOf(samples, ["cpuMsPerMegabyte"]),
     ratio("x Kafka", cpuMsPerMegabyte),
+    [
+      "JVM JIT %",
+      (row) => shown(medianOf(samples, row, ({ compilerMs, cpuMs }) => (100 * compilerMs) / cpuMs) || Number.NaN, 0)
+    ],
     ...columnsOf(samples, ["faultsPerWireMegabyte", ...LIMITS])
   ])
 }
@@ -110,6 +114,7 @@ export function ratiosOf(samples: readonly Sample[], plan: Plan): Figures {
         const rateOf = (side: string): number =>
           (medianOf(samples, { case: name, step, side }, megabytesPerSecond) * 1e6) / recordBytes
         const [kafka, meridian] = [rateOf(kafkaSide(nodes)), rateOf(WORKING_TREE)]
+        if (Number.isNaN(kafka)) continue
         figures[`${step}-${partitions}-${batches}-${nodes}`] = {
           kafkaRecordsPerSecond: Math.round(kafka),
           meridianRecordsPerSecond: Math.round(meridian),
