@@ -15,11 +15,17 @@ export interface Build {
 
 export const WORKING_TREE = "Meridian"
 
-/** Merging would run during later turns, and take CPU time from whichever side is measured then. */
-const NO_MERGING = "merge.delay.ms=0"
+const DEFAULT_SETTINGS = [
+  // Merging would run during later turns, and take CPU time from whichever side is measured then.
+  "merge.delay.ms=0",
+  // The new log must reach its newest format level early in the warm-up.
+  "format.upgrade.delay.ms=1000"
+]
+
+const nameOf = (setting: string): string => setting.split("=")[0]!
 
 export async function prepareBuilds(revisions: readonly string[], given: readonly string[]): Promise<Build[]> {
-  const settings = given.some((each) => each.startsWith("merge.delay.ms=")) ? given : [NO_MERGING, ...given]
+  const settings = [...DEFAULT_SETTINGS.filter((each) => !given.map(nameOf).includes(nameOf(each))), ...given]
   const root = dirname(dirname(bundle))
   await build()
   const builds = [{ name: WORKING_TREE, root, flags: flagsOf(settings) }]
@@ -28,7 +34,7 @@ export async function prepareBuilds(revisions: readonly string[], given: readonl
     const commit = (await run("git", args, { cwd: root, deadlineMs: 10_000 })).stdout.toString().trim()
     const sources = await releasedSources(commit)
     const documented = readFileSync(join(sources, "docs", "settings.md"), "utf8")
-    const known = settings.filter((each) => documented.includes(`| \`${each.split("=")[0]}\` |`))
+    const known = settings.filter((each) => documented.includes(`| \`${nameOf(each)}\` |`))
     builds.push({ name: commit.slice(0, 7), root: sources, flags: flagsOf(known) })
   }
   return builds

@@ -26,7 +26,7 @@ interface Side extends AsyncDisposable {
   readonly replicas: number
 }
 
-/** Each side gets the case's load for this long. A new log also reaches its newest format level in that time. */
+/** Each side gets the case's load for this long before it is measured. */
 const CASE_WARM_UP_MS = 5_000
 /** Kafka first warms up with small batches, which make the most requests. On two cores, it then compiles very little. */
 const KAFKA_WARM_UP_MS = { fast: 20_000, quick: 9_000 }

@@ -17,8 +17,7 @@ interface Pair {
   readonly agent: ProductionAgent
 }
 
-/** A new log reaches its newest format level in this time, and the measured turns must write that format. */
-const WARM_UP_MS = 6_000
+const WARM_UP_MS = 5_000
 /** Consuming a topic twice takes about as long as producing it. */
 const PRODUCING_SHARE = 0.5
 
