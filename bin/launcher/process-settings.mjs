@@ -1,23 +1,19 @@
-/**
- * The settings of an agent's process that must be in place before Node starts.
- *
- * Most of an agent's memory is buffers outside the heap. By default, the C library does not return large freed buffers
- * to the operating system, and V8's young generation grows to tens of MiB. Under load, these two defaults together
- * waste about 150 MiB.
- *
- * V8 counts new buffers as heap growth, and lets a small heap grow very little between garbage collections. With the
- * default settings, V8 runs a full garbage collection for every 10 MiB that an agent reads, and these collections take
- * most of the agent's CPU time.
- */
+/** The settings of an agent's process that must be in place before Node starts. Decision 38 has the measurements. */
 export const NODE_FLAGS = [
   "--disable-warning=ExperimentalWarning",
+  /** By default, the young generation of each thread's heap grows to tens of MiB. */
   "--max-semi-space-size=4",
-  "--heap-growing-percent=150"
+  /** By default, a small heap may grow very little between two full collections. */
+  "--heap-growing-percent=150",
+  /** Without this flag, V8 starts a full collection for every 64 MiB of new buffers, however large the heap may grow. */
+  "--external-memory-accounted-in-global-limit"
 ]
 
 export const ENVIRONMENT = {
   /** If a bucket's directory hangs, each file operation on it blocks one thread of the pool. Node's default is four. */
   UV_THREADPOOL_SIZE: "32",
-  /** glibc returns buffers of at least this size to the operating system when they are freed. */
-  MALLOC_MMAP_THRESHOLD_: String(1024 * 1024)
+  /** glibc returns a freed buffer of at least this size to the operating system at once, and reuses smaller ones. */
+  MALLOC_MMAP_THRESHOLD_: String(8 * 1024 * 1024),
+  /** glibc keeps this much free memory in each arena. With its default of 128 KiB, most TLS writes cause page faults. */
+  MALLOC_TRIM_THRESHOLD_: String(16 * 1024 * 1024)
 }
