@@ -94,10 +94,15 @@ export class SinkReads {
 export const reopen = (accepted: net.Socket, reads: SinkReads): net.Socket => {
   const owner = accepted as unknown as { _handle: unknown }
   const handle = owner._handle
-  if (handle === null || handle === undefined) return accepted.on("data", (chunk: Buffer) => reads.push(chunk))
-  owner._handle = null
-  const { onread } = reads
-  return new net.Socket({ handle, onread, readable: true, writable: true } as unknown as net.SocketConstructorOpts)
+  let socket = accepted
+  if (handle === null || handle === undefined) accepted.on("data", (chunk: Buffer) => reads.push(chunk))
+  else {
+    owner._handle = null
+    const { onread } = reads
+    socket = new net.Socket({ handle, onread, readable: true, writable: true } as unknown as net.SocketConstructorOpts)
+  }
+  // Resets and broken pipes are normal. Each of them is followed by "close".
+  return socket.on("error", () => socket.destroy())
 }
 
 /**

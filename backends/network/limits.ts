@@ -28,3 +28,19 @@ export const networkLimits = {
   /** The connection timeout for outgoing connections. */
   clientConnectTimeoutMs: 10_000
 } as const
+
+/** Limits for the bytes that a worker thread reads before the main thread has admitted them (read-ahead.ts). */
+export const readAheadLimits = {
+  /** The limit for one connection. It covers the five small produce requests that a client sends at a time. */
+  connectionBytesMax: 384 * 1024,
+  /** The limit for all connections of a thread. Beyond it, each connection gets only one socket read at a time. */
+  threadBytesMax: 8 * 1024 * 1024,
+  /** Frames up to this size are copied whole, because that costs less than waiting for the frame's own buffer. */
+  copiedFrameBytesMax: 128 * 1024,
+  /** The limit for one connection within a larger frame. It must exceed `serverLimits.requestBytesFirst`. */
+  headBytes: 32 * 1024,
+  /** A connection may report this many bytes before it must wait for the main thread's reply. */
+  unconfirmedBytesMax: 16 * 1024,
+  /** The bytes of an incomplete frame are reported after this time, so that the main thread sees the client's progress. */
+  progressMs: 100
+} as const

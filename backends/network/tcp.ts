@@ -1,54 +1,58 @@
 /** Implements core/ports/network.ts (TCP and TLS listeners) with node:net. */
 import * as net from "node:net"
 import { Effect, Layer } from "effect"
-import { type ListenError, Network } from "#core/ports/network.ts"
+import { type AcceptedTransport, type ListenError, Network, type ServerTls } from "#core/ports/network.ts"
+import type { ThreadPool } from "../threads/thread-pool.ts"
+import { Threads } from "../threads/threads.ts"
 import { makeAcceptedTransport, reopen, SinkReads } from "./accepted-socket.ts"
 import { HandshakeTurns } from "./handshake-turns.ts"
 import { networkLimits } from "./limits.ts"
 import { listenErrorOf } from "./listen-error.ts"
+import { withThreadHandshake } from "./thread-transport.ts"
 import { makeHandshake } from "./tls-server.ts"
 
+/** Returns the transport for a new connection, or undefined if the connection must be dropped. */
 const accept = (
   accepted: net.Socket,
-  { tls, onConnection }: Parameters<Network["Service"]["listen"]>[0],
-  turns: HandshakeTurns
-): net.Socket => {
+  { tls, turns, pool }: { tls: ServerTls | undefined; turns: HandshakeTurns; pool: ThreadPool | undefined }
+): AcceptedTransport | undefined => {
   const reads = new SinkReads()
   const socket = reopen(accepted, reads)
-  // Resets and broken pipes are normal. Each of them is followed by "close".
-  socket.on("error", () => socket.destroy())
   // If the peer resets the connection early, its address is unknown but its requests can still be read. The connection
   // is dropped, because those requests would bypass an ACL that denies the peer's host.
-  if (socket.remoteAddress === undefined) return socket.destroy()
+  if (socket.remoteAddress === undefined) return void socket.destroy()
   socket.setNoDelay(true)
   // Without keepalive, the connections of clients that a network partition has cut off would stay open for hours. Those
   // stale connections would keep the clients from reconnecting.
   socket.setKeepAlive(true, networkLimits.keepAliveIdleMs)
   const transport = makeAcceptedTransport(socket, reads)
-  if (tls === undefined) onConnection(transport)
-  else onConnection({ ...transport, handshake: makeHandshake(socket.pause(), reads, tls, turns) })
-  return socket
+  if (tls === undefined) return transport
+  const local = { ...transport, handshake: makeHandshake(socket.pause(), reads, tls, turns) }
+  return pool === undefined ? local : withThreadHandshake(local, { socket, tls, pool })
 }
 
 const listen: Network["Service"]["listen"] = Effect.fn("Network.listen")(function* (options) {
-  const { host, port } = options
-  const sockets = new Set<net.Socket>()
+  const { host, port, tls } = options
+  const transports = new Set<AcceptedTransport>()
   const turns = new HandshakeTurns()
+  const pool = options.tlsOnThreads === true ? yield* Threads : undefined
   const server = net.createServer({ pauseOnConnect: true }, (accepted) => {
     // Node's own `maxConnections` cannot be used, because it counts only the sockets that Node created.
-    if (sockets.size >= options.connectionsMax) {
+    if (transports.size >= options.connectionsMax) {
       accepted.destroy()
       return options.onRefused?.()
     }
-    const socket = accept(accepted, options, turns)
-    sockets.add(socket)
-    socket.once("close", () => sockets.delete(socket))
+    const transport = accept(accepted, { tls, turns, pool })
+    if (transport === undefined) return
+    transports.add(transport)
+    transport.onClose(() => transports.delete(transport))
+    options.onConnection(transport)
   })
   // `server.close` is not awaited, because Node would wait for the sockets that the server created. Their handles have
   // been moved to other sockets (`reopen`).
   const close = Effect.sync(() => {
     server.close()
-    for (const socket of sockets) socket.destroy()
+    for (const transport of transports) transport.destroy()
   })
   yield* Effect.acquireRelease(
     Effect.callback<void, ListenError>((resume) => {

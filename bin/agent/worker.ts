@@ -1,4 +1,6 @@
 /** The program of an agent's worker threads (backends/threads). It lists everything that may run on them. */
+import { CONNECTION_SERVICE } from "#backends/network/connection-messages.ts"
+import { makeConnectionService } from "#backends/network/connection-service.ts"
 import { JOB_SERVICE, makeJobService } from "#backends/threads/job-service.ts"
 import { serveThread } from "#backends/threads/serve.ts"
 import type { AnyJob } from "#core/model/job.ts"
@@ -6,5 +8,6 @@ import type { AnyJob } from "#core/model/job.ts"
 const JOBS: ReadonlyArray<AnyJob> = []
 
 serveThread({
+  [CONNECTION_SERVICE]: makeConnectionService(),
   [JOB_SERVICE]: makeJobService(JOBS)
 })

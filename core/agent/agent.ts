@@ -179,6 +179,7 @@ const listenAt = Effect.fnUntraced(function* (
     host,
     port: place.port,
     tls: serverTlsOf(protocol, settings, tlsIdentity),
+    tlsOnThreads: true,
     // Use the highest possible value here, because `admission` enforces the current limit.
     connectionsMax: SETTINGS.connectionsMax.max,
     onConnection: (transport) => {

@@ -42,7 +42,10 @@ export interface Transport extends Connected {
  * or `onClose`. The transport retains a leased buffer while it may write to it, so the receiver can release it then.
  */
 export interface ByteSink {
-  /** Returns a non-empty buffer for the next read. It is called again after each `received`. */
+  /**
+   * Returns a non-empty buffer for the next read. It is called at least once before each `received`. A worker thread may
+   * fill a leased buffer over several reads, so the sink must return the rest of that buffer until it is full.
+   */
   readonly nextBuffer: () => Buffer
   /** Reports that `bytes` bytes were written to the start of the last buffer from `nextBuffer`. */
   readonly received: (bytes: number) => void
@@ -133,6 +136,11 @@ export class Network extends Context.Service<
       readonly port: number
       readonly connectionsMax: number
       readonly tls?: ServerTls | undefined
+      /**
+       * If true, connections with TLS may run on worker threads. The stream must consist of frames that start with their
+       * length in four bytes, because a thread delays the bytes of an incomplete frame for a short time.
+       */
+      readonly tlsOnThreads?: boolean
       readonly onConnection: (transport: AcceptedTransport) => void
       /** Called for each connection that is closed immediately because `connectionsMax` connections are open. */
       readonly onRefused?: () => void

@@ -7,43 +7,58 @@ import * as net from "node:net"
 import * as tls from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { afterAll } from "vitest"
 import * as tcp from "#backends/network/tcp.ts"
+import { Threads } from "#backends/threads/threads.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type AcceptedTransport, Network } from "#core/ports/network.ts"
 import { TEST_AUTHORITY } from "../../certificates.ts"
 import { untilEffect } from "../../until.ts"
+import { makePool } from "./test-pool.ts"
 
 const HOST = "127.0.0.1"
 const IDENTITY = TEST_AUTHORITY.identity()
 const SCRATCH = Buffer.alloc(1_000)
 
-/** Returns both ends of a connection. The server reads into `frame` once the test has set it. */
-const connect = Effect.fnUntraced(function* (kind: string) {
-  const leasedBefore = bufferPool.counters.leasedBytes
-  const state = { server: undefined as AcceptedTransport | undefined, frame: undefined as Buffer | undefined, bytes: 0 }
-  const serve = (server: AcceptedTransport): void => {
-    server.readInto({
-      nextBuffer: () => state.frame?.subarray(state.bytes) ?? SCRATCH,
-      received: (bytes) => (state.bytes += bytes)
-    })
-    state.server = server
-  }
-  const port = yield* (yield* Network).listen({
-    host: HOST,
-    port: 0,
-    connectionsMax: 1,
-    tls: kind === "plaintext" ? undefined : { identity: () => IDENTITY, clientAuth: "none" },
-    onConnection: (transport) => (transport.handshake ? transport.handshake(serve) : serve(transport))
-  })
-  const client = kind === "plaintext" ? net.connect(port, HOST) : tls.connect({ host: HOST, port, ca: IDENTITY.ca })
-  client.on("error", () => {})
-  yield* untilEffect("the server accepts the connection", () => state.server !== undefined)
-  const leasedBytes = (): number => bufferPool.counters.leasedBytes - leasedBefore
-  const allReleased = untilEffect("all leases end", () => leasedBytes() === 0)
-  return { client, server: state.server!, state, leasedBytes, allReleased }
-}, Effect.provide(tcp.layer))
+const pool = makePool()
+afterAll(() => pool.close())
 
-describe.each(["plaintext", "TLS"])("a %s connection", (kind) => {
+/** Returns both ends of a connection. The server reads into `frame` once the test has set it. */
+const connect = Effect.fnUntraced(
+  function* (kind: string) {
+    const leasedBefore = bufferPool.counters.leasedBytes
+    const state = {
+      server: undefined as AcceptedTransport | undefined,
+      frame: undefined as Buffer | undefined,
+      bytes: 0
+    }
+    const serve = (server: AcceptedTransport): void => {
+      server.readInto({
+        nextBuffer: () => state.frame?.subarray(state.bytes) ?? SCRATCH,
+        received: (bytes) => (state.bytes += bytes)
+      })
+      state.server = server
+    }
+    const port = yield* (yield* Network).listen({
+      host: HOST,
+      port: 0,
+      connectionsMax: 1,
+      tlsOnThreads: kind === "TLS on a worker thread",
+      tls: kind === "plaintext" ? undefined : { identity: () => IDENTITY, clientAuth: "none" },
+      onConnection: (transport) => (transport.handshake ? transport.handshake(serve) : serve(transport))
+    })
+    const client = kind === "plaintext" ? net.connect(port, HOST) : tls.connect({ host: HOST, port, ca: IDENTITY.ca })
+    client.on("error", () => {})
+    yield* untilEffect("the server accepts the connection", () => state.server !== undefined)
+    const leasedBytes = (): number => bufferPool.counters.leasedBytes - leasedBefore
+    const allReleased = untilEffect("all leases end", () => leasedBytes() === 0)
+    return { client, server: state.server!, state, leasedBytes, allReleased }
+  },
+  Effect.provide(tcp.layer),
+  Effect.provideService(Threads, pool)
+)
+
+describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with %s", (kind) => {
   it.live("sends leased chunks that the caller released right after the write", () =>
     Effect.gen(function* () {
       const { client, server, allReleased } = yield* connect(kind)

@@ -1,6 +1,7 @@
 /**
  * Goal: a listener with TLS serves exactly the clients that it should, under their names, and says why it refuses others.
  * Method: real sockets on loopback, into a set of connections that answers each frame with the principal and the frame.
+ * Each test runs with the connections on the main thread, and again with them on a worker thread.
  */
 import { generateKeyPairSync, randomBytes } from "node:crypto"
 import * as net from "node:net"
@@ -8,9 +9,11 @@ import * as tls from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { vi } from "vitest"
+import { afterAll, beforeEach, vi } from "vitest"
 import { SinkReads } from "#backends/network/accepted-socket.ts"
 import * as tcp from "#backends/network/tcp.ts"
+import type { ThreadPool } from "#backends/threads/thread-pool.ts"
+import { Threads } from "#backends/threads/threads.ts"
 import { subjectPrincipals } from "#core/agent/listener-tls.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { Network } from "#core/ports/network.ts"
@@ -21,11 +24,20 @@ import { TlsHandshakes } from "#core/server/tls-handshakes.ts"
 import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { TEST_AUTHORITY, TestAuthority } from "../../certificates.ts"
 import { untilEffect } from "../../until.ts"
+import { makePool } from "./test-pool.ts"
 
 const HOST = "127.0.0.1"
 const IDENTITY = TEST_AUTHORITY.identity()
 const ALICE = TEST_AUTHORITY.sign("Alice")
 const NAME_BYTES = 32
+const PLACEMENTS = ["the main thread", "a worker thread"]
+
+const pool = makePool()
+afterAll(() => pool.close())
+let threads: ThreadPool | undefined
+const placeOn = (placement: string) =>
+  beforeEach(() => void (threads = placement === "a worker thread" ? pool : undefined))
+const withNetwork = (effect) => Effect.provide(Effect.provideService(effect, Threads, threads), tcp.layer)
 
 const listen = Effect.fnUntraced(function* ({ rules = "DEFAULT", ...settings } = {}) {
   const seen = { log: "", ended: 0 }
@@ -53,13 +65,14 @@ const listen = Effect.fnUntraced(function* ({ rules = "DEFAULT", ...settings } =
     host: HOST,
     port: 0,
     connectionsMax: 100,
+    tlsOnThreads: true,
     tls: { identity: () => IDENTITY, clientAuth: "none", ...settings },
     onConnection: (transport) => connections.accept(transport, policy)
   })
   const plain = () => net.connect(port, HOST).on("error", () => {})
   const secure = (options = {}) => tls.connect({ host: HOST, port, ca: IDENTITY.ca, ...options }).on("error", () => {})
   return { ...connections, seen, plain, secure }
-}, Effect.provide(tcp.layer))
+}, withNetwork)
 
 /** All answers; undefined where the connection ends before. */
 const exchange = (socket: net.Socket, frames: ReadonlyArray<Buffer>) =>
@@ -78,7 +91,11 @@ const exchange = (socket: net.Socket, frames: ReadonlyArray<Buffer>) =>
 const nameAt = (socket: net.Socket) =>
   Effect.map(exchange(socket, [Buffer.alloc(8)]), (answer) => answer?.toString("utf8", 0, NAME_BYTES).trim())
 
-describe.each(["TLSv1.2", "TLSv1.3"])("a listener with %s", (maxVersion) => {
+const VERSIONS = PLACEMENTS.flatMap((placement) => ["TLSv1.2", "TLSv1.3"].map((version) => [version, placement]))
+
+describe.each(VERSIONS)("a listener with %s on %s", (maxVersion, placement) => {
+  placeOn(placement)
+
   it.live("carries frames of all sizes for several clients, whose sockets are paused again and again", () =>
     Effect.gen(function* () {
       const { secure } = yield* listen()
@@ -187,6 +204,7 @@ const connected = Effect.fnUntraced(function* (memory = Buffer.alloc(100)) {
     host: HOST,
     port: 0,
     connectionsMax: 1,
+    tlsOnThreads: true,
     tls: { identity: () => IDENTITY, clientAuth: "none" },
     onConnection: ({ handshake }) =>
       handshake((server) => {
@@ -198,10 +216,12 @@ const connected = Effect.fnUntraced(function* (memory = Buffer.alloc(100)) {
   const client = tls.connect({ host: HOST, port, ca: IDENTITY.ca }).on("error", () => {})
   yield* untilEffect("the server accepts the connection", () => ends.server !== undefined)
   return Object.assign(ends, { client })
-}, Effect.provide(tcp.layer))
+}, withNetwork)
 
-describe("a TLS connection", () => {
-  it.live("is read into its owner's memory without a copy, until the client ends it", () =>
+describe.each(PLACEMENTS)("a TLS connection on %s", (placement) => {
+  placeOn(placement)
+
+  it.live("is read into its owner's memory until the client ends it", () =>
     Effect.gen(function* () {
       const memory = Buffer.alloc(100)
       const ends = yield* connected(memory)
@@ -211,7 +231,8 @@ describe("a TLS connection", () => {
       ends.client.end("second")
       yield* untilEffect("the connection closes", () => ends.isClosed)
       assert.equal(memory.toString("utf8", 0, 6), "second")
-      assert.isEmpty(copying.mock.calls)
+      // A worker thread copies small requests. thread-transport.test.ts checks that it does not copy large ones.
+      assert.lengthOf(copying.mock.calls, threads === undefined ? 0 : 1)
     })
   )
 
@@ -244,7 +265,9 @@ describe("a TLS connection", () => {
   }
 })
 
-describe("a client without TLS", () => {
+describe.each(PLACEMENTS)("a client without TLS on %s", (placement) => {
+  placeOn(placement)
+
   it.live("is logged once with the fix, and a health check not at all", () =>
     Effect.gen(function* () {
       const { plain, seen } = yield* listen()
@@ -266,7 +289,9 @@ describe("a client without TLS", () => {
   )
 })
 
-describe("handshakes", () => {
+describe.each(PLACEMENTS)("handshakes on %s", (placement) => {
+  placeOn(placement)
+
   it.effect("end in time, whether the client is silent or stops halfway", () =>
     Effect.gen(function* () {
       const { plain, secure, seen, count } = yield* listen()
