@@ -209,4 +209,4 @@ const isAborted = (batch: Buffer, aborted: Aborted): boolean => {
 }
 
 /** All calls can share one cursor because they are synchronous. */
-const cursor = new RecordCursor()
+const cursor = new RecordCursor("scratch")

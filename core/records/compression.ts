@@ -1,19 +1,23 @@
 /**
  * Synchronous compression and decompression of whole buffers with Kafka's codecs [pure].
  *
- * `decompress` never returns or allocates more than the caller's limit, whatever the input claims. It measures LZ4
- * frames, checks Snappy's declared lengths, and stops gzip and zstd at the limit. Invalid input throws RecordError.
+ * Decompression never returns more than the caller's limit, and never allocates more than that limit plus 1 MiB,
+ * whatever the input claims. Invalid input throws RecordError.
  *
- * Both functions block the event loop, so callers must limit the size. Decompression takes 2 to 4 ms per MiB, and gzip
- * compression up to 30 ms.
+ * These functions block the event loop, so callers must limit the size. Decompression takes 0.4 to 1 ms per MiB, and
+ * gzip compression up to 30 ms.
  */
 import zlib from "node:zlib"
 import { assertCount } from "#core/model/assert.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "./codec-id.ts"
+import { recordLimits } from "./limits.ts"
 import { decompressLz4Frame, type Lz4Header } from "./lz4-frame.ts"
 import { loadNativeModule } from "./native-module.ts"
-import { RecordError } from "./record-error.ts"
+import { RecordError, tooLarge } from "./record-error.ts"
+import { ScratchBuffer } from "./scratch-buffer.ts"
 import { compressSnappy, decompressSnappy, type SnappyBlocks } from "./snappy-frame.ts"
+import { ZlibDecoder } from "./zlib-decoder.ts"
 
 interface Lz4Frames {
   readonly compressFrameSync: (bytes: Buffer) => Buffer
@@ -21,13 +25,6 @@ interface Lz4Frames {
 
 const snappy = loadNativeModule<SnappyBlocks>("snappy")
 const lz4 = loadNativeModule<Lz4Frames>("lz4-napi")
-
-/**
- * The smallest output chunk size, which is zlib's default. A good estimate of the output size avoids growing the output
- * in steps.
- */
-const ZLIB_CHUNK_BYTES_MIN = 16 * 1024
-const ZLIB_CHUNK_BYTES_MAX = 1024 * 1024
 
 /**
  * Returns the input itself for `none`. `level` applies to gzip and zstd. Throws RecordError only for an unsupported
@@ -54,70 +51,77 @@ export const compress = (codec: number, bytes: Buffer, level?: number): Buffer =
 }
 
 /** Returns a new buffer, or the input itself for `none`. Throws RecordError if the result would exceed `bytesMax`. */
-export const decompress = (
+export const decompress = (codec: number, bytes: Buffer, bytesMax: number, lz4Header?: Lz4Header): Buffer => {
+  const plain = decompressToScratch(codec, bytes, bytesMax, lz4Header)
+  return codec === CODEC_NONE ? plain : copyChunks([plain], Buffer.allocUnsafe)
+}
+
+/** Works like `decompress`, but allocates nothing. The next decompression on this thread overwrites the result. */
+export const decompressToScratch = (
   codec: number,
   bytes: Buffer,
   bytesMax: number,
   lz4Header: Lz4Header = "checked"
 ): Buffer => {
   assertCount(bytesMax, "bytesMax")
+  const memory = keptMemory?.deref() ?? keepNewMemory()
   try {
-    const plain = decompressed(codec, bytes, bytesMax, lz4Header)
+    const plain = decompressWith(memory, codec, bytes, bytesMax, lz4Header)
     if (plain.length > bytesMax) throw tooLarge(bytesMax)
     return plain
   } catch (cause) {
     if (cause instanceof RecordError) throw cause
-    if ((cause as NodeJS.ErrnoException).code === "ERR_BUFFER_TOO_LARGE") throw tooLarge(bytesMax)
     throw new RecordError("corrupt-compression", `cannot decompress: ${(cause as Error).message}`)
+  } finally {
+    // The fields are replaced, because a weak reference keeps its target alive until the current task ends.
+    if (memory.scratch.capacity > recordLimits.scratchBytesMax) Object.assign(memory, makeMemory())
   }
 }
 
-const decompressed = (codec: number, bytes: Buffer, bytesMax: number, lz4Header: Lz4Header): Buffer => {
+/** The memory that a thread reuses from one batch to the next. */
+interface Memory {
+  readonly scratch: ScratchBuffer
+  readonly gzip: ZlibDecoder
+  readonly zstd: ZlibDecoder
+}
+
+/** The reference is weak, so that the garbage collector frees the memory of a thread that has stopped using it. */
+let keptMemory: WeakRef<Memory> | undefined
+
+const makeMemory = (): Memory => ({
+  scratch: new ScratchBuffer(),
+  gzip: new ZlibDecoder("gzip"),
+  zstd: new ZlibDecoder("zstd")
+})
+
+const keepNewMemory = (): Memory => {
+  const memory = makeMemory()
+  keptMemory = new WeakRef(memory)
+  return memory
+}
+
+const decompressWith = (
+  { scratch, gzip, zstd }: Memory,
+  codec: number,
+  bytes: Buffer,
+  bytesMax: number,
+  lz4Header: Lz4Header
+): Buffer => {
   switch (codec) {
     case CODEC_NONE:
       return bytes
     case CODEC_GZIP:
-      return zlib.gunzipSync(bytes, zlibOptions(bytes, bytesMax))
+      return gzip.decompress(bytes, scratch, bytesMax)
     case CODEC_SNAPPY:
-      return decompressSnappy(available(snappy, "snappy"), bytes, bytesMax)
+      return decompressSnappy(bytes, scratch, bytesMax)
     case CODEC_LZ4:
-      return decompressLz4Frame(bytes, bytesMax, lz4Header)
+      return decompressLz4Frame(bytes, scratch, bytesMax, lz4Header)
     case CODEC_ZSTD:
-      return decompressZstd(bytes, bytesMax)
+      return zstd.decompress(bytes, scratch, bytesMax)
     default:
       throw unknownCodec(codec)
   }
 }
-
-/** Reads all frames, as Java does. Node's decoder silently stops after the first. */
-const decompressZstd = (bytes: Buffer, bytesMax: number): Buffer => {
-  const parts: Array<Buffer> = []
-  let total = 0
-  let at = 0
-  while (at < bytes.length) {
-    const options = { ...zlibOptions(bytes, bytesMax - total), info: true }
-    // With `info`, the result has the buffer and its engine. Node's type definitions do not reflect that.
-    const result = zlib.zstdDecompressSync(bytes.subarray(at), options) as unknown as ZlibResult
-    if (result.engine.bytesWritten === 0) throw new RecordError("corrupt-compression", "zstd data make no progress")
-    parts.push(result.buffer)
-    total += result.buffer.length
-    if (total > bytesMax) throw tooLarge(bytesMax)
-    at += result.engine.bytesWritten
-  }
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts, total)
-}
-
-interface ZlibResult {
-  readonly buffer: Buffer
-  /** `bytesWritten` is the number of input bytes that the engine consumed. */
-  readonly engine: { readonly bytesWritten: number }
-}
-
-/** zlib needs a limit of at least one byte. `decompress` checks the exact limit. */
-const zlibOptions = (bytes: Buffer, bytesMax: number): { maxOutputLength: number; chunkSize: number } => ({
-  maxOutputLength: Math.max(bytesMax, 1),
-  chunkSize: Math.min(Math.max(bytes.length * 4, ZLIB_CHUNK_BYTES_MIN), ZLIB_CHUNK_BYTES_MAX)
-})
 
 const available = <Module>(module: Module | undefined, codec: string): Module => {
   if (module === undefined) throw new RecordError("unsupported-codec", `${codec} is not available on this machine`)
@@ -125,6 +129,3 @@ const available = <Module>(module: Module | undefined, codec: string): Module =>
 }
 
 const unknownCodec = (codec: number): RecordError => new RecordError("unsupported-codec", `unknown codec ${codec}`)
-
-const tooLarge = (bytesMax: number): RecordError =>
-  new RecordError("too-large", `records take more than ${bytesMax} bytes uncompressed`)

@@ -1,11 +1,13 @@
 /**
- * Decompresses LZ4 frames in JavaScript [pure]. The native decoder allocates whatever size a frame claims. It is also
- * slower on the batches of test/bench/records.bench.ts: it reaches 350 MB/s, and this decoder 435 MB/s. This
- * decoder spends a sixth of its time measuring frames.
+ * Decompresses LZ4 frames in JavaScript [pure]. The native decoder allocates whatever size a frame claims, and cannot
+ * write into the scratch buffer, which makes it several times slower.
  *
- * A frame is measured before anything is allocated. Frames that Kafka's Java classes reject (dependent blocks, reserved
- * bits, other magics) are rejected here too, because a batch that a Java consumer cannot read must not be stored. As in
- * Java, the content checksum and any bytes after the end mark are ignored, since the batch has its own CRC.
+ * A frame need not state its size. One pass checks the frame and counts its bytes, and copies them as long as the
+ * scratch buffer has room. Only a frame that did not fit is decompressed again, after the buffer has grown.
+ *
+ * Frames that Kafka's Java classes reject (dependent blocks, reserved bits, other magics) are rejected here too, because
+ * a batch that a Java consumer cannot read must not be stored. As in Java, the content checksum and any bytes after the
+ * end mark are ignored, since the batch has its own CRC.
  *
  *     magic 0x184D2204 LE · FLG · BD · [content size 8] · header checksum 1 · blocks · end mark 0 · [content checksum 4]
  *     block: size u32 LE (bit 31: stored uncompressed) · bytes · [block checksum 4]
@@ -15,7 +17,10 @@
  * A length of 15 in either half of the token continues in bytes of 255, followed by one smaller byte. The last sequence
  * has only literals.
  */
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { RecordError } from "./record-error.ts"
+import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
+import { copyLiterals, copyMatch } from "./word-copy.ts"
 import { xxhash32 } from "./xxhash32.ts"
 
 const MAGIC = 0x184d2204
@@ -30,21 +35,28 @@ const FLAG_BLOCKS_INDEPENDENT = 0x20
 const DESCRIPTOR_RESERVED = 0x8f
 const STORED_BIT = 0x80000000
 const MATCH_BYTES_MIN = 4
-/** Up to these lengths a loop copies faster than a call. */
-const LITERALS_BY_LOOP_MAX = 16
-const MATCH_BY_LOOP_MAX = 32
 
 /** Whether the header checksum is verified. In messages of format 0, that checksum is always wrong. */
 export type Lz4Header = "checked" | "unchecked"
 
-/** Returns a new buffer. Throws RecordError if the frame is invalid or decompresses to more than `bytesMax`. */
-export const decompressLz4Frame = (frame: Buffer, bytesMax: number, header: Lz4Header = "checked"): Buffer => {
+/**
+ * Decompresses the frame and returns a view of `output`. Throws RecordError if the frame is invalid or
+ * decompresses to more than `bytesMax`.
+ */
+export const decompressLz4Frame = (
+  frame: Buffer,
+  output: ScratchBuffer,
+  bytesMax: number,
+  header: Lz4Header
+): Buffer => {
   const blocksAt = checkHeader(frame, header)
-  const size = walkBlocks(frame, blocksAt, undefined)
+  const size = decompressBlocks(frame, blocksAt, output)
   if (size > bytesMax) throw new RecordError("too-large", `lz4 frame holds ${size} bytes, limit ${bytesMax}`)
-  const plain = Buffer.allocUnsafe(size)
-  walkBlocks(frame, blocksAt, plain)
-  return plain
+  if (size > output.capacity) {
+    output.reserve(size, 0, bytesMax)
+    decompressBlocks(frame, blocksAt, output)
+  }
+  return output.bytes.subarray(0, size)
 }
 
 /** Returns the offset of the first block. */
@@ -65,8 +77,8 @@ const checkHeader = (frame: Buffer, header: Lz4Header): number => {
   return blocksAt
 }
 
-/** Measures the blocks and checks their checksums, or decompresses them into `plain`. Returns their uncompressed size. */
-const walkBlocks = (frame: Buffer, blocksAt: number, plain: Buffer | undefined): number => {
+/** Checks all blocks and returns their uncompressed size. The output is complete only if it has room for that size. */
+const decompressBlocks = (frame: Buffer, blocksAt: number, output: ScratchBuffer): number => {
   const flags = frame[AT_FLAGS]!
   const blockBytesMax = 1 << (2 * (frame[AT_DESCRIPTOR]! >> 4) + 8)
   const checksumBytes = (flags & FLAG_BLOCK_CHECKSUM) === 0 ? 0 : 4
@@ -85,83 +97,51 @@ const walkBlocks = (frame: Buffer, blocksAt: number, plain: Buffer | undefined):
     }
     if (size > blockBytesMax) throw corrupt(`has a block of ${size} bytes, more than its ${blockBytesMax}`)
     if (end + checksumBytes > frame.length) throw corrupt("ends within a block")
-    const isStored = word >= STORED_BIT
-    if (plain === undefined) {
-      const isCorrupt = checksumBytes > 0 && frame.readUInt32LE(end) !== xxhash32(frame, start, end)
-      if (isCorrupt) throw corrupt("has a wrong block checksum")
-      total += isStored ? size : measureBlock(frame, start, end, blockBytesMax)
-    } else if (isStored) {
-      total += frame.copy(plain, total, start, end)
-    } else {
-      total = decompressBlock(frame, start, end, plain, total)
-    }
+    const isCorrupt = checksumBytes > 0 && frame.readUInt32LE(end) !== xxhash32(frame, start, end)
+    if (isCorrupt) throw corrupt("has a wrong block checksum")
+    const block = frame.subarray(start, end)
+    const bytes = word >= STORED_BIT ? copyStoredBlock(block, output, total) : decompressBlock(block, output, total)
+    if (bytes > blockBytesMax) throw corrupt(`decompresses a block to ${bytes} bytes, more than its ${blockBytesMax}`)
+    total += bytes
     at = end + checksumBytes
   }
 }
 
-/** Returns the uncompressed size of a block. Throws if a sequence reaches outside the block. */
-const measureBlock = (frame: Buffer, start: number, end: number, blockBytesMax: number): number => {
-  let at = start
-  let total = 0
-  for (;;) {
-    if (at >= end) throw corrupt("has a block that ends within a sequence")
-    const token = frame[at++]!
-    let literals = token >> 4
-    if (literals === 15) {
-      let more = 255
-      while (more === 255 && at < end) literals += more = frame[at++]!
-    }
-    at += literals
-    total += literals
-    if (at === end) break
-    if (end - at < 2) throw corrupt("has a block that ends within a sequence")
-    const distance = frame[at]! | (frame[at + 1]! << 8)
-    if (distance === 0 || distance > total) throw corrupt("copies bytes from before its block")
-    at += 2
-    let match = token & 15
-    if (match === 15) {
-      let more = 255
-      while (more === 255 && at < end) match += more = frame[at++]!
-    }
-    total += match + MATCH_BYTES_MIN
-  }
-  if (total > blockBytesMax) throw corrupt(`decompresses a block to ${total} bytes, more than its ${blockBytesMax}`)
-  return total
+const copyStoredBlock = (block: Buffer, output: ScratchBuffer, outputAt: number): number => {
+  if (outputAt + block.length <= output.capacity) copyInto(output.bytes, outputAt, block)
+  return block.length
 }
 
-/** Decompresses a block that has been measured, without further checks. Returns the end offset in `plain`. */
-const decompressBlock = (frame: Buffer, start: number, end: number, plain: Buffer, plainAt: number): number => {
-  let at = start
-  let out = plainAt
+/** Returns the uncompressed size of a block. Throws if a sequence reaches outside the block. */
+const decompressBlock = (block: Buffer, { words, capacity }: ScratchBuffer, outputAt: number): number => {
+  const input = wordsOf(block)
+  const end = block.length
+  let at = 0
+  let out = outputAt
   for (;;) {
-    const token = frame[at++]!
+    if (at >= end) throw corrupt("has a block that ends within a sequence")
+    const token = input.getUint8(at++)
     let literals = token >> 4
     if (literals === 15) {
       let more = 255
-      while (more === 255) literals += more = frame[at++]!
+      while (more === 255 && at < end) literals += more = input.getUint8(at++)
     }
-    if (literals > LITERALS_BY_LOOP_MAX) {
-      out += frame.copy(plain, out, at, at + literals)
-      at += literals
-    } else {
-      for (const stop = at + literals; at < stop;) plain[out++] = frame[at++]!
-    }
-    if (at >= end) return out
-    const distance = frame[at]! | (frame[at + 1]! << 8)
+    const rest = end - at - literals
+    if (rest < 2 && rest !== 0) throw corrupt("has a block that ends within a sequence")
+    if (out + literals <= capacity) copyLiterals(input, end, at, words, out, literals)
+    at += literals
+    out += literals
+    if (rest === 0) return out - outputAt
+    const distance = input.getUint16(at, true)
+    if (distance === 0 || distance > out - outputAt) throw corrupt("copies bytes from before its block")
     at += 2
     let match = (token & 15) + MATCH_BYTES_MIN
     if (match === 15 + MATCH_BYTES_MIN) {
       let more = 255
-      while (more === 255) match += more = frame[at++]!
+      while (more === 255 && at < end) match += more = input.getUint8(at++)
     }
-    let from = out - distance
-    if (match > MATCH_BY_LOOP_MAX && distance >= match) {
-      plain.copyWithin(out, from, from + match)
-      out += match
-    } else {
-      // Byte by byte, because a match may overlap its output.
-      for (const stop = out + match; out < stop;) plain[out++] = plain[from++]!
-    }
+    if (out + match <= capacity) copyMatch(words, out, distance, match)
+    out += match
   }
 }
 

@@ -2,7 +2,7 @@
  * Iterates over the records of a batch without copying or allocating [pure]. This is the only parser of records.
  *
  * Call `open` on a batch, and then `next` until it returns false. The fields describe the current record. `bytes` is
- * the batch's own buffer, or a new one with the decompressed records. Every length and count is validated before it is
+ * the batch's own buffer, or a buffer with the decompressed records. Every length and count is validated before it is
  * used, and an invalid one throws RecordError. The caller must have checked the CRC.
  *
  *     record: length varint · attributes i8 · timestampDelta varlong · offsetDelta varint · key · value · headers
@@ -11,7 +11,7 @@
 import { type Int64, int64Of } from "#core/model/int64.ts"
 import { limits } from "#core/model/limits.ts"
 import * as batchHeader from "./batch-header.ts"
-import { decompress } from "./compression.ts"
+import { decompress, decompressToScratch } from "./compression.ts"
 import { RecordError } from "./record-error.ts"
 
 interface RecordHeader {
@@ -57,6 +57,15 @@ export class RecordCursor {
   #batchAt = 0
   /** The batch's LogAppendTime timestamp, or NaN if the records have their own timestamps. */
   #appendTimestamp = Number.NaN
+  readonly #decompress: typeof decompress
+
+  /**
+   * With `"scratch"`, the cursor allocates no memory, but the next decompression on this thread overwrites `bytes`. The
+   * caller must then finish with each batch synchronously, and copy what it keeps.
+   */
+  constructor(memory: "own" | "scratch" = "own") {
+    this.#decompress = memory === "own" ? decompress : decompressToScratch
+  }
 
   /**
    * With `timestamps: "own"`, the cursor reports the records' own timestamps even if the batch has LogAppendTime.
@@ -84,7 +93,7 @@ export class RecordCursor {
     // A batch that compaction has emptied may have a codec, but nothing to decompress.
     if (codec !== 0 && this.recordCount > 0) {
       const bytesMax = options.uncompressedBytesMax ?? limits.batchBytesUncompressedMax
-      this.bytes = decompress(codec, bytes.subarray(this.#at, end), bytesMax)
+      this.bytes = this.#decompress(codec, bytes.subarray(this.#at, end), bytesMax)
       this.#at = 0
       this.#end = this.bytes.length
     }

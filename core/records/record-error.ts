@@ -25,3 +25,6 @@ export class RecordError extends Error {
     this.reason = reason
   }
 }
+
+export const tooLarge = (bytesMax: number): RecordError =>
+  new RecordError("too-large", `records take more than ${bytesMax} bytes uncompressed`)

@@ -5,10 +5,16 @@
  *
  *     xerial: 0x82 "SNAPPY" 0x00 · version i32 · lowest readable version i32 · blocks: length i32 BE · raw block
  *     raw block: uncompressed length (varint, little-endian groups of seven bits) · elements
+ *     element: a tag byte, whose two low bits are the kind, and whose six high bits are n
+ *       0: n + 1 literals follow. If n is 60 to 63, the next 1 to 4 bytes (LE) replace n
+ *       1: a match of (n & 7) + 4 bytes, at the distance (n >> 3) * 256 + the next byte
+ *       2, 3: a match of n + 1 bytes, at the distance in the next 2 or 4 bytes (LE)
  *
- * The native decoder allocates the uncompressed length that a raw block declares, so that length is checked first.
+ * The native module only compresses. Its decoder is no faster than this one, and allocates a buffer for each block.
  */
 import { RecordError } from "./record-error.ts"
+import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
+import { copyLiterals, copyMatch } from "./word-copy.ts"
 
 const XERIAL_MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const XERIAL_HEADER_BYTES = 16
@@ -20,10 +26,14 @@ const XERIAL_BLOCK_BYTES = 32 * 1024
  */
 const EXPANSION_MAX = 22
 const UNCOMPRESSED_BYTES_MAX = 2 ** 32 - 1
+/** The kinds of elements. The fourth kind is a match with a distance of four bytes. */
+const LITERALS = 0
+const NEAR_MATCH = 1
+const MATCH = 2
+const SHORT_LITERALS_MAX = 60
 
 export interface SnappyBlocks {
   readonly compressSync: (bytes: Uint8Array, options: SnappyOptions) => Buffer
-  readonly uncompressSync: (bytes: Uint8Array, options: SnappyOptions) => string | Buffer
 }
 
 /**
@@ -51,11 +61,17 @@ export const compressSnappy = (native: SnappyBlocks, bytes: Buffer): Buffer => {
 }
 
 /**
- * Throws `RecordError` if the input is neither xerial nor raw Snappy, or if it decompresses to more than `bytesMax`.
+ * Returns a view of `output`. Throws RecordError if the input is neither xerial nor
+ * raw Snappy, or if it decompresses to more than `bytesMax`.
  */
-export const decompressSnappy = (native: SnappyBlocks, bytes: Buffer, bytesMax: number): Buffer => {
-  if (!isXerial(bytes, 0)) return decompressBlock(native, bytes, bytesMax)
-  const parts: Array<Buffer> = []
+export const decompressSnappy = (bytes: Buffer, output: ScratchBuffer, bytesMax: number): Buffer => {
+  const size = isXerial(bytes, 0)
+    ? decompressXerial(bytes, output, bytesMax)
+    : decompressBlock(bytes, output, 0, bytesMax)
+  return output.bytes.subarray(0, size)
+}
+
+const decompressXerial = (bytes: Buffer, output: ScratchBuffer, bytesMax: number): number => {
   let total = 0
   let at = XERIAL_HEADER_BYTES
   while (at < bytes.length) {
@@ -68,22 +84,67 @@ export const decompressSnappy = (native: SnappyBlocks, bytes: Buffer, bytesMax: 
     const length = bytes.readInt32BE(at)
     const start = at + 4
     if (length < 0 || length > bytes.length - start) throw corrupt(`states a block of ${length} bytes at ${at}`)
-    const part = decompressBlock(native, bytes.subarray(start, start + length), bytesMax - total)
-    total += part.length
-    parts.push(part)
+    total = decompressBlock(bytes.subarray(start, start + length), output, total, bytesMax)
     at = start + length
   }
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts, total)
+  return total
 }
 
 const isXerial = (bytes: Buffer, at: number): boolean =>
-  bytes.length - at >= XERIAL_HEADER_BYTES && XERIAL_MAGIC.compare(bytes, at, at + XERIAL_MAGIC.length) === 0
+  bytes.length - at >= XERIAL_HEADER_BYTES && XERIAL_MAGIC.every((byte, index) => bytes[at + index] === byte)
 
-const decompressBlock = (native: SnappyBlocks, block: Buffer, bytesMax: number): Buffer => {
+/** Appends a raw block to the output, and returns the new size of the output. */
+const decompressBlock = (block: Buffer, output: ScratchBuffer, outputAt: number, bytesMax: number): number => {
   const claimed = claimedBytes(block)
   if (claimed > block.length * EXPANSION_MAX) throw corrupt(`claims ${claimed} bytes in ${block.length}`)
-  if (claimed > bytesMax) throw new RecordError("too-large", `snappy block holds ${claimed} bytes, limit ${bytesMax}`)
-  return native.uncompressSync(block, OPTIONS) as Buffer
+  const bytesLeft = bytesMax - outputAt
+  if (claimed > bytesLeft) throw new RecordError("too-large", `snappy block holds ${claimed} bytes, limit ${bytesLeft}`)
+  const outputEnd = outputAt + claimed
+  output.reserve(outputEnd, outputAt, bytesMax)
+  const elements = block.subarray(block.findIndex((byte) => byte < 0x80) + 1)
+  decodeElements(elements, output.words, outputAt, outputEnd)
+  return outputEnd
+}
+
+/** Fills output[outputAt, outputEnd). Throws unless the elements produce exactly that many bytes. */
+const decodeElements = (elements: Buffer, output: DataView, outputAt: number, outputEnd: number): void => {
+  const input = wordsOf(elements)
+  const end = elements.length
+  let at = 0
+  let out = outputAt
+  while (at < end) {
+    const tag = input.getUint8(at++)
+    const kind = tag & 3
+    let length = (tag >> 2) + 1
+    if (kind === LITERALS) {
+      if (length > SHORT_LITERALS_MAX) {
+        const lengthBytes = length - SHORT_LITERALS_MAX
+        if (lengthBytes > end - at) throw corrupt("ends within an element")
+        length = elements.readUIntLE(at, lengthBytes) + 1
+        at += lengthBytes
+      }
+      if (length > end - at) throw corrupt("ends within an element")
+      if (length > outputEnd - out) throw corrupt("has more bytes than it claims")
+      copyLiterals(input, end, at, output, out, length)
+      at += length
+    } else {
+      const distanceBytes = 1 << (kind - 1)
+      if (distanceBytes > end - at) throw corrupt("ends within an element")
+      let distance: number
+      if (kind === NEAR_MATCH) {
+        length = ((tag >> 2) & 7) + 4
+        distance = ((tag >> 5) << 8) | input.getUint8(at)
+      } else {
+        distance = kind === MATCH ? input.getUint16(at, true) : input.getInt32(at, true)
+      }
+      if (distance <= 0 || distance > out - outputAt) throw corrupt("copies bytes from before its block")
+      if (length > outputEnd - out) throw corrupt("has more bytes than it claims")
+      copyMatch(output, out, distance, length)
+      at += distanceBytes
+    }
+    out += length
+  }
+  if (out < outputEnd) throw corrupt("has fewer bytes than it claims")
 }
 
 const claimedBytes = (block: Buffer): number => {

@@ -44,4 +44,4 @@ export const latestRecord = (batch: Buffer, at: number, fromOffset: number): Tim
 }
 
 /** All calls share this cursor, because they are synchronous. */
-const cursor = new RecordCursor()
+const cursor = new RecordCursor("scratch")

@@ -15,6 +15,7 @@
  * - The uncompressed size must be at most `uncompressedBytesMax`. The error is MESSAGE_TOO_LARGE, after which the Java
  *   client splits the batch.
  */
+import { copyChunks } from "#core/model/copy-bytes.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "./batch-header.ts"
 import { CODEC_BY_NAME, CODEC_NONE, CODEC_ZSTD, type CodecName, isKnownCodec } from "./codec-id.ts"
@@ -109,7 +110,7 @@ export const validateProduced = (records: Buffer | null, rules: BatchRules): Bat
 }
 
 /** All calls share this cursor, because they are synchronous. */
-const cursor = new RecordCursor()
+const cursor = new RecordCursor("scratch")
 
 /**
  * Returns the only batch, and rejects the records if a second complete one follows. As in Kafka, a truncated remainder
@@ -293,7 +294,7 @@ const recompressed = (batch: Buffer, rules: BatchRules): Buffer => {
   const plain = from === CODEC_NONE ? batch.subarray(batchHeader.BATCH_HEADER_BYTES) : cursor.bytes
   if (plain.length > rules.recompressedBytesMax) return batch
   const records = compress(to, plain, rules.compressionLevel)
-  const copy = Buffer.concat([batch.subarray(0, batchHeader.BATCH_HEADER_BYTES), records])
+  const copy = copyChunks([batch.subarray(0, batchHeader.BATCH_HEADER_BYTES), records])
   const attributes = batchHeader.attributes(batch, 0)
   copy.writeInt16BE((attributes & ~batchHeader.CODEC_MASK) | to, batchHeader.AT_ATTRIBUTES)
   copy.writeInt32BE(copy.length - batchHeader.BATCH_LENGTH_OVERHEAD_BYTES, batchHeader.AT_BATCH_LENGTH)

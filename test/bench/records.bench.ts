@@ -5,7 +5,7 @@
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "../build-batch.ts"
 import { CODEC_BY_NAME } from "#core/records/codec-id.ts"
-import { compress, decompress } from "#core/records/compression.ts"
+import { compress, decompressToScratch } from "#core/records/compression.ts"
 import { crc32c, crc32cSliced } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
@@ -61,7 +61,7 @@ export const run = ({ quick = false }: { readonly quick?: boolean } = {}): void 
     measure(`compress ${name} (ratio ${(block.length / packed.length).toFixed(1)})`, block.length, () =>
       compress(codec, block)
     )
-    measure(`decompress ${name}`, block.length, () => decompress(codec, packed, block.length))
+    measure(`decompress ${name}`, block.length, () => decompressToScratch(codec, packed, block.length))
     const whole = batchOf(1024, codec)
     measure(`validate ${name}, of the uncompressed bytes`, block.length, () => accept(whole))
   }

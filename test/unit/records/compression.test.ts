@@ -140,6 +140,13 @@ describe("lz4 frames", () => {
     ["a block larger than its frame allows", frame(0x60, 4, [[Buffer.alloc(65_537), true]])],
     ["a wrong header checksum", Buffer.from(frame(0x60, 4, []).map((byte, index) => (index === 6 ? byte ^ 1 : byte)))],
     ["a match before its block", frame(0x60, 4, [[Buffer.from("1061020000" + "1061", "hex"), false]])],
+    [
+      "a match in the previous block",
+      frame(0x60, 4, [
+        [Buffer.from("abcd"), true],
+        [Buffer.from("106102001061", "hex"), false]
+      ])
+    ],
     ["a match at distance 0", frame(0x60, 4, [[Buffer.from("1061000000" + "1061", "hex"), false]])],
     ["a block that ends with a match", frame(0x60, 4, [[Buffer.from("10610100", "hex"), false]])],
     ["a block that unfolds beyond its size", frame(0x60, 4, [[dense(300), false]])],
@@ -153,6 +160,32 @@ describe("lz4 frames", () => {
     it(`with ${name} are refused, as Java does`, () =>
       assert.strictEqual(reasonOf(CODEC_LZ4, bytes, 1_000_000), "corrupt-compression"))
   }
+})
+
+describe("raw Snappy blocks", () => {
+  /** The literals "abcd". */
+  const ABCD = "0c61626364"
+
+  it.each([
+    ["a match with a distance of one byte", `09${ABCD}0504`, "abcdabcda"],
+    ["a match with a distance of two bytes", `06${ABCD}060300`, "abcdbc"],
+    ["a match with a distance of four bytes", `06${ABCD}0702000000`, "abcdcd"],
+    ["literals with a length of four bytes", "02fc010000006162", "ab"]
+  ])("may have %s", (_, hex, plain) => {
+    assert.strictEqual(decompress(CODEC_SNAPPY, Buffer.from(hex, "hex"), 100).toString(), plain)
+  })
+
+  it.each([
+    ["fewer bytes than they claim", `05${ABCD}`],
+    ["more literals than they claim", `03${ABCD}`],
+    ["a longer match than they claim", `07${ABCD}0104`],
+    ["a match at distance 0", `08${ABCD}0100`],
+    ["a match at a distance above 2^31", `06${ABCD}07ffffffff`],
+    ["2^32 literals", "01fcffffffff61"],
+    ["a match in the previous block", `82534e41505059000000000100000001 00000006 04${ABCD} 00000003 040104`]
+  ])("are rejected if they have %s", (_, hex) => {
+    assert.strictEqual(reasonOf(CODEC_SNAPPY, Buffer.from(hex.replaceAll(" ", ""), "hex"), 100), "corrupt-compression")
+  })
 })
 
 describe("round trips", () => {

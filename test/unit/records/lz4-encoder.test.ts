@@ -6,7 +6,8 @@ import { createHash } from "node:crypto"
 import { decompressFrameSync } from "lz4-napi"
 import { assert, describe, it } from "vitest"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
-import { decompressLz4Frame } from "#core/records/lz4-frame.ts"
+import { CODEC_LZ4 } from "#core/records/codec-id.ts"
+import { decompress } from "#core/records/compression.ts"
 import { scaled, testSeed } from "../../random-runs.ts"
 import { type Prng, streamOf } from "../../simulation/engine/prng.ts"
 
@@ -30,7 +31,7 @@ describe("the LZ4 encoder", () => {
     for (const length of [...Array(40).keys(), 65_535, 65_536, 65_537, 131_072, ...drawn]) {
       for (const plain of [inputOf(random, length), Buffer.alloc(length)]) {
         const frame = encodeLz4Frame(plain)
-        assert.isTrue(decompressLz4Frame(frame, length).equals(plain), `${length} bytes, seed ${seed}`)
+        assert.isTrue(decompress(CODEC_LZ4, frame, length).equals(plain), `${length} bytes, seed ${seed}`)
         assert.isTrue(decompressFrameSync(frame).equals(plain), `${length} bytes, seed ${seed}`)
       }
     }
