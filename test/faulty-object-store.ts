@@ -91,9 +91,9 @@ export const make = (inner: ObjectStore, plan: FaultPlan): ObjectStore => {
       faulty({ plan, bucket, operation: "put", key }, (fault) => inner.put(key, stored(chunks, fault))),
     replace: (key, chunks) =>
       faulty({ plan, bucket, operation: "put", key }, (fault) => inner.replace(key, stored(chunks, fault))),
-    get: (key, range) =>
+    get: (key, range, into) =>
       faulty({ plan, bucket, operation: "get", key }, (fault) =>
-        Effect.map(inner.get(key, range), (answer) => answered(answer, fault))
+        Effect.map(inner.get(key, range, into), (answer) => answered(answer, fault))
       ),
     head: (key) => faulty({ plan, bucket, operation: "head", key }, () => inner.head(key)),
     list: (options) => faulty({ plan, bucket, operation: "list", key: options.prefix }, () => inner.list(options)),

@@ -33,6 +33,7 @@ import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
 import { deleteHiddenPages } from "#replication/rewrite/swap-pages.ts"
 import { buildBatch } from "./build-batch.ts"
 import { unpublishedMetrics } from "./stand-in-layers.ts"
+import { lending } from "./unit/fetch/made-segment.ts"
 
 export const TOPIC_ID = "c".repeat(32)
 const BUCKETS = ["east", "west"]
@@ -200,7 +201,7 @@ export class TransactionalPartition {
     const wanted = wantedOf(this.partition, { offset, bytesMax, isCommittedOnly: true })
     const planning = planFetch(pages, [wanted], () => new FetchResponseBudget(BUDGET_BYTES).take(bytesMax))
     const planned = Effect.isEffect(planning) ? yield* planning : planning
-    const runs = { read: (run: RunRef) => this.readRun(run), readAhead: () => Effect.void, noteServed: () => {} }
+    const runs = { ...lending((run) => this.readRun(run)), readAhead: () => Effect.void, noteServed: () => {} }
     const read = yield* readPlan({ runs, pages, fetchBudget: new Budget(BUDGET_BYTES) } as never, planned, () => {})
     yield* between
     return (yield* withAborted(pages, read)).results.get(wanted)!

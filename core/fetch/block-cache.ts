@@ -16,11 +16,12 @@
  * Invariant: cached bytes plus bytes reserved for reads stay within the capacity, provided that the reservations alone
  * stay within it (see read-limiter.ts). A block that does not fit is not cached.
  *
- * The cache does not count evicted blocks that a view still keeps alive, for example in a socket's write queue. Fetches
- * limit that memory: responses count against `limits.fetchBytesInFlight`, and fetch-blocks.ts copies the records if it
- * serves less than half of a block.
+ * The cache holds one reference to the bytes of each block. It does not count evicted blocks that are still referenced,
+ * for example by a socket's write queue. Fetches limit that memory: responses count against `limits.fetchBytesInFlight`,
+ * and fetch-blocks.ts copies the records if it serves less than half of a block.
  */
 import { assert, assertCount } from "#core/model/assert.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type Linked, LinkedList } from "#core/model/linked-list.ts"
 import { fetchLimits } from "./limits.ts"
 
@@ -32,6 +33,12 @@ export interface BlockCacheCounters {
 }
 
 export type BlockKind = "own" | "remote" | "awaited"
+
+export interface Cacheable {
+  readonly bytes: Buffer
+  /** The memory that the entry uses. */
+  readonly byteLength: number
+}
 
 interface Held<Block> extends Linked<Held<Block>> {
   readonly key: string
@@ -49,7 +56,7 @@ interface Held<Block> extends Linked<Held<Block>> {
   idleAtMs: number
 }
 
-export class BlockCache<Block extends { readonly byteLength: number }> {
+export class BlockCache<Block extends Cacheable> {
   readonly capacityBytes: number
   readonly remoteBytesMax: number
   readonly awaitedBytesMax: number
@@ -64,6 +71,7 @@ export class BlockCache<Block extends { readonly byteLength: number }> {
   readonly #bytes: Record<BlockKind, number> = { own: 0, remote: 0, awaited: 0 }
   #reservedBytes = 0
   #uses = 0
+  #isClosed = false
   readonly #nowMs: () => number
 
   /** `nowMs` must be a monotonic clock. */
@@ -149,7 +157,8 @@ export class BlockCache<Block extends { readonly byteLength: number }> {
   put(key: string, block: Block, wanted: BlockKind = "own"): void {
     this.delete(key)
     const bytes = block.byteLength
-    if (bytes > this.capacityBytes) return
+    if (bytes > this.capacityBytes || this.#isClosed) return
+    bufferPool.retain(block.bytes)
     const kind = this.#makeRoom(wanted, bytes) || wanted !== "awaited" ? wanted : "own"
     const mayBeAwaited = wanted === "awaited"
     const held = {
@@ -183,6 +192,13 @@ export class BlockCache<Block extends { readonly byteLength: number }> {
     if (held === undefined) return
     this.#byKey.delete(key)
     this.#unlink(held)
+    bufferPool.release(held.block.bytes)
+  }
+
+  /** Releases all blocks. Blocks that are added later are not cached. */
+  close(): void {
+    this.#isClosed = true
+    for (const key of this.#byKey.keys()) this.delete(key)
   }
 
   #shareOf(kind: BlockKind): number {

@@ -9,7 +9,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type BlockAddress, type NeededRun } from "./blocks.ts"
 
 export interface OwnerResponse {
-  /** The stored bytes of the runs in the order of the request, or of the whole block. The caller owns the buffer. */
+  /** The stored bytes of the runs in the order of the request, or of the whole block. It is an ordinary buffer. */
   readonly bytes: Buffer
   /** True if the owner is of an older version, which can only send whole blocks. */
   readonly isWholeBlock: boolean

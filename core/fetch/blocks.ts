@@ -1,7 +1,10 @@
 /** The addresses and cache keys of blocks and runs [pure]. */
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type Hold } from "#core/server/request.ts"
 import { fetchLimits } from "./limits.ts"
 
 /** A byte range of a segment. */
@@ -63,11 +66,19 @@ export const blockKeyOf = ({ segment, byteOffset, byteLength }: BlockAddress): s
 /** Returns the cache key of a run that is cached without the rest of its block. */
 export const runKeyOf = ({ segment, byteOffset }: RunRef): string => `${segment.segmentId}@${byteOffset}`
 
-/** Returns the bytes, or a copy of them if they are a view that keeps more than twice their size in memory. */
+/** Passes the caller's reference to `hold`, and returns the bytes. */
+export const handOver = (bytes: Buffer, hold: Hold): Buffer => {
+  hold(() => bufferPool.release(bytes))
+  return bytes
+}
+
+/** Returns a new reference to the bytes, or to a copy if they keep more than twice their size in memory. */
 export const detach = (bytes: Buffer): Buffer => {
-  if (bytes.length * 2 >= bytes.buffer.byteLength) return bytes
-  // A copy in Node's shared buffer pool would keep the pool's whole buffer alive.
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  bytes.copy(copy)
+  if (bytes.length * 2 >= bufferPool.pinnedBytesOf(bytes)) {
+    bufferPool.retain(bytes)
+    return bytes
+  }
+  const copy = bufferPool.lease(bytes.length)
+  copyInto(copy, 0, bytes)
   return copy
 }

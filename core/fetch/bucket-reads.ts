@@ -9,16 +9,19 @@
  * tries another bucket. If no single copy has all needed runs intact, or a run in a cached block is corrupt, that run
  * is read alone.
  */
-import { Deferred, Effect, Exit, type Scope } from "effect"
+import { Effect, Exit, type Scope } from "effect"
 import { assert } from "#core/model/assert.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { type Hold } from "#core/server/request.ts"
 import { type BlockKind } from "./block-cache.ts"
-import { type BlockAddress, blockKeyOf, type ByteRange, detach, type NeededRun } from "./blocks.ts"
+import { type BlockAddress, blockKeyOf, type ByteRange, detach, handOver, type NeededRun } from "./blocks.ts"
 import { CachedBlock, isFromLog } from "./cached-block.ts"
 import { type ReadCache } from "./read-cache.ts"
 import { type ReadCounters } from "./read-counters.ts"
-import { forkLoad, type ReadLimiter } from "./read-limiter.ts"
+import { type ReadLimiter } from "./read-limiter.ts"
 import { type ReadPolicy, type RunRange } from "./read-policy.ts"
+import { SharedLoad, withHold } from "./shared-load.ts"
 
 /** The block that contains a verified run, or the run's own stored bytes, or the reason why it is unreadable. */
 export type LoadedRun = CachedBlock | Buffer | SegmentUnreadable
@@ -41,7 +44,14 @@ interface Read {
 }
 
 interface BlockRead extends Read {
-  readonly done: Deferred.Deferred<CachedBlock, SegmentUnreadable>
+  readonly shared: SharedLoad<CachedBlock, SegmentUnreadable>
+}
+
+/** One call of `loadRuns`. */
+interface Request {
+  readonly block: BlockAddress
+  readonly loaded: Map<NeededRun, LoadedRun>
+  readonly hold: Hold
 }
 
 export class BucketReads {
@@ -62,110 +72,118 @@ export class BucketReads {
   loadRuns(
     block: BlockAddress,
     runs: ReadonlyArray<NeededRun>,
+    hold: Hold,
     kind: BlockKind = "own"
   ): Effect.Effect<ReadonlyMap<NeededRun, LoadedRun>> {
-    return Effect.uninterruptibleMask((restore) => {
+    const request: Request = { block, loaded: new Map(), hold }
+    const loading = Effect.uninterruptibleMask((restore) => {
       const { cache, policy } = this.#parts
       const key = blockKeyOf(block)
-      const loaded = new Map<NeededRun, LoadedRun>()
       const ranges = this.has(key) ? undefined : policy.chooseRanges(block, runs)
-      if (ranges !== undefined) return Effect.as(restore(this.#readRanges(block, ranges, loaded)), loaded)
+      if (ranges !== undefined) return restore(this.#readRanges(request, ranges))
       for (const run of runs) policy.noteNeeded(key, run)
       const cached = cache.useBlock(key)
-      if (cached !== undefined) return Effect.as(restore(this.#takeRuns(block, cached, runs, loaded)), loaded)
-      return Effect.flatMap(this.#joinRead(block, runs, kind), (read) =>
-        Deferred.await(read.done).pipe(
-          Effect.matchEffect({
-            onSuccess: (whole) => this.#takeRuns(block, whole, runs, loaded),
-            onFailure: (error) => this.#failRuns(block, runs, { read, error }, loaded)
-          }),
-          Effect.as(loaded),
-          restore
-        )
-      )
+      if (cached !== undefined) return restore(this.#takeRuns(request, holdBlock(cached, hold), runs))
+      const { read, start } = this.#findRead(block, runs, kind)
+      const taken = Effect.matchEffect(read.shared.join(hold), {
+        onSuccess: (whole) => this.#takeRuns(request, whole, runs),
+        onFailure: (error) => this.#failRuns(request, runs, read, error)
+      })
+      return Effect.andThen(start, restore(taken))
     })
+    return Effect.as(loading, request.loaded)
   }
 
   /** Loads a whole block. If one of the runs is corrupt in the cached block, the block is read again. */
-  loadBlock(block: BlockAddress, runs: ReadonlyArray<NeededRun>): Effect.Effect<CachedBlock, SegmentUnreadable> {
+  loadBlock(
+    block: BlockAddress,
+    runs: ReadonlyArray<NeededRun>,
+    hold: Hold
+  ): Effect.Effect<CachedBlock, SegmentUnreadable> {
     return Effect.uninterruptibleMask((restore) => {
       const { cache, counters } = this.#parts
       const key = blockKeyOf(block)
       const cached = cache.useBlock(key)
       if (cached !== undefined) {
-        if (runs.every((run) => cached.verify(run))) return Effect.succeed(cached)
+        if (runs.every((run) => cached.verify(run))) return Effect.succeed(holdBlock(cached, hold))
         counters.runsCorrupt++
         cache.delete(key)
       }
-      return Effect.flatMap(this.#joinRead(block, runs, "own"), (read) => restore(Deferred.await(read.done)))
+      const { read, start } = this.#findRead(block, runs, "own")
+      return Effect.andThen(start, restore(read.shared.join(hold)))
     })
   }
 
   /**
-   * Joins the read of a whole block, or starts it. The caller must run the result without interruption, because readers
-   * that joined a read that never started would wait forever.
+   * Adds the runs to the read of a whole block, which is created if none is in flight. The caller must run `start`
+   * without interruption.
    */
-  #joinRead(block: BlockAddress, runs: ReadonlyArray<NeededRun>, kind: BlockKind): Effect.Effect<BlockRead> {
+  #findRead(
+    block: BlockAddress,
+    runs: ReadonlyArray<NeededRun>,
+    kind: BlockKind
+  ): { readonly read: BlockRead; readonly start: Effect.Effect<void> } {
     const { cache, scope } = this.#parts
     const key = blockKeyOf(block)
     const known = this.#reads.get(key)
-    const read: BlockRead = known ?? { needed: new Map(), hadBadCopy: false, done: Deferred.makeUnsafe() }
+    const read: BlockRead = known ?? { needed: new Map(), hadBadCopy: false, shared: new SharedLoad() }
     // A run from the log replaces the same run from another agent, because it is verified more strictly.
     for (const run of runs) if (isFromLog(run) || !read.needed.has(run.byteOffset)) read.needed.set(run.byteOffset, run)
-    if (known !== undefined) return Effect.succeed(read)
+    if (known !== undefined) return { read, start: Effect.void }
     this.#reads.set(key, read)
-    const started = forkLoad(this.#read(block, block, read), scope, (exit) => {
+    const load = (hold: Hold) => this.#read(block, block, read, hold)
+    const start = read.shared.start(load, scope, (exit) => {
       this.#reads.delete(key)
       if (Exit.isSuccess(exit)) cache.put(key, exit.value, kind)
-      Deferred.doneUnsafe(read.done, exit)
     })
-    return Effect.as(started, read)
+    return { read, start }
   }
 
-  #takeRuns(
-    block: BlockAddress,
-    whole: CachedBlock,
-    runs: ReadonlyArray<NeededRun>,
-    loaded: Map<NeededRun, LoadedRun>
-  ): Effect.Effect<void> {
+  #takeRuns(request: Request, whole: CachedBlock, runs: ReadonlyArray<NeededRun>): Effect.Effect<void> {
     const corrupt: Array<NeededRun> = []
     for (const run of runs) {
-      if (whole.verify(run)) loaded.set(run, whole)
+      if (whole.verify(run)) request.loaded.set(run, whole)
       else corrupt.push(run)
     }
     this.#parts.counters.runsCorrupt += corrupt.length
-    return corrupt.length === 0 ? Effect.void : this.#readRanges(block, corrupt.map(rangeOfRun), loaded)
+    return corrupt.length === 0 ? Effect.void : this.#readRanges(request, corrupt.map(rangeOfRun))
   }
 
   #failRuns(
-    block: BlockAddress,
+    request: Request,
     runs: ReadonlyArray<NeededRun>,
-    { read, error }: { readonly read: Read; readonly error: SegmentUnreadable },
-    loaded: Map<NeededRun, LoadedRun>
+    read: Read,
+    error: SegmentUnreadable
   ): Effect.Effect<void> {
     // No copy had all needed runs intact, but each run may be intact in some copy.
-    if (read.hadBadCopy && read.needed.size > 1) return this.#readRanges(block, runs.map(rangeOfRun), loaded)
-    for (const run of runs) loaded.set(run, error)
+    if (read.hadBadCopy && read.needed.size > 1) return this.#readRanges(request, runs.map(rangeOfRun))
+    for (const run of runs) request.loaded.set(run, error)
     return Effect.void
   }
 
-  #readRanges(
-    block: BlockAddress,
-    ranges: ReadonlyArray<RunRange>,
-    loaded: Map<NeededRun, LoadedRun>
-  ): Effect.Effect<void> {
+  #readRanges(request: Request, ranges: ReadonlyArray<RunRange>): Effect.Effect<void> {
+    const { block, loaded, hold } = request
     const readRange = (range: RunRange): Effect.Effect<void> => {
       const read: Read = { needed: new Map(range.runs.map((run) => [run.byteOffset, run])), hadBadCopy: false }
-      return Effect.matchEffect(this.#read(block, range, read), {
-        onSuccess: (part) => Effect.sync(() => range.runs.forEach((run) => loaded.set(run, detach(part.view(run))))),
-        onFailure: (error) => this.#failRuns(block, range.runs, { read, error }, loaded)
-      })
+      // Only the runs are held while other ranges are being read, and not the gaps between them.
+      const takeRuns = (part: CachedBlock): void => {
+        for (const run of range.runs) loaded.set(run, handOver(detach(part.view(run)), hold))
+      }
+      return Effect.catch(
+        withHold((holdRange) => Effect.map(this.#read(block, range, read, holdRange), takeRuns)),
+        (error) => this.#failRuns(request, range.runs, read, error)
+      )
     }
     return Effect.forEach(ranges, readRange, { concurrency: "unbounded", discard: true })
   }
 
   /** Reads a range from the nearest bucket whose copy has all needed runs intact. */
-  #read({ segment }: BlockAddress, range: ByteRange, read: Read): Effect.Effect<CachedBlock, SegmentUnreadable> {
+  #read(
+    { segment }: BlockAddress,
+    range: ByteRange,
+    read: Read,
+    hold: Hold
+  ): Effect.Effect<CachedBlock, SegmentUnreadable> {
     const { store, limiter, counters } = this.#parts
     const { byteOffset, byteLength } = range
     let valid: CachedBlock | undefined
@@ -176,14 +194,19 @@ export class BucketReads {
       else read.hadBadCopy = true
       return isIntact
     }
-    return limiter.run(byteLength, store.read(segment, { offset: byteOffset, length: byteLength }, isValid)).pipe(
-      Effect.tapError(() => Effect.sync(() => counters.blockReadsFailed++)),
-      Effect.map(() => {
-        assert(valid?.byteLength === byteLength, "the segment store must return a valid range of the requested length")
-        return valid
-      })
-    )
+    const reading = Effect.map(store.read(segment, { offset: byteOffset, length: byteLength }, isValid), (bytes) => {
+      handOver(bytes, hold)
+      assert(valid?.bytes === bytes && bytes.length === byteLength, "the store must return the valid range")
+      return valid
+    })
+    return Effect.tapError(limiter.run(byteLength, reading), () => Effect.sync(() => counters.blockReadsFailed++))
   }
+}
+
+/** Keeps a cached block valid even if the cache evicts it. */
+const holdBlock = (block: CachedBlock, hold: Hold): CachedBlock => {
+  hold(bufferPool.hold([block.bytes]))
+  return block
 }
 
 export const isUnreadable = (loaded: LoadedRun): loaded is SegmentUnreadable => loaded instanceof SegmentUnreadable

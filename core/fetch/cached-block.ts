@@ -8,6 +8,8 @@
  * therefore saves the header bytes that stamping overwrites (16 or 43 per batch), and restores them in every copy.
  */
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { type ByteRange, type NeededRun } from "./blocks.ts"
 import { isRunValid, stampRun, takeHeads, unstampRun } from "./run-bytes.ts"
@@ -21,8 +23,8 @@ interface Stamped {
 }
 
 export class CachedBlock {
+  readonly bytes: Buffer
   readonly byteLength: number
-  readonly #bytes: Buffer
   /** The start of the block within the segment. */
   readonly #byteOffset: number
   /** The runs that passed verification, and the runs that are stamped, by byte offset in the segment. */
@@ -30,8 +32,8 @@ export class CachedBlock {
   readonly #stamped = new Map<number, Stamped>()
 
   constructor(bytes: Buffer, byteOffset: number) {
-    this.byteLength = bytes.length
-    this.#bytes = bytes
+    this.byteLength = bufferPool.pinnedBytesOf(bytes)
+    this.bytes = bytes
     this.#byteOffset = byteOffset
   }
 
@@ -55,7 +57,7 @@ export class CachedBlock {
   /** Returns a view of the range in its current form, which is the stored form unless `use` has stamped it. */
   view({ byteOffset, byteLength }: ByteRange): Buffer {
     const start = byteOffset - this.#byteOffset
-    return this.#bytes.subarray(start, start + byteLength)
+    return this.bytes.subarray(start, start + byteLength)
   }
 
   /**
@@ -75,18 +77,16 @@ export class CachedBlock {
 
   /** Copies the stored form of a verified run into `target`, which must have the run's length. */
   copyRunAsStored(run: NeededRun, target: Buffer): void {
-    this.view(run).copy(target)
+    copyInto(target, 0, this.view(run))
     const stamped = this.#stamped.get(run.byteOffset)
     if (stamped !== undefined) unstampRun(target, stamped.run, stamped.heads)
   }
 
-  /** Returns a copy of the stored form of the whole block. */
-  copyAsStored(): Buffer {
-    // Avoid Node's shared buffer pool, because a slow socket may hold this copy for a long time.
-    const copy = new CachedBlock(Buffer.allocUnsafeSlow(this.byteLength), this.#byteOffset)
-    this.#bytes.copy(copy.#bytes)
+  /** Copies the stored form of the whole block into `target`, which must have the block's length. */
+  copyAsStored(target: Buffer): void {
+    copyInto(target, 0, this.bytes)
+    const copy = new CachedBlock(target, this.#byteOffset)
     for (const { run, heads } of this.#stamped.values()) unstampRun(copy.view(run), run, heads)
-    return copy.#bytes
   }
 }
 

@@ -11,9 +11,12 @@
  *   of the region can hold the blocks (`RunReader.fetchSpanBytes`), up to `fetchLimits.fetchSpanBlocksMax` blocks.
  */
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { blockIndexOf, isLongRun } from "./blocks.ts"
+import { type Hold } from "#core/server/request.ts"
+import { blockIndexOf, detach, handOver, isLongRun } from "./blocks.ts"
 import { fetchLimits } from "./limits.ts"
 
 export interface WantedBlock {
@@ -88,6 +91,37 @@ export class WantedBlocks {
   }
 }
 
+/** The verified and stamped runs that a fetch has read so far. It holds one reference for each of them. */
+export class LoadedRuns {
+  readonly #bytes = new Map<RunRef, Buffer>()
+
+  /** Returns undefined if no bucket could provide the run. */
+  get(run: RunRef): Buffer | undefined {
+    return this.#bytes.get(run)
+  }
+
+  retain(run: RunRef, bytes: Buffer): void {
+    bufferPool.retain(bytes)
+    this.#set(run, bytes)
+  }
+
+  /** Keeps the run without keeping a much larger block in memory. It replaces an earlier reference. */
+  detach(run: RunRef, bytes: Buffer): void {
+    this.#set(run, detach(bytes))
+  }
+
+  release(): void {
+    for (const bytes of this.#bytes.values()) bufferPool.release(bytes)
+    this.#bytes.clear()
+  }
+
+  #set(run: RunRef, bytes: Buffer): void {
+    const earlier = this.#bytes.get(run)
+    this.#bytes.set(run, bytes)
+    if (earlier !== undefined) bufferPool.release(earlier)
+  }
+}
+
 /** The records of a response, and the bytes that it has reserved for each buffer that they are views of. */
 export class ResponseViews {
   readonly #reserved = new Map<ArrayBufferLike, number>()
@@ -101,18 +135,17 @@ export class ResponseViews {
    * Replaces records with copies if the response has reserved less than half of their buffer. The response then keeps
    * alive at most twice the bytes that it reserved.
    */
-  copySparse(partitions: ReadonlyArray<Array<Buffer>>): void {
-    const mustCopy = ({ buffer }: Buffer): boolean => this.#reserved.get(buffer)! * 2 < buffer.byteLength
+  copySparse(partitions: ReadonlyArray<Array<Buffer>>, hold: Hold): void {
+    const mustCopy = (chunk: Buffer): boolean => this.#reserved.get(chunk.buffer)! * 2 < bufferPool.pinnedBytesOf(chunk)
     let copiedBytes = 0
     for (const records of partitions) for (const chunk of records) if (mustCopy(chunk)) copiedBytes += chunk.length
     if (copiedBytes === 0) return
-    // Avoid Node's shared buffer pool, because this response would keep the whole pool buffer alive.
-    const copies = Buffer.allocUnsafeSlow(copiedBytes)
+    const copies = handOver(bufferPool.lease(copiedBytes), hold)
     let at = 0
     for (const records of partitions) {
       for (const [index, chunk] of records.entries()) {
         if (!mustCopy(chunk)) continue
-        chunk.copy(copies, at)
+        copyInto(copies, at, chunk)
         records[index] = copies.subarray(at, (at += chunk.length))
       }
     }

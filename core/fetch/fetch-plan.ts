@@ -28,13 +28,14 @@ import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
 import { fetchLimits } from "./limits.ts"
 import { type ResponseShare } from "./response-budget.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type Budget } from "#core/model/budget.ts"
 import { type IndexPages } from "./index-pages.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type RequestContext } from "#core/server/reply.ts"
+import { type Hold } from "#core/server/request.ts"
 import { sliceRun } from "./run-bytes.ts"
-import { detach, isLongRun } from "./blocks.ts"
-import { isSparse, ResponseViews, type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
+import { isLongRun } from "./blocks.ts"
+import { isSparse, LoadedRuns, ResponseViews, type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
 import { type RunReader } from "./run-reader.ts"
 
 /** Runs in offset order, either from a partition's in-memory state or from an index page. */
@@ -347,12 +348,11 @@ interface FetchServices {
   readonly fetchBudget: Budget
 }
 
-/** Reserves memory and reads the selected runs. It never fails: a partition that cannot be read gets an error code. */
-export const readPlan = (
-  services: FetchServices,
-  planned: PlannedFetch,
-  hold: RequestContext["hold"]
-): Effect.Effect<FetchRead> => {
+/**
+ * Reserves memory and reads the selected runs. The records stay valid until `hold` releases them. The function never
+ * fails: a partition that cannot be read gets an error code.
+ */
+export const readPlan = (services: FetchServices, planned: PlannedFetch, hold: Hold): Effect.Effect<FetchRead> => {
   const { bytesEstimated, blockBytes } = planned
   if (bytesEstimated === 0) {
     const results = new Map<WantedPartition, PartitionRead>()
@@ -386,50 +386,45 @@ export const readPlan = (
     })
     return Effect.sync(cancel)
   })
-  return Effect.map(Effect.andThen(reserve, loadAll(services, planned)), (loaded) => {
-    const read = slice(planned, loaded, services.runs)
+  const loaded = new LoadedRuns()
+  const reading = Effect.map(Effect.andThen(reserve, loadAll(services, planned, loaded)), () => {
+    const read = slice(planned, loaded, services.runs, hold)
     shrinkTo(read.bytes + planned.pinnedBytes)
     return read
   })
+  return Effect.ensuring(
+    reading,
+    Effect.sync(() => loaded.release())
+  )
 }
 
-/** The verified and stamped bytes of each run, or undefined if no bucket could provide them. */
-type LoadedRuns = ReadonlyMap<RunRef, Buffer | undefined>
-
-const loadAll = (services: FetchServices, planned: PlannedFetch): Effect.Effect<LoadedRuns> =>
+const loadAll = (services: FetchServices, planned: PlannedFetch, loaded: LoadedRuns): Effect.Effect<void> =>
   Effect.suspend(() => {
-    const loaded = new Map<RunRef, Buffer | undefined>()
     const loads: Array<Effect.Effect<void>> = []
     const sparseHits: Array<RunRef> = []
+    let isWaiting = false
     for (const { runs, blocks } of planned.partitions) {
       for (const [index, run] of runs.entries()) {
-        const bytes = services.runs.read(run)
         const mustDetach = isSparse(blocks[index]!)
-        if (Buffer.isBuffer(bytes)) {
-          loaded.set(run, bytes)
-          if (mustDetach) sparseHits.push(run)
-          continue
-        }
-        loads.push(
-          Effect.match(bytes, {
-            onSuccess: (read) => void loaded.set(run, mustDetach ? detach(read) : read),
-            // The segment store has already logged the failure.
-            onFailure: () => void loaded.set(run, undefined)
-          })
-        )
+        const load = services.runs.read(run, (bytes) => {
+          if (isWaiting && mustDetach) loaded.detach(run, bytes)
+          else loaded.retain(run, bytes)
+        })
+        // The segment store has already logged a failure.
+        if (load !== undefined) loads.push(Effect.ignore(load))
+        else if (mustDetach) sparseHits.push(run)
       }
     }
-    // A fetch that does not wait slices its records before any block can be evicted.
-    if (loads.length > 0) for (const run of sparseHits) loaded.set(run, detach(loaded.get(run)!))
+    // A fetch that does not wait slices its records at once, and copies only what it serves.
+    isWaiting = loads.length > 0
+    if (isWaiting) for (const run of sparseHits) loaded.detach(run, loaded.get(run)!)
     // Start read-ahead only after the reads that this fetch needs have been started.
     for (const run of planned.waiting.slice(0, fetchLimits.blocksAheadMax)) loads.push(services.runs.expect(run))
     for (const each of planned.partitions) {
       if (each.runs.length === 0 || each.nextOffset >= each.highWatermark) continue
       if (planned.waiting.length === 0 || !each.blocks.at(-1)!.isLongRun) loads.push(readAhead(services, each))
     }
-    return loads.length === 0
-      ? Effect.succeed(loaded)
-      : Effect.as(Effect.all(loads, { concurrency: "unbounded", discard: true }), loaded)
+    return loads.length === 0 ? Effect.void : Effect.all(loads, { concurrency: "unbounded", discard: true })
   })
 
 const readAhead = ({ runs, pages }: FetchServices, planned: PlannedPartition): Effect.Effect<void> => {
@@ -463,7 +458,7 @@ function* runsAfter(
   }
 }
 
-const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Service"]) => {
+const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Service"], hold: Hold): FetchRead => {
   const results = new Map<WantedPartition, PartitionRead>()
   const views = new ResponseViews()
   const allRecords: Array<Array<Buffer>> = []
@@ -502,6 +497,7 @@ const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Ser
     results.set(wanted, { errorCode, highWatermark, logStartOffset, records, ...read })
     if (records.length > 0) allRecords.push(records)
   }
-  views.copySparse(allRecords)
+  views.copySparse(allRecords, hold)
+  hold(bufferPool.hold(allRecords.flat()))
   return { results, bytes }
 }

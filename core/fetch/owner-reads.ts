@@ -11,6 +11,7 @@ import { type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type Hold } from "#core/server/request.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type BlockOwner, type BlockPeers, type OwnerResponse } from "./block-peers.ts"
 import { type BlockAddress, blockKeyOf, totalBytesOf } from "./blocks.ts"
@@ -52,7 +53,8 @@ export class OwnerReads {
     this: OwnerReads,
     owner: BlockOwner,
     block: BlockAddress,
-    runs: ReadonlyArray<RunRef>
+    runs: ReadonlyArray<RunRef>,
+    hold: Hold
   ): Effect.fn.Return<ReadonlyArray<Buffer> | undefined> {
     const { peers, limiter, counters } = this.#parts
     const request = Effect.suspend(() => peers.requestRuns(owner, block, runs))
@@ -64,7 +66,9 @@ export class OwnerReads {
     }
     const response = result.success
     if (!response.isWholeBlock) this.#sendsRuns.set(owner.session, true)
-    const stamped = response.isWholeBlock ? this.#acceptBlock(response, block, runs) : this.#acceptRuns(response, runs)
+    const stamped = response.isWholeBlock
+      ? this.#acceptBlock(response, block, runs)
+      : this.#acceptRuns(response, runs, hold)
     if (stamped === undefined) {
       counters.peerReadsCorrupt++
       peers.distrust(owner)
@@ -77,11 +81,11 @@ export class OwnerReads {
     return stamped
   })
 
-  #acceptRuns({ bytes }: OwnerResponse, runs: ReadonlyArray<RunRef>): ReadonlyArray<Buffer> | undefined {
+  #acceptRuns({ bytes }: OwnerResponse, runs: ReadonlyArray<RunRef>, hold: Hold): ReadonlyArray<Buffer> | undefined {
     let at = 0
     const stored = runs.map((run) => bytes.subarray(at, (at += run.byteLength)))
     if (!runs.every((run, index) => isRunValid(stored[index]!, run))) return undefined
-    return runs.map((run, index) => this.#parts.cache.putRun(run, stored[index]!))
+    return runs.map((run, index) => this.#parts.cache.putRun(run, stored[index]!, hold))
   }
 
   #acceptBlock(

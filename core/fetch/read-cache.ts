@@ -6,20 +6,17 @@
  * to another agent. It is "awaited" (block-cache.ts) until a reader has reached its end.
  */
 import { type RunRef } from "#core/log/state/log-state.ts"
-import { BlockCache } from "./block-cache.ts"
-import { blockKeyOf, blockOf, detach, isLongRun, runKeyOf } from "./blocks.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { type Hold } from "#core/server/request.ts"
+import { BlockCache, type Cacheable } from "./block-cache.ts"
+import { blockKeyOf, blockOf, detach, handOver, isLongRun, runKeyOf } from "./blocks.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { stampRun } from "./run-bytes.ts"
 
 /** The approximate memory of a cached run's key, Map entry and Buffer. It limits the number of tiny runs. */
 const RUN_OVERHEAD_BYTES = 700
 
-interface CachedRun {
-  readonly bytes: Buffer
-  readonly byteLength: number
-}
-
-export class ReadCache extends BlockCache<CachedBlock | CachedRun> {
+export class ReadCache extends BlockCache<Cacheable> {
   /** Returns the block with this key, and marks it as used. */
   useBlock(key: string): CachedBlock | undefined {
     const entry = this.use(key)
@@ -37,11 +34,11 @@ export class ReadCache extends BlockCache<CachedBlock | CachedRun> {
     return block.use(run, (bytes) => this.grew(key, block, bytes))
   }
 
-  /** Stamps the stored bytes of a verified run, caches them and returns them. The caller must own the bytes. */
-  putRun(run: RunRef, stored: Buffer): Buffer {
-    const bytes = detach(stored)
+  /** Stamps the stored bytes of a verified run, caches them and returns them. Nobody else may use the bytes. */
+  putRun(run: RunRef, stored: Buffer, hold: Hold): Buffer {
+    const bytes = handOver(detach(stored), hold)
     stampRun(bytes, run)
-    this.put(runKeyOf(run), { bytes, byteLength: bytes.buffer.byteLength + RUN_OVERHEAD_BYTES }, "awaited")
+    this.put(runKeyOf(run), { bytes, byteLength: bufferPool.pinnedBytesOf(bytes) + RUN_OVERHEAD_BYTES }, "awaited")
     return bytes
   }
 

@@ -7,7 +7,7 @@
  * Bucket reads and requests to other agents use separate limiters. Otherwise two agents could use up their limits with
  * requests to each other, and would deadlock until both timed out.
  */
-import { Effect, type Exit, type Scope } from "effect"
+import { Effect } from "effect"
 import { Budget } from "#core/model/budget.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
 import { type BlockCache } from "./block-cache.ts"
@@ -39,14 +39,3 @@ export class ReadLimiter {
     return this.#reads.hasRoomFor(1) && this.#bytes.hasRoomFor(byteLength)
   }
 }
-
-/**
- * Starts a load that several readers may wait for. The load belongs to the scope, so interrupting a reader does not
- * affect it. Unlike a finalizer, `onExit` is called even if the scope is already closed and the load never starts.
- */
-export const forkLoad = <A, E>(
-  load: Effect.Effect<A, E>,
-  scope: Scope.Scope,
-  onExit: (exit: Exit.Exit<A, E>) => void
-): Effect.Effect<void> =>
-  Effect.map(Effect.forkIn(load, scope, { startImmediately: true }), (fiber) => void fiber.addObserver(onExit))

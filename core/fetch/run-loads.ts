@@ -11,10 +11,11 @@
  * - Interrupting a reader does not interrupt the load.
  * - If the owner fails or returns corrupt bytes, the load reads from the buckets.
  */
-import { Deferred, Effect, type Scope } from "effect"
+import { Effect, type Scope } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { type Hold } from "#core/server/request.ts"
 import { type BlockOwner } from "./block-peers.ts"
 import { type BlockAddress, blockKeyOf, blockOf, isLongRun, runKeyOf } from "./blocks.ts"
 import { type BucketReads, isUnreadable, type LoadedRun } from "./bucket-reads.ts"
@@ -22,8 +23,8 @@ import { CachedBlock } from "./cached-block.ts"
 import { type OwnerReads } from "./owner-reads.ts"
 import { type ReadCache } from "./read-cache.ts"
 import { type ReadCounters } from "./read-counters.ts"
-import { forkLoad } from "./read-limiter.ts"
 import { type ReadPolicy } from "./read-policy.ts"
+import { SharedLoad, withHold } from "./shared-load.ts"
 
 export interface RunLoadsParts {
   readonly buckets: BucketReads
@@ -41,9 +42,11 @@ interface Load {
   readonly block: BlockAddress
   /** The runs, by byte offset in the segment. */
   readonly runs: Map<number, RunRef>
-  readonly done: Deferred.Deferred<Outcomes>
+  readonly shared: SharedLoad<Outcomes>
   /** True while more runs may join. */
   isCollecting: boolean
+  /** No reader may join a load that has ended, because its buffers may have been released. */
+  hasEnded: boolean
   /** The earlier load of the same block, until it has ended. */
   previous: Load | undefined
   /** Called when the load ends. */
@@ -71,28 +74,31 @@ export class RunLoads {
     return cache.useRunInBlock(key, block, run)
   }
 
-  /** Waits for the run, which was not cached when the caller looked for it. */
-  load(run: RunRef): Effect.Effect<Buffer, SegmentUnreadable> {
-    return Effect.uninterruptibleMask((restore) => {
-      // Another reader's load may have ended since then.
-      const cached = this.findCached(run)
-      if (cached !== undefined) return Effect.succeed(cached)
-      const latest = this.#latestOf(run)
-      const known = loadWith(run, latest) ?? ifCollecting(latest)
-      if (known !== undefined) this.#parts.counters.blockReadsShared++
-      return this.#join(run, known).pipe(
-        Effect.flatMap((load) => restore(Deferred.await(load.done))),
-        Effect.flatMap((outcomes) => {
+  /** Waits for the run, which was not cached when the caller looked for it, and lends its bytes to `use`. */
+  load<A>(run: RunRef, use: (bytes: Buffer) => A): Effect.Effect<A, SegmentUnreadable> {
+    return withHold((hold) =>
+      Effect.uninterruptibleMask((restore) => {
+        // Another reader's load may have ended since then.
+        const cached = this.findCached(run)
+        if (cached !== undefined) return Effect.succeed(use(cached))
+        const latest = this.#latestOf(run)
+        const known = loadWith(run, latest) ?? ifCollecting(latest)
+        if (known !== undefined) this.#parts.counters.blockReadsShared++
+        const { load, start } = this.#add(run, known)
+        const used = Effect.flatMap(load.shared.join(hold), (outcomes) => {
           const outcome = outcomes.get(run.byteOffset)!
-          return Buffer.isBuffer(outcome) ? Effect.succeed(outcome) : Effect.fail(outcome)
+          return Buffer.isBuffer(outcome) ? Effect.succeed(use(outcome)) : Effect.fail(outcome)
         })
-      )
-    })
+        return Effect.andThen(start, restore(used))
+      })
+    )
   }
 
   /** Starts loading a run for which `isOnHand` is false. The caller must run the result without interruption. */
   loadInBackground(run: RunRef, onEnd: () => void): Effect.Effect<void> {
-    return Effect.asVoid(this.#join(run, ifCollecting(this.#latestOf(run)), onEnd))
+    const { load, start } = this.#add(run, ifCollecting(this.#latestOf(run)))
+    load.onEnd.push(onEnd)
+    return start
   }
 
   /** Returns whether the run is cached or is being loaded. */
@@ -123,64 +129,66 @@ export class RunLoads {
     return this.#latest.get(blockKeyOf(blockOf(run)))
   }
 
-  /** Adds the run to the known load, or starts a load for it. */
-  #join(run: RunRef, known: Load | undefined, onEnd?: () => void): Effect.Effect<Load> {
+  /** Adds the run to the known load, or creates a load for it. The caller must run `start` without interruption. */
+  #add(run: RunRef, known: Load | undefined): { readonly load: Load; readonly start: Effect.Effect<void> } {
     const load = known ?? makeLoad(blockOf(run), this.#latestOf(run))
     if (!load.runs.has(run.byteOffset)) load.runs.set(run.byteOffset, run)
-    if (onEnd !== undefined) load.onEnd.push(onEnd)
-    if (known !== undefined) return Effect.succeed(load)
+    if (known !== undefined) return { load, start: Effect.void }
     const key = blockKeyOf(load.block)
     this.#latest.set(key, load)
-    const started = forkLoad(this.#collectAndLoad(load, run), this.#parts.scope, (exit) => {
+    const collectAndLoad = (hold: Hold) => this.#collectAndLoad(load, run, hold)
+    const start = load.shared.start(collectAndLoad, this.#parts.scope, () => {
+      load.hasEnded = true
       if (this.#latest.get(key) === load) this.#latest.delete(key)
       for (const ended of load.onEnd) ended()
-      Deferred.doneUnsafe(load.done, exit)
     })
-    return Effect.as(started, load)
+    return { load, start }
   }
 
   readonly #collectAndLoad = Effect.fnUntraced(function* (
     this: RunLoads,
     load: Load,
-    first: RunRef
+    first: RunRef,
+    hold: Hold
   ): Effect.fn.Return<Outcomes> {
     const { buckets, owners } = this.#parts
     const { block } = load
-    if (load.previous !== undefined) yield* Effect.exit(Deferred.await(load.previous.done))
+    if (load.previous !== undefined) yield* load.previous.shared.ended
     load.previous = undefined
     // If the first run fills the block, there is no other run to collect.
     if (first.byteLength < block.byteLength) yield* Effect.yieldNow
     load.isCollecting = false
     const runs = [...load.runs.values()]
     const owner = this.ownerOf(first)
-    const received = owner === undefined ? undefined : yield* owners.load(owner, block, runs)
+    const received = owner === undefined ? undefined : yield* owners.load(owner, block, runs, hold)
     if (received !== undefined) return new Map(runs.map((run, index) => [run.byteOffset, received[index]!]))
-    const loaded = yield* buckets.loadRuns(block, runs, isLongRun(first) ? "awaited" : "own")
+    const loaded = yield* buckets.loadRuns(block, runs, hold, isLongRun(first) ? "awaited" : "own")
     const key = blockKeyOf(block)
-    return new Map(runs.map((run) => [run.byteOffset, this.#stamp(key, run, loaded.get(run)!)]))
+    return new Map(runs.map((run) => [run.byteOffset, this.#stamp(key, run, loaded.get(run)!, hold)]))
   })
 
-  #stamp(key: string, run: RunRef, loaded: LoadedRun): Buffer | SegmentUnreadable {
+  #stamp(key: string, run: RunRef, loaded: LoadedRun, hold: Hold): Buffer | SegmentUnreadable {
     const { cache } = this.#parts
     if (isUnreadable(loaded)) return loaded
-    return loaded instanceof CachedBlock ? cache.useRunInBlock(key, loaded, run)! : cache.putRun(run, loaded)
+    return loaded instanceof CachedBlock ? cache.useRunInBlock(key, loaded, run)! : cache.putRun(run, loaded, hold)
   }
 }
 
 const makeLoad = (block: BlockAddress, previous: Load | undefined): Load => ({
   block,
   runs: new Map(),
-  done: Deferred.makeUnsafe(),
+  shared: new SharedLoad(),
   isCollecting: true,
+  hasEnded: false,
   previous,
   onEnd: []
 })
 
-/** Returns the load that contains the run, among the latest load of its block and the earlier ones. */
+/** Returns the unfinished load that contains the run, among the latest load of its block and the earlier ones. */
 const loadWith = (run: RunRef, latest: Load | undefined): Load | undefined => {
   let load = latest
   while (load !== undefined && !load.runs.has(run.byteOffset)) load = load.previous
-  return load
+  return load?.hasEnded === true ? undefined : load
 }
 
 const ifCollecting = (load: Load | undefined): Load | undefined =>

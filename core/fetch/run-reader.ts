@@ -14,11 +14,14 @@
  */
 import { Clock, Context, Effect, Layer, type Scope } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { SegmentStore, type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type Hold } from "#core/server/request.ts"
 import { BlockPeers } from "./block-peers.ts"
-import { type BlockAddress, blockKeyOf, type NeededRun, totalBytesOf } from "./blocks.ts"
+import { type BlockAddress, blockKeyOf, handOver, type NeededRun, totalBytesOf } from "./blocks.ts"
 import { BucketReads, isUnreadable } from "./bucket-reads.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { fetchLimits } from "./limits.ts"
@@ -30,27 +33,33 @@ import { ReadLimiter } from "./read-limiter.ts"
 import { ReadPolicy } from "./read-policy.ts"
 import { readInlineRun } from "./run-bytes.ts"
 import { RunLoads } from "./run-loads.ts"
+import { withHold } from "./shared-load.ts"
 
 export interface RunReaderOptions {
   /** The setting `cache.bytes`. */
   readonly cacheBytes: number
 }
 
-type Serve = (block: BlockAddress, runs: ReadonlyArray<NeededRun>) => Effect.Effect<Buffer, SegmentUnreadable>
+/** The returned bytes stay valid until `hold` releases them. */
+type Serve = (
+  block: BlockAddress,
+  runs: ReadonlyArray<NeededRun>,
+  hold: Hold
+) => Effect.Effect<Buffer, SegmentUnreadable>
 
 export class RunReader extends Context.Service<
   RunReader,
   {
     /**
-     * Returns the verified and stamped bytes of a run: a Buffer if the run is cached, otherwise an Effect. The bytes
-     * may be a view of a cached block (see block-cache.ts for its lifetime), and must not be modified.
+     * Lends the verified and stamped bytes of a run to `use`, and returns its result: directly if the run is cached,
+     * otherwise as an Effect. The bytes must not be modified, and `use` must retain or copy what it keeps.
      */
-    readonly read: (run: RunRef) => Buffer | Effect.Effect<Buffer, SegmentUnreadable>
+    readonly read: <A>(run: RunRef, use: (bytes: Buffer) => A) => A | Effect.Effect<A, SegmentUnreadable>
     /** Returns the verified, stored bytes of some runs of a block for another agent, in the given order. */
     readonly serveRuns: Serve
     /** Returns the stored bytes of a whole block for an agent of an older version, which verifies the runs. */
     readonly serveBlock: Serve
-    /** Caches the stored bytes of a block that this agent has written. The reader takes ownership of the buffer. */
+    /** Caches the stored bytes of a block that this agent has written. The caller's reference ends. */
     readonly putWritten: (block: BlockAddress, bytes: Buffer) => void
     /** Starts reading the next runs in the background, if this read is sequential. */
     readonly readAhead: (reading: PartitionReading) => Effect.Effect<void>
@@ -82,6 +91,7 @@ const make = Effect.fnUntraced(function* ({
   const [clock, store, peers, scope] = [yield* Clock.Clock, yield* SegmentStore, yield* BlockPeers, yield* Effect.scope]
   const nowMs = (): number => monotonicMsOf(clock)
   const cache = new ReadCache(cacheBytes, nowMs)
+  yield* Effect.addFinalizer(() => Effect.sync(() => cache.close()))
   const counters = makeReadCounters(cache.counters)
   const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe())
   const bucketLimiter = new ReadLimiter(cache, { reads: limits.blockReadsInFlight, bytes: cacheBytes / 2 })
@@ -93,10 +103,10 @@ const make = Effect.fnUntraced(function* ({
 
   const counted =
     (serve: Serve): Serve =>
-    (block, runs) =>
+    (block, runs, hold) =>
       Effect.suspend(() => {
         const isCached = cache.has(blockKeyOf(block))
-        return Effect.map(serve(block, runs), (bytes) => {
+        return Effect.map(serve(block, runs, hold), (bytes) => {
           counters.blocksServed++
           counters.blockBytesServed += bytes.length
           if (isCached) counters.blocksServedFromCache++
@@ -105,17 +115,18 @@ const make = Effect.fnUntraced(function* ({
       })
 
   return RunReader.of({
-    read: (run) => {
-      if (run.segment.inlineBytes !== undefined) return readInlineRun(run.segment.inlineBytes, run)
+    read: (run, use) => {
+      if (run.segment.inlineBytes !== undefined) return use(readInlineRun(run.segment.inlineBytes, run))
       const cached = loads.findCached(run)
       cache.counters[cached === undefined ? "misses" : "hits"]++
-      return cached ?? loads.load(run)
+      return cached === undefined ? loads.load(run, use) : use(cached)
     },
-    serveRuns: counted((block, runs) => copyRuns(buckets, block, runs)),
-    serveBlock: counted((block, runs) => Effect.map(buckets.loadBlock(block, runs), (whole) => whole.copyAsStored())),
+    serveRuns: counted(copyRunsFrom(buckets)),
+    serveBlock: counted(copyBlockFrom(buckets)),
     putWritten: (block, bytes) => {
       const key = blockKeyOf(block)
       cache.put(key, new CachedBlock(bytes, block.byteOffset))
+      bufferPool.release(bytes)
       policy.noteLoadedNew(key)
     },
     readAhead: (reading) => ahead.follow(reading),
@@ -129,21 +140,32 @@ const make = Effect.fnUntraced(function* ({
 })
 
 /** Copies the runs, because a view of a cached block would change if a local reader stamped it before it is sent. */
-const copyRuns = Effect.fnUntraced(function* (
-  buckets: BucketReads,
-  block: BlockAddress,
-  runs: ReadonlyArray<NeededRun>
-): Effect.fn.Return<Buffer, SegmentUnreadable> {
-  const loaded = yield* buckets.loadRuns(block, runs)
-  // Avoid Node's shared buffer pool, because a slow socket may hold this copy for a long time.
-  const copies = Buffer.allocUnsafeSlow(totalBytesOf(runs))
-  let at = 0
-  for (const run of runs) {
-    const source = loaded.get(run)!
-    const target = copies.subarray(at, (at += run.byteLength))
-    if (isUnreadable(source)) return yield* source
-    if (source instanceof CachedBlock) source.copyRunAsStored(run, target)
-    else source.copy(target)
-  }
-  return copies
-})
+const copyRunsFrom =
+  (buckets: BucketReads): Serve =>
+  (block, runs, hold) =>
+    withHold((holdSources) =>
+      Effect.flatMap(buckets.loadRuns(block, runs, holdSources), (loaded) => {
+        const failure = loaded.values().find(isUnreadable)
+        if (failure !== undefined) return Effect.fail(failure)
+        const copies = bufferPool.lease(totalBytesOf(runs))
+        let at = 0
+        for (const run of runs) {
+          const source = loaded.get(run) as CachedBlock | Buffer
+          const target = copies.subarray(at, (at += run.byteLength))
+          if (source instanceof CachedBlock) source.copyRunAsStored(run, target)
+          else copyInto(target, 0, source)
+        }
+        return Effect.succeed(handOver(copies, hold))
+      })
+    )
+
+const copyBlockFrom =
+  (buckets: BucketReads): Serve =>
+  (block, runs, hold) =>
+    withHold((holdSource) =>
+      Effect.map(buckets.loadBlock(block, runs, holdSource), (whole) => {
+        const copy = bufferPool.lease(block.byteLength)
+        whole.copyAsStored(copy)
+        return handOver(copy, hold)
+      })
+    )

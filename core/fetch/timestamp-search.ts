@@ -11,7 +11,7 @@
  * for such a timestamp reads every run whose indexed timestamp is at the cap, and compares the full 64-bit timestamps
  * of the records.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type Int64 } from "#core/model/int64.ts"
@@ -49,25 +49,32 @@ const searchRun = (
   minTimestampMs: number,
   search: Search
 ): Effect.Effect<TimestampedOffset | undefined, SegmentUnreadable> => {
-  const read = runs.read(run)
-  return Effect.flatMap(Buffer.isBuffer(read) ? Effect.succeed(read) : read, (bytes) =>
-    Effect.try({
-      try: () => {
-        const whole = { fromOffset: run.baseOffset, bytesMax: bytes.length, minOneBatch: true }
-        for (const chunk of sliceRun(bytes, run, whole).chunks) {
-          let found: TimestampedOffset | undefined
-          batchHeader.walkBatches(chunk, (at) => {
-            if (batchHeader.maxTimestamp(chunk, at) < minTimestampMs) return true
-            found = search(chunk, at)
-            return found === undefined
-          })
-          if (found !== undefined) return found
-        }
-        return undefined
-      },
+  const read = runs.read(run, (bytes) =>
+    Result.try({
+      try: () => searchBatches(bytes, run, minTimestampMs, search),
       catch: (cause) => new SegmentUnreadable({ segmentId: run.segment.segmentId, failures: [String(cause)] })
     })
   )
+  return Result.isResult(read) ? Effect.fromResult(read) : Effect.flatMap(read, Effect.fromResult)
+}
+
+const searchBatches = (
+  bytes: Buffer,
+  run: RunRef,
+  minTimestampMs: number,
+  search: Search
+): TimestampedOffset | undefined => {
+  const whole = { fromOffset: run.baseOffset, bytesMax: bytes.length, minOneBatch: true }
+  for (const chunk of sliceRun(bytes, run, whole).chunks) {
+    let found: TimestampedOffset | undefined
+    batchHeader.walkBatches(chunk, (at) => {
+      if (batchHeader.maxTimestamp(chunk, at) < minTimestampMs) return true
+      found = search(chunk, at)
+      return found === undefined
+    })
+    if (found !== undefined) return found
+  }
+  return undefined
 }
 
 /** Finds the first record, at or after the log start, whose timestamp is at least the given one. */

@@ -3,13 +3,15 @@
  * writer's region.
  *
  * A segment's id identifies its author (core/segment/author-id.ts), and an author owns the blocks of its segments
- * (block-peers.ts). The author copies these blocks into its cache, because the segment's chunks are views of request
- * frames, which are reused once the segment is written.
+ * (block-peers.ts). The author copies these blocks into its cache, because it stamps cached blocks in place, and
+ * a late PUT may still be reading the segment's chunks.
  *
  * A block is cached before its segment is committed. That is safe, because readers find a block only through committed
  * runs, and verify each run against the log. If the commit fails, the block is never used and is evicted.
  */
 import { Context, Effect, Layer } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyInto } from "#core/model/copy-bytes.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { authoredIdOf } from "#core/segment/author-id.ts"
 import { type SealedSegment } from "#core/segment/segment-builder.ts"
@@ -47,14 +49,15 @@ export class WrittenSegments extends Context.Service<
   )
 }
 
-/** Copies a byte range out of consecutive chunks. */
+/** Copies a byte range out of consecutive chunks, into a lease. */
 const copyRange = (chunks: ReadonlyArray<Buffer>, range: ByteRange): Buffer => {
-  const bytes = Buffer.allocUnsafeSlow(range.byteLength)
+  const bytes = bufferPool.lease(range.byteLength)
   let chunkOffset = 0
   for (const chunk of chunks) {
     if (chunkOffset >= endOf(range)) break
     const skipped = Math.max(0, range.byteOffset - chunkOffset)
-    if (skipped < chunk.length) chunk.copy(bytes, chunkOffset + skipped - range.byteOffset, skipped)
+    const part = chunk.subarray(skipped, endOf(range) - chunkOffset)
+    if (part.length > 0) copyInto(bytes, chunkOffset + skipped - range.byteOffset, part)
     chunkOffset += chunk.length
   }
   return bytes

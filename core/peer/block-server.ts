@@ -62,7 +62,7 @@ const makeBlockServer = (runs: RunReader["Service"]): BlockServer["Service"] => 
         const { block, isWholeBlock } = wanted
         const serve = isWholeBlock ? runs.serveBlock : runs.serveRuns
         return reserve(budget, isWholeBlock ? block.byteLength : totalBytesOf(wanted.runs), hold).pipe(
-          Effect.andThen(serve(block, wanted.runs)),
+          Effect.andThen(serve(block, wanted.runs, hold)),
           Effect.match({
             onSuccess: (bytes): Response => ({ errorCode: errorCodes.NONE, errorMessage: null, bytes, isWholeBlock }),
             onFailure: (error) => refusal(errorCodes.KAFKA_STORAGE_ERROR, error.message)

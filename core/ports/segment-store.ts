@@ -63,8 +63,8 @@ export class SegmentStore extends Context.Service<
     readonly write: (address: SegmentAddress, chunks: ObjectBody) => Effect.Effect<SegmentWritten, QuorumNotReached>
     /**
      * Reads a byte range that passes `isValid`, trying the nearest bucket first. If a bucket lacks the object, fails,
-     * or returns corrupt bytes, the problem is reported and the next bucket is tried. The caller owns the returned
-     * buffer.
+     * or returns corrupt bytes, the problem is reported and the next bucket is tried. `isValid` only borrows the
+     * bytes. The caller must release the returned buffer (core/model/buffer-pool.ts).
      */
     readonly read: (
       address: SegmentAddress & { readonly ackedBuckets: ReadonlyArray<string> },

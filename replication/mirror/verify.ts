@@ -8,6 +8,7 @@ import { Effect } from "effect"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { offsetAt } from "#core/client/topics.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
@@ -93,12 +94,14 @@ export const readMirrorPartition = Effect.fnUntraced(function* (
   let [nextOffset, bytesLeft] = [offset, bytesMax]
   do {
     const run = yield* loadRunAt(mirror, state, nextOffset)
-    const read = mirror.runs.read(run)
-    const bytes = Buffer.isBuffer(read) ? read : yield* read
-    const slice = sliceRun(bytes, run, { fromOffset: nextOffset, bytesMax: bytesLeft, minOneBatch: true })
+    const range = { fromOffset: nextOffset, bytesMax: bytesLeft, minOneBatch: true }
+    const read = mirror.runs.read(run, (bytes) => {
+      const { chunks, ...extent } = sliceRun(bytes, run, range)
+      parts.push(copyChunks(chunks))
+      return extent
+    })
+    const slice = Effect.isEffect(read) ? yield* read : read
     mirror.runs.noteServed(run, slice.isWhole)
-    // The chunks are copied, because views would keep their whole blocks in memory.
-    parts.push(Buffer.concat(slice.chunks))
     nextOffset = slice.nextOffset
     bytesLeft -= slice.bytes
   } while (nextOffset < endOffset && bytesLeft > 0 && (yield* monotonicMs) < untilMs)

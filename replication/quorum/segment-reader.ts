@@ -12,13 +12,15 @@
  *
  * Invariants:
  * - The reader never returns bytes that fail the caller's check, are too short, or come from a truncated object.
+ * - The caller gets the only reference to the winning attempt's buffer. The buffers of other attempts are released.
  * - A read fails only if every bucket that could have the segment has failed.
  * - A bad copy is counted, reported for repair, and logged once, together with other bad copies in its bucket.
  */
 import { Cause, Clock, Effect, Exit, type Fiber, Latch, Option, type Scope } from "effect"
 import { BoundedMap } from "#core/model/bounded-map.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
-import { type ObjectBytes, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress, type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
@@ -27,7 +29,8 @@ import { type HealthEvent, nextHealth, mayTry } from "#regions/health.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ReadPlace, distanceOf } from "./bucket-distance.ts"
 import { type BucketSet, type BucketState, type QuorumCounters } from "./bucket-state.ts"
-import { extraGetMs, extraHedgeMs, within } from "./timeouts.ts"
+import { extraGetMs, extraHedgeMs } from "./timeouts.ts"
+import { getLeased } from "./leased-get.ts"
 import { quorumLimits } from "./limits.ts"
 import { type ReportMissing } from "./missing-copies.ts"
 import { bucketsOf, isUnexpectedAbsence } from "./placement.ts"
@@ -81,7 +84,7 @@ interface Attempt {
   readonly state: BucketState
   readonly isHedge: boolean
   readonly startedAtMs: number
-  fiber: Fiber.Fiber<ObjectBytes, ObjectStoreError> | undefined
+  fiber: Fiber.Fiber<Buffer, ObjectStoreError> | undefined
   outcome: Outcome | undefined
 }
 
@@ -189,23 +192,17 @@ const startAttempt = Effect.fnUntraced(function* (
   work.attempts.push(attempt)
   noteHealth(state, { kind: "started" }, clock)
   state.hedgePace.noteRead()
-  const { offset, length } = work.range
-  const get = state.bucket.store.get(work.key, { offset, length })
-  const timed = within(state.bucket, work.key, "get", reader.getTimeoutMs + extraGetMs(length), get)
-  attempt.fiber = yield* Effect.forkIn(timed, reader.scope, { startImmediately: true })
+  const get = getLeased(state.bucket, work.key, work.range, reader.getTimeoutMs)
+  attempt.fiber = yield* Effect.forkIn(get, reader.scope, { startImmediately: true })
   // An observer is called even if the scope is already closed and the effect never starts.
   attempt.fiber.addObserver((exit) => {
-    attempt.outcome = outcomeOf(work.range, exit)
+    attempt.outcome = outcomeOf(exit)
     work.changed.openUnsafe()
   })
 })
 
-const outcomeOf = ({ length }: ReadRange, exit: Exit.Exit<ObjectBytes, ObjectStoreError>): Outcome => {
-  if (Exit.isSuccess(exit)) {
-    const { bytes } = exit.value
-    if (bytes.length === length) return { kind: "bytes", bytes }
-    return { kind: "corrupt", message: `${bytes.length} bytes where ${length} should be` }
-  }
+const outcomeOf = (exit: Exit.Exit<Buffer, ObjectStoreError>): Outcome => {
+  if (Exit.isSuccess(exit)) return { kind: "bytes", bytes: exit.value }
   const error = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
   if (error === undefined) return { kind: "failed", message: Cause.pretty(exit.cause) }
   const { reason, message } = error
@@ -248,10 +245,15 @@ const takeOutcomes = Effect.fnUntraced(function* (
 })
 
 /** The caller's check runs in the caller's own fiber, so that a defect in the check reaches the caller. */
-const validateOutcome = (work: Read, outcome: Outcome): Outcome =>
-  outcome.kind !== "bytes" || work.isValid(outcome.bytes)
-    ? outcome
-    : { kind: "corrupt", message: "the bytes failed validation" }
+const validateOutcome = ({ range, isValid }: Read, outcome: Outcome): Outcome => {
+  if (outcome.kind !== "bytes") return outcome
+  const { bytes } = outcome
+  const isComplete = bytes.length === range.length
+  if (isComplete && isValid(bytes)) return outcome
+  bufferPool.release(bytes)
+  const message = isComplete ? "the bytes failed validation" : `${bytes.length} bytes where ${range.length} should be`
+  return { kind: "corrupt", message }
+}
 
 /**
  * Cancels the remaining attempts. The health tracker must learn how every attempt ended. Otherwise it would consider a
@@ -264,6 +266,9 @@ const stopAttempts = (reader: Reader, work: Read, clock: Clock.Clock): void => {
     if (isOvertaken) noteOvertaken(reader, work, attempt, clock)
     else noteHealth(attempt.state, { kind: "abandoned" }, clock)
     attempt.fiber?.interruptUnsafe()
+    attempt.fiber?.addObserver((exit) => {
+      if (Exit.isSuccess(exit)) bufferPool.release(exit.value)
+    })
   }
 }
 

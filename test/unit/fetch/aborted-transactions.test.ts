@@ -28,6 +28,7 @@ import { withLimits } from "../../limits.ts"
 import { digest } from "../../log-digest.ts"
 import { type PartitionOptions, TOPIC_ID, TransactionalPartition } from "../../transactional-partition.ts"
 import { CONSUMERS } from "./committed-consumers.ts"
+import { lending } from "./made-segment.ts"
 
 const LATEST = -1
 const MAX_TIMESTAMP = -3
@@ -298,7 +299,7 @@ describe("ListOffsets with read_committed", () => {
       log.write(undefined, "k", "v")
       log.nowMs += 1
       for (const key of "ab") log.write("open", key, "v")
-      const services = { log: { state: log.state, barrier: Effect.void }, runs: { read: (run) => log.readRun(run) } }
+      const services = { log: { state: log.state, barrier: Effect.void }, runs: lending((run) => log.readRun(run)) }
       const offsetsAt = (isolationLevel: number) =>
         Effect.forEach([LATEST, MAX_TIMESTAMP, log.nowMs - 1, log.nowMs], (timestamp) => {
           const topics = [{ name: "t", partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }]

@@ -3,11 +3,11 @@
  * Method: blocks that are only sizes.
  */
 import { assert, describe, it } from "vitest"
-import { BlockCache } from "#core/fetch/block-cache.ts"
+import { BlockCache, type Cacheable } from "#core/fetch/block-cache.ts"
 
-const block = (byteLength: number) => ({ byteLength })
+const block = (byteLength: number) => ({ bytes: Buffer.alloc(0), byteLength })
 const filled = (capacityBytes: number, ...sizes: ReadonlyArray<number>) => {
-  const cache = new BlockCache<{ readonly byteLength: number }>(capacityBytes)
+  const cache = new BlockCache<Cacheable>(capacityBytes)
   sizes.forEach((size, index) => cache.put(`k${index}`, block(size)))
   return cache
 }
@@ -63,7 +63,7 @@ describe("block cache", () => {
   })
 
   it("counts what a block takes besides its bytes, while it is held", () => {
-    const cache = new BlockCache<{ readonly byteLength: number }>(100)
+    const cache = new BlockCache<Cacheable>(100)
     const [first, second] = [block(40), block(40)]
     cache.put("k0", first)
     cache.put("k1", second)

@@ -61,14 +61,14 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
   const services = {
     log,
     runs: {
-      read: (run: RunRef) => {
+      read: (run: RunRef, use: (bytes: Buffer) => unknown) => {
         const { segmentId } = run.segment
         if (lost.has(Number.parseInt(segmentId, 16))) {
           return Effect.fail(new SegmentUnreadable({ segmentId, failures: ["lost"] }))
         }
         const bytes = Buffer.from(batch)
         stampRun(bytes, run)
-        return bytes
+        return use(bytes)
       },
       readAhead: () => Effect.void,
       noteServed: () => {},

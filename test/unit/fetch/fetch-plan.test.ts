@@ -5,6 +5,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { Budget } from "#core/model/budget.ts"
 import { type PlannedFetch, planFetch, readPlan, type WantedPartition } from "#core/fetch/fetch-plan.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
@@ -19,8 +20,9 @@ import { noBlockPeers } from "../../stand-in-layers.ts"
 import { batch, offsetsOf } from "./made-segment.ts"
 
 const MiB = 1024 * 1024
-/** Every batch of this file: one record. */
-const BATCH = batch(1, 8_000)
+const pinnedBytesOf = (chunk: Buffer): number => bufferPool.pinnedBytesOf(chunk)
+/** Every batch of this file has one record, and fills exactly two pages of the buffer pool. */
+const BATCH = batch(1, 8_000 + 8_192 - batch(1, 8_000).length)
 const BATCH_CRC = crc32c(BATCH)
 
 const segmentOf = (id: number, blockBytes: ReadonlyArray<number>): SegmentRef => {
@@ -94,14 +96,15 @@ const fetched = (wanted: ReadonlyArray<WantedPartition>) => {
     assert.isFalse(Effect.isEffect(planned), "what is in memory is chosen at once")
     const read = yield* readPlan(services, planned as PlannedFetch, () => {})
     const records = wanted.map((each) => read.results.get(each)?.records ?? [])
-    const kept = new Set(records.flat().map((chunk) => chunk.buffer))
+    const kept = new Map(records.flat().map((chunk) => [chunk.buffer, pinnedBytesOf(chunk)]))
     return {
       read,
       records,
       readBytes: reads.bytes,
       /** Memory that lives as long as the answer. */
-      keptBytes: [...kept].reduce((bytes, memory) => bytes + memory.byteLength, 0),
-      runs
+      keptBytes: kept.values().reduce((sum, bytes) => sum + bytes, 0),
+      /** The cached bytes of the first run. */
+      block: wanted[0]!.state.runCount > 0 && runs.read(wanted[0]!.state.run(0), (bytes) => bytes)
     }
   }).pipe(
     Effect.provide(
@@ -172,10 +175,9 @@ describe("a fetch", () => {
         [8, false]
       ] as const) {
         const wanted = Array.from({ length: served }, (_, place) => partitionOf([runOf(segment, 0, place, 0)]))
-        const { read, records, keptBytes, runs } = yield* fetched(wanted)
+        const { read, records, keptBytes, block } = yield* fetched(wanted)
         assert.strictEqual(read.bytes, served * BATCH.length)
         assert.strictEqual(keptBytes, isCopied ? read.bytes : 8 * BATCH.length)
-        const block = runs.read(wanted[0]!.state.run(0))
         assert.isTrue(Buffer.isBuffer(block))
         for (const chunks of records) {
           assert.deepStrictEqual(offsetsOf(chunks), [0])
@@ -191,10 +193,7 @@ describe("a fetch", () => {
       const segment = segmentOf(1, [BATCH.length, 100 * BATCH.length])
       const { records } = yield* fetched([partitionOf([runOf(segment, 0, 0, 0), runOf(segment, 1, 50, 1)])])
       assert.deepStrictEqual(offsetsOf(records[0]!), [0, 1])
-      assert.deepStrictEqual(
-        records[0]!.map((chunk) => chunk.buffer.byteLength),
-        [BATCH.length, BATCH.length]
-      )
+      assert.deepStrictEqual(records[0]!.map(pinnedBytesOf), [BATCH.length, BATCH.length])
     })
   )
 })

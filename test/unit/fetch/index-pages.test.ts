@@ -29,6 +29,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { pageKeyOf } from "#core/log/state/generations.ts"
 import { buildBatch } from "../../build-batch.ts"
+import { lending } from "./made-segment.ts"
 
 const TOPIC_ID = "a".repeat(32)
 const CACHE_BYTES = 4 * MiB
@@ -159,7 +160,7 @@ const setUp = (options: { readonly isGone?: boolean } = {}) =>
     const pages = context.mapUnsafe.get(IndexPages.key) as IndexPages["Service"]
     const settle = Effect.repeat(TestClock.adjust(0), { times: 5 })
     const start = <A, E>(effect: Effect.Effect<A, E>) => Effect.forkChild(effect, { startImmediately: true })
-    const services = { pages, log, runs: { read: stampedRun } } as unknown as SearchServices
+    const services = { pages, log, runs: lending(stampedRun) } as unknown as SearchServices
     const answer = (index: number, page: IndexPage | undefined) => Deferred.succeed(questions[index]!.answer, page)
     const setOnBarrier = (call: () => void) => void (onBarrier = call)
     return { pages, questions, calls, settle, start, services, answer, setOnBarrier, barriers: () => barriers, shown }

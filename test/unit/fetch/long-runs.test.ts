@@ -11,6 +11,7 @@ import { type PlannedFetch, planFetch, readPlan } from "#core/fetch/fetch-plan.t
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { Budget } from "#core/model/budget.ts"
 import { withLimits } from "../../limits.ts"
 import { batch, makeSegment, offsetsOf } from "./made-segment.ts"
@@ -60,8 +61,9 @@ const fetchOnce = Effect.fnUntraced(function* (
     for (const offset of offsets) assert.strictEqual(offset, each.position.offset++)
     if (offsets.length > 0) positions.push(...positions.splice(positions.indexOf(each.position), 1))
   }
-  const kept = new Set([...results.values()].flatMap(({ records }) => records.map(({ buffer }) => buffer)))
-  return [...kept].reduce((bytes, { byteLength }) => bytes + byteLength, 0)
+  const chunks = [...results.values()].flatMap(({ records }) => records)
+  const kept = new Map(chunks.map((chunk) => [chunk.buffer, bufferPool.pinnedBytesOf(chunk)]))
+  return kept.values().reduce((sum, bytes) => sum + bytes, 0)
 })
 
 const isBehind = ({ state, offset }: Position): boolean => offset < state.highWatermark

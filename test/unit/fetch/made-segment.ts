@@ -82,3 +82,8 @@ export const offsetsOf = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<number> 
     batchHeader.walkBatches(chunk, (at) => void offsets.push(batchHeader.baseOffset(chunk, at)))
   return offsets
 }
+
+/** Returns a stand-in for `RunReader.read` that finds every run in its cache. */
+export const lending = (bytesOf: (run: RunRef) => Buffer) => ({
+  read: <A>(run: RunRef, use: (bytes: Buffer) => A): A => use(bytesOf(run))
+})

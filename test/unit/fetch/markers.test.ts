@@ -21,6 +21,7 @@ import {
 import { NOW_MS, TOPIC } from "../log/log-builders.ts"
 import { offsetsOf } from "./made-segment.ts"
 import { type Reader, StubStore, withReader } from "./run-reader-world.ts"
+import { isShared } from "#core/model/buffer-pool.ts"
 
 const TRANSACTIONS = 20
 
@@ -57,8 +58,7 @@ describe("a fetch of records and markers", () => {
         const inline = yield* fetchAll(reader, state)
         assert.deepEqual(offsetsOf(inline.records), [...Array(2 * TRANSACTIONS).keys()])
         assert.equal(store.reads, TRANSACTIONS)
-        const responseBytes = Buffer.concat(inline.records).length
-        assert.isAtMost(inline.records[1]!.buffer.byteLength, responseBytes, "no pooled buffer is kept alive")
+        assert.isTrue(isShared(inline.records[1]!), "the marker is copied out of Node's buffer pool")
         pack()
         const packed = yield* fetchAll(reader, state)
         assert.isTrue(Buffer.concat(packed.records).equals(Buffer.concat(inline.records)))

@@ -99,10 +99,9 @@ describe("what comes next of a partition that is read in order", () => {
 
   it.effect("evicts idle blocks only", () => {
     const store = new StubStore()
-    const inUse = partition(store, 1_024)
-    const runs = partition(store, 1_024)
-    const blockBytes = runs[0]!.byteLength
-    const cacheBytes = 9 * blockBytes
+    const inUse = partition(store, 4_000)
+    const runs = partition(store, 4_000)
+    const cacheBytes = 9 * 4_096
     return withReader(
       store,
       Effect.fnUntraced(function* (reader) {

@@ -4,9 +4,14 @@ import { type BlockPeers } from "#core/fetch/block-peers.ts"
 import { type RunReader as Service, RunReader, layer } from "#core/fetch/run-reader.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { configLimits } from "#core/config/limits.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { noBlockPeers } from "../../stand-in-layers.ts"
 import { type MadeSegment } from "./made-segment.ts"
+
+export const copyOf = (bytes: Buffer): Buffer => copyChunks([bytes])
+export const leaseOf = (bytes: Buffer): Buffer => copyChunks([bytes], (length) => bufferPool.lease(length))
 
 /** Gives the copies in order, the first that passes the check; counts reads; waits at the gate if there is one. */
 export class StubStore {
@@ -41,8 +46,9 @@ export class StubStore {
           this.running--
           this.#runningBytes -= range.length
           for (const copy of this.#copies.get(address.segmentId) ?? []) {
-            const bytes = Buffer.from(copy.subarray(range.offset, range.offset + range.length))
+            const bytes = leaseOf(copy.subarray(range.offset, range.offset + range.length))
             if (isSound(bytes)) return bytes
+            bufferPool.release(bytes)
           }
           return yield* new SegmentUnreadable({ segmentId: address.segmentId, failures: ["no sound copy"] })
         })
@@ -64,6 +70,6 @@ export const withReader = <A, E>(
 
 export const readRun = (reader: Reader, run: RunRef): Effect.Effect<Buffer, SegmentUnreadable> =>
   Effect.suspend(() => {
-    const read = reader.read(run)
+    const read = reader.read(run, copyOf)
     return Buffer.isBuffer(read) ? Effect.succeed(read) : read
   })

@@ -12,7 +12,7 @@ import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { APPEND_TIME_MS, type RunPlan, makeSegment, offsetsOf } from "./made-segment.ts"
-import { readRun, StubStore, withReader } from "./run-reader-world.ts"
+import { copyOf, readRun, StubStore, withReader } from "./run-reader-world.ts"
 
 const flipped = (bytes: Buffer, at: number): Buffer => {
   const copy = Buffer.from(bytes)
@@ -67,8 +67,8 @@ describe("a bad copy", () => {
         assert.deepStrictEqual(offsetsOf([yield* readRun(reader, second!)]), [9])
         assert.strictEqual(reader.counters.runsCorrupt, 1)
         assert.strictEqual(store.reads, 2)
-        assert.isTrue(Buffer.isBuffer(reader.read(first!)))
-        assert.isTrue(Buffer.isBuffer(reader.read(second!)))
+        assert.isTrue(Buffer.isBuffer(reader.read(first!, copyOf)))
+        assert.isTrue(Buffer.isBuffer(reader.read(second!, copyOf)))
       })
     )
   })
@@ -147,7 +147,7 @@ describe("a run", () => {
           assert.strictEqual(batchHeader.computeCrc(bytes, at), batchHeader.crc(bytes, at))
           assert.strictEqual(batchHeader.timestampType(bytes, at), "create")
         })
-        const again = reader.read(segment.runs[0]!)
+        const again = reader.read(segment.runs[0]!, copyOf)
         assert.isTrue(Buffer.isBuffer(again) && again.equals(bytes))
         assert.strictEqual(store.reads, 1)
       })
@@ -237,7 +237,7 @@ describe("readers that wait for one block", () => {
       store,
       Effect.fnUntraced(function* (reader) {
         const run = segment.runs[0]!
-        const [first, second] = [reader.read(run), reader.read(run)]
+        const [first, second] = [reader.read(run, copyOf), reader.read(run, copyOf)]
         assert.isFalse(Buffer.isBuffer(first) || Buffer.isBuffer(second))
         yield* first as Effect.Effect<Buffer, SegmentUnreadable>
         assert.deepStrictEqual(offsetsOf([yield* second as Effect.Effect<Buffer, SegmentUnreadable>]), [3])
@@ -351,8 +351,8 @@ describe("memory", () => {
           assert.isAtMost(reader.cacheBytes(), cacheBytes)
         }
         assert.strictEqual(reader.counters.cache.evictions, 1)
-        assert.isFalse(Buffer.isBuffer(reader.read(segments[0]!.runs[0]!)))
-        assert.isTrue(Buffer.isBuffer(reader.read(segments[3]!.runs[0]!)))
+        assert.isFalse(Buffer.isBuffer(reader.read(segments[0]!.runs[0]!, copyOf)))
+        assert.isTrue(Buffer.isBuffer(reader.read(segments[3]!.runs[0]!, copyOf)))
       }),
       cacheBytes
     )

@@ -18,6 +18,7 @@ import { buildBatch } from "../../build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { withLimits } from "../../limits.ts"
 import { randomOf } from "../log/log-builders.ts"
+import { lending } from "./made-segment.ts"
 
 interface TimedRecord {
   readonly offset: number
@@ -143,7 +144,7 @@ const searchable = (
           )
       )
   }
-  return { state, services: { runs: { read }, pages: service, log: {} } as unknown as SearchServices }
+  return { state, services: { runs: lending(read), pages: service, log: {} } as unknown as SearchServices }
 }
 
 const NOWHERE: TimedRecord = { offset: -1, timestampMs: -1 }

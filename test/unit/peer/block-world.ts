@@ -10,6 +10,7 @@ import { WrittenSegments } from "#core/fetch/written-segments.ts"
 import { type Role, sessionWith } from "#core/model/agent-profile.ts"
 import { layer as runReaderLayer, RunReader } from "#core/fetch/run-reader.ts"
 import { configLimits } from "#core/config/limits.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { BlockServer } from "#core/peer/block-server.ts"
 import { layer as blockPeersLayer } from "#core/peer/peer-block-peers.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
@@ -19,6 +20,7 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { unpublishedMetrics } from "../../stand-in-layers.ts"
 import { type MadeSegment } from "../fetch/made-segment.ts"
+import { copyOf, leaseOf } from "../fetch/run-reader-world.ts"
 import { CLUSTER, HeldHandlers, loopback } from "./peer-world.ts"
 
 /** Reads by block, whoever asked; waits at the gate if there is one. */
@@ -49,8 +51,9 @@ export class CountingStore {
             this.reads.push({ agent, block: `${segmentId}/${offset}` })
             this.bytesRead += length
             if (this.gate !== undefined) yield* Deferred.await(this.gate)
-            const bytes = Buffer.from(this.#bytes.get(segmentId)?.subarray(offset, offset + length) ?? [])
+            const bytes = leaseOf(this.#bytes.get(segmentId)?.subarray(offset, offset + length) ?? Buffer.alloc(0))
             if (!this.blind.has(agent) && bytes.length === length && isSound(bytes)) return bytes
+            bufferPool.release(bytes)
             return yield* new SegmentUnreadable({ segmentId, failures: ["no sound copy"] })
           })
       })
@@ -143,7 +146,7 @@ export const acquaint = (agents: ReadonlyArray<BlockAgent>): void => {
 
 export const readRun = ({ runs }: BlockAgent, run: RunRef): Effect.Effect<Buffer, SegmentUnreadable> =>
   Effect.suspend(() => {
-    const read = runs.read(run)
+    const read = runs.read(run, copyOf)
     return Buffer.isBuffer(read) ? Effect.succeed(read) : read
   })
 

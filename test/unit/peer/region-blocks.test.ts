@@ -78,7 +78,7 @@ describe("a block", () => {
       const owner = ownerOf(agents, segment.runs[0]!)
       for (const run of segment.runs) yield* readRun(owner, run)
       const block = blockOf(segment.runs[0]!)
-      const given = yield* owner.runs.serveBlock(block, segment.runs)
+      const given = yield* owner.runs.serveBlock(block, segment.runs, () => {})
       assert.isTrue(given.equals(segment.bytes.subarray(block.byteOffset, block.byteOffset + block.byteLength)))
       for (const agent of agents) {
         const read = yield* Effect.forEach(segment.runs, (run) => readRun(agent, run))
@@ -177,7 +177,10 @@ describe("an owner", () => {
       const reading = yield* Effect.forkChild(readRun(reader, run!), { startImmediately: true })
       yield* untilEffect("the bucket is read", () => store.reads.length > 0)
       const block = blockOf(run!)
-      const serving = yield* Effect.forkChild(reader.runs.serveBlock(block, [run!]), { startImmediately: true })
+      const serving = yield* Effect.forkChild(
+        reader.runs.serveBlock(block, [run!], () => {}),
+        { startImmediately: true }
+      )
       yield* Deferred.succeed(store.gate, undefined)
       assert.deepStrictEqual(offsetsOf([yield* Fiber.join(reading)]), [5, 6])
       const given = yield* Fiber.join(serving)

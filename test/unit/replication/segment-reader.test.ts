@@ -7,6 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { type Fault } from "../../faulty-object-store.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
 import { regionLimits } from "#regions/limits.ts"
@@ -14,6 +15,7 @@ import { type ObjectStore } from "#core/ports/object-store.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogCollector } from "../../log-collector.ts"
+import { watchLeases } from "../../watch-leases.ts"
 import { type World, makeAddress, makeWorld, missingBuckets, timed } from "./quorum-world.ts"
 
 const BYTES = Buffer.from(Array.from({ length: 1_000 }, (_, index) => (index * 7) % 256))
@@ -66,6 +68,39 @@ describe("bad copies", () => {
       )
     }).pipe(Effect.provide(logs.layer))
   })
+})
+
+describe("the buffers of a read", () => {
+  it.effect("are released for corrupt, truncated and overtaken copies, and the caller releases the valid one", () =>
+    Effect.gen(function* () {
+      const faults: ReadonlyArray<Fault> = [
+        { kind: "corrupt", byteIndex: 5 },
+        { kind: "truncate", bytes: 9 },
+        { kind: "hang", when: "after" }
+      ]
+      const leasedBytes = watchLeases()
+      for (const fault of faults) {
+        const world = yield* makeWorld()
+        const address = yield* stored(world)
+        world.buckets[0]!.plan.add({ operation: "get", fault })
+        const bytes = yield* (yield* timed(world.store.read(address, RANGE, isSound))).exit
+        assert.isTrue(isSound(bytes))
+        assert.isAbove(leasedBytes(), 0)
+        bufferPool.release(bytes)
+        assert.strictEqual(leasedBytes(), 0, fault.kind)
+      }
+    })
+  )
+
+  it.effect("are released if the caller's check throws", () =>
+    Effect.gen(function* () {
+      const leasedBytes = watchLeases()
+      const world = yield* makeWorld()
+      const { exit } = yield* timed(world.store.read(yield* stored(world), RANGE, () => assert.fail("a defect")))
+      assert.isTrue(Exit.hasDies(exit))
+      assert.strictEqual(leasedBytes(), 0)
+    })
+  )
 })
 
 describe("a read that no bucket can answer", () => {
