@@ -12,6 +12,7 @@ import { Effect } from "effect"
 import { decodeSegmentList, encodeSegmentList, type ListedSegment } from "#core/log/format/segment-list.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
@@ -21,8 +22,8 @@ import {
   type SegmentListQuery,
   type ShrunkList
 } from "#core/ports/metadata-store.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { gcLimits } from "./limits.ts"
-import { makePace } from "./pace.ts"
 
 type Store = MetadataStore["Service"]
 
@@ -111,16 +112,8 @@ const inCalls = <Row extends SegmentList>(
   rows: ReadonlyArray<Row>,
   call: (some: ReadonlyArray<Row>) => Effect.Effect<void, MetadataError>
 ): Effect.Effect<void, MetadataError> => {
-  const calls: Array<Array<Row>> = []
-  let bytes = Infinity
-  for (const row of rows) {
-    if (bytes >= logLimits.segmentListBytesPerWrite || calls.at(-1)!.length === portLimits.segmentListsPerWrite) {
-      calls.push([])
-      bytes = 0
-    }
-    calls.at(-1)!.push(row)
-    bytes += row.list.length
-  }
+  const size = { bytes: logLimits.segmentListBytesPerWrite, itemsMax: portLimits.segmentListsPerWrite }
+  const calls = sizedGroupsOf(rows, ({ list }) => list.length, size)
   return Effect.forEach(calls, call, { concurrency: gcLimits.gcCallsInFlight, discard: true })
 }
 
@@ -129,10 +122,10 @@ export const forEachDecoded = Effect.fnUntraced(function* (
   lists: ReadonlyArray<SegmentList>,
   take: (list: SegmentList, segments: ReadonlyArray<ListedSegment>) => void
 ): Effect.fn.Return<void, MetadataError> {
-  const pace = makePace()
+  const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   for (const list of lists) {
     take(list, yield* decodeList(list))
-    yield* pace(list.segmentCount)
+    yield* yieldAfter(list.segmentCount)
   }
 })
 

@@ -16,8 +16,8 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ExtentOffsets } from "./extents.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { gcLimits } from "./limits.ts"
-import { makePace } from "./pace.ts"
 
 export class IndexUnreadable extends Schema.TaggedError<IndexUnreadable>()("IndexUnreadable", {
   message: Schema.String
@@ -82,7 +82,7 @@ const walkTogether = Effect.fnUntraced(function* <Range extends OffsetRange>(
   visitor: PageVisitor<Range>
 ): Effect.fn.Return<void, WalkError> {
   const cursors = ranges.map((range) => ({ range, offset: range.baseOffset }))
-  const pace = makePace()
+  const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   while (visitor.isDone?.() !== true) {
     const requests = cursors.flatMap((cursor) => nextRequest(state, cursor) ?? [])
     if (requests.length === 0) return
@@ -108,7 +108,7 @@ const walkTogether = Effect.fnUntraced(function* <Range extends OffsetRange>(
         })
         visitor.take(runs, cursor.range, { generation, baseOffset: cursor.offset, nextOffset: toOffset })
         cursor.offset = runs.at(-1)!.nextOffset
-        yield* pace(runs.length + gcLimits.gcPageWeight)
+        yield* yieldAfter(runs.length + gcLimits.gcPageWeight)
       }
     }
   }

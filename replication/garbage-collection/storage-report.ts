@@ -16,6 +16,7 @@ import { type MetadataError, type MetadataStore, type SegmentList } from "#core/
 import { cleanBytesOf } from "#replication/compaction/progress.ts"
 import { countDeleted } from "./deleted-bytes.ts"
 import { forEachDecoded, forEachListPage, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
+import { unrewrittenBytesOf } from "../merge/merge-backlog.ts"
 import { gcLimits } from "./limits.ts"
 import { LiveMarks } from "./live-marks.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
@@ -129,11 +130,7 @@ const storageOf = (topic: TopicState): ByLogState => ({
   name: topic.name,
   topicId: topic.topicId,
   bytes: sizeOfTopic(topic),
-  unmergedBytes: topic.partitions.reduce(
-    (bytes, { sizeBytes, writtenBytes, rewrittenRanges }) =>
-      bytes + Math.min(sizeBytes, writtenBytes - (rewrittenRanges.at(-1)?.position ?? 0)),
-    0
-  )
+  unmergedBytes: topic.partitions.reduce((bytes, partition) => bytes + unrewrittenBytesOf(partition), 0)
 })
 
 interface ReportSource {

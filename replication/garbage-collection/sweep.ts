@@ -31,9 +31,9 @@ import {
   shrunkTo,
   writeLists
 } from "./garbage-lists.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { gcLimits } from "./limits.ts"
 import { type Marker } from "./mark.ts"
-import { makePace } from "./pace.ts"
 import { type WalkError } from "./page-walk.ts"
 import { hullOf, rangeOfPeriod, type TimeRange } from "./time-range.ts"
 
@@ -155,13 +155,13 @@ const splitLists = Effect.fnUntraced(function* (
   unreferenced: ReadonlyMap<Uuid, ListedSegment>
 ): Effect.fn.Return<ReadonlyArray<Split>> {
   const splits: Array<Split> = []
-  const pace = makePace()
+  const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   for (const list of lists) {
     const { staying = [], dead = [] } = Object.groupBy(decoded.get(list)!, ({ segmentId }) =>
       unreferenced.has(segmentId) ? "dead" : "staying"
     )
     if (dead.length > 0) splits.push({ list, shrunk: shrunkTo(list, staying), dead })
-    yield* pace(list.segmentCount)
+    yield* yieldAfter(list.segmentCount)
   }
   return splits
 })
@@ -178,13 +178,13 @@ const moveToGarbage = Effect.fnUntraced(function* <E>(
   if (splits.length === 0) return []
   const bucketSet = garbageSetOf(name)
   const garbage = new Map<number, SegmentList>()
-  const pace = makePace()
+  const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   for (const [periodMs, ofPeriod] of Map.groupBy(splits, ({ list }) => list.periodMs)) {
     garbage.set(
       periodMs,
       encodeSegmentList({ shard, bucketSet, periodMs, throughSeq: foundAtMs }, distinctDead(ofPeriod))
     )
-    yield* pace(garbage.get(periodMs)!.segmentCount)
+    yield* yieldAfter(garbage.get(periodMs)!.segmentCount)
   }
   if (onFound !== undefined) yield* onFound([...garbage.values()])
   yield* writeLists(store, [...garbage.values()])

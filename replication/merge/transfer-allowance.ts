@@ -23,7 +23,7 @@ import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { type BucketSets, QUORUM_SET, type Topology } from "#regions/topology/topology.ts"
 import { membersOf } from "../quorum/placement.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
-import { isRetainedTooBriefly } from "./merge-backlog.ts"
+import { isRetainedTooBriefly, unrewrittenBytesOf } from "./merge-backlog.ts"
 
 type AllowanceSettings = Pick<Settings, "mergeDelayMs" | "mergeTransferPercent">
 
@@ -102,10 +102,10 @@ const loadOf = (state: LogState, topic: TopicState, nowMs: number, delayMs: numb
   const config = effectiveTopicConfig(topic.configs, state.configsOf(ALL_BROKERS))
   const retentionMs = config.isDeletedFrom && config.retentionMs >= 0 ? config.retentionMs : Infinity
   let [retained, written, unmerged] = [0, 0, 0]
-  for (const { sizeBytes, writtenBytes, rewrittenRanges } of topic.partitions) {
-    retained += sizeBytes
-    written += writtenBytes
-    unmerged += Math.min(sizeBytes, writtenBytes - (rewrittenRanges.at(-1)?.position ?? 0))
+  for (const partition of topic.partitions) {
+    retained += partition.sizeBytes
+    written += partition.writtenBytes
+    unmerged += unrewrittenBytesOf(partition)
   }
   const rateOf = (bytes: number, spanMs: number): number =>
     (1_000 * bytes) / Math.max(spanMs, rewriteLimits.mergeTransferSpanMinMs)

@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { outputIdOf, type RewritePiece, type RewritePlan, type RewriteStep, spansOf } from "#core/log/format/rewrite.ts"
 import { rewriteCapsOf } from "#core/log/state/rewrites.ts"
-import { isOwner, ownerAmong, seedOf } from "#core/model/rendezvous.ts"
+import { isOwner } from "#core/model/rendezvous.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
@@ -16,7 +16,7 @@ import { rewriteLimits } from "./limits.ts"
 import { layOut } from "./output-layout.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
-import { balancedPlanId, leadersOf, rewritersByRegion } from "./work-division.ts"
+import { balancedPlanId, compactorAmong, leadersOf, rewritersByRegion } from "./work-division.ts"
 
 interface Planning extends RewriteContext {
   readonly kind: RewritePlan["kind"]
@@ -92,8 +92,7 @@ const shareOf = (planning: Planning): PlannerShare | undefined => {
   return {
     plansMax: Math.min(room, rewriteLimits.rewriteDraftsAtOnce),
     isOwn: (name, number) => isOwner(self, leaders, name, number),
-    compactorsOf: ({ topicId, partition }) =>
-      regions.map((rewriters) => ownerAmong(rewriters, seedOf(topicId, partition))!.session)
+    compactorsOf: (partition) => regions.map((rewriters) => compactorAmong(rewriters, partition).session)
   }
 }
 

@@ -15,6 +15,7 @@ import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { currentPart } from "#core/log/tail/current-pages.ts"
 import { type IndexPage, type IndexPageRange, type MetadataCalls } from "#core/ports/metadata-store.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { rewriteLimits } from "./limits.ts"
 import { RewriteFailed, type RewriteTools, type StoredRun, unfit, type WantedRuns } from "./rewrite-kind.ts"
 
@@ -47,7 +48,7 @@ export const loadStoredRuns = Effect.fnUntraced(function* (
     pages: 0,
     isBlocked: false
   }))
-  let decodedRuns = 0
+  const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   for (let open = loads.filter(wantsMore); open.length > 0; open = open.filter(wantsMore)) {
     const spans = open.map((load) => generationAt(load.wanted.partition, load.offset))
     const lists = yield* readPageRanges(
@@ -56,11 +57,9 @@ export const loadStoredRuns = Effect.fnUntraced(function* (
     ).pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
     for (const [index, load] of open.entries()) {
       const { offset } = load
-      decodedRuns += addPages(load, lists[index]!, spans[index]!)
+      const decodedRuns = addPages(load, lists[index]!, spans[index]!)
       if (load.offset === offset && !load.isBlocked) yield* addPageFromCache(source, load)
-      if (decodedRuns < rewriteLimits.rewriteYieldRuns) continue
-      decodedRuns = 0
-      yield* Effect.yieldNow
+      yield* yieldAfter(decodedRuns)
     }
   }
   return loads.map(({ runs }) => runs)

@@ -4,7 +4,7 @@
  * Every choice is made by rendezvous hashing, so a change of the membership moves little work. Agents that disagree
  * about the membership duplicate work or delay it, but the log keeps the result correct.
  */
-import { piecesOf, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
 import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
@@ -39,15 +39,15 @@ export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): Reado
     : [ownerAmong(rewritersOf(context), seedOf("rewrites"))!]
 }
 
-/**
- * Returns the agent among a region's rewriters that executes the plan. All plans for a compacted partition go to the
- * same agent, because that agent holds the partition's key map.
- */
-export const workerAmong = (rewriters: ReadonlyArray<AgentRecord>, planId: Uuid, plan: RewritePlan): AgentRecord => {
-  if (plan.kind === "merge") return ownerAmong(rewriters, seedOf(planId))!
-  const { topicId, partition } = plan.outputs[0]!.pieces[0]!
-  return ownerAmong(rewriters, seedOf(topicId, partition))!
-}
+/** Returns the agent among a region's rewriters that executes the plan. */
+export const workerAmong = (rewriters: ReadonlyArray<AgentRecord>, planId: Uuid, plan: RewritePlan): AgentRecord =>
+  plan.kind === "merge" ? ownerAmong(rewriters, seedOf(planId))! : compactorAmong(rewriters, plan.outputs[0]!.pieces[0]!)
+
+/** All plans for a compacted partition go to the same agent, because that agent holds the partition's key map. */
+export const compactorAmong = (
+  rewriters: ReadonlyArray<AgentRecord>,
+  { topicId, partition }: Pick<RewritePiece, "topicId" | "partition">
+): AgentRecord => ownerAmong(rewriters, seedOf(topicId, partition))!
 
 /** Returns the rewriters of each region that has agents. */
 export const rewritersByRegion = (cluster: Cluster): ReadonlyArray<ReadonlyArray<AgentRecord>> =>

@@ -7,7 +7,9 @@
  * safely repeat the whole operation.
  */
 import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
 import { logLimits } from "#core/log/limits.ts"
+import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {
   type IndexPage,
@@ -29,7 +31,7 @@ export const readPageRanges = (
   ranges: ReadonlyArray<IndexPageRange>
 ): Effect.Effect<ReadonlyArray<PageList>, MetadataError> =>
   Effect.map(
-    Effect.forEach(inGroupsOf(portLimits.indexRangesPerRead, ranges), (group) => readCompletely(store, group), {
+    Effect.forEach(chunksOf(ranges, portLimits.indexRangesPerRead), (group) => readCompletely(store, group), {
       concurrency: logLimits.bulkPageCallsInFlight
     }),
     (groups) => groups.flat()
@@ -69,28 +71,18 @@ export const writePages = (
     discard: true
   })
 
-const splitIntoWrites = (pages: PageList): ReadonlyArray<PageList> => {
-  const writes: Array<Array<IndexPage>> = []
-  let bytes = 0
-  for (const page of pages) {
-    const open = writes.at(-1)
-    if (open !== undefined && open.length < portLimits.indexPagesPerWrite && bytes < logLimits.indexPageBytesPerWrite) {
-      open.push(page)
-      bytes += page.page.length
-    } else {
-      writes.push([page])
-      bytes = page.page.length
-    }
-  }
-  return writes
-}
+const splitIntoWrites = (pages: PageList): ReadonlyArray<PageList> =>
+  sizedGroupsOf(pages, ({ page }) => page.length, {
+    bytes: logLimits.indexPageBytesPerWrite,
+    itemsMax: portLimits.indexPagesPerWrite
+  })
 
 /** Deletes all pages of each partition that end at or before the partition's offset. */
 export const deletePagesBefore = (
   store: Pick<MetadataCalls, "deleteIndexPagesBefore">,
   below: ReadonlyArray<PartitionOffset>
 ): Effect.Effect<void, MetadataError> =>
-  Effect.forEach(inGroupsOf(portLimits.indexRangesPerDelete, below), (group) => deleteCompletely(store, group), {
+  Effect.forEach(chunksOf(below, portLimits.indexRangesPerDelete), (group) => deleteCompletely(store, group), {
     concurrency: logLimits.bulkPageDeletesInFlight,
     discard: true
   })
@@ -103,6 +95,3 @@ const deleteCompletely = Effect.fnUntraced(function* (
     first += (yield* store.deleteIndexPagesBefore(below.slice(first))).completed
   }
 })
-
-const inGroupsOf = <Item>(size: number, items: ReadonlyArray<Item>): ReadonlyArray<ReadonlyArray<Item>> =>
-  Array.from({ length: Math.ceil(items.length / size) }, (_, group) => items.slice(group * size, (group + 1) * size))
