@@ -27,6 +27,7 @@ import { type Compaction, makeCompaction } from "#replication/compaction/compact
 import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { makeLeader } from "#replication/rewrite/rewrite-leader.ts"
+import { leaseTarget } from "#replication/rewrite/rewrite-jobs.ts"
 import { makeTools } from "#replication/rewrite/rewrite-tools.ts"
 import { makePlanner } from "#replication/rewrite/rewrite-planning.ts"
 import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
@@ -208,8 +209,14 @@ export class TransactionalPartition {
   })
 
   /** Returns the compaction of a new agent, which has no cached state. */
-  newCompaction(keysMax = 100_000): Compaction {
-    return makeCompaction({ keysMax, entropy: { uuid: this.newId } as never })
+  newCompaction(pages: IndexPages["Service"], keysMax = 100_000): Compaction {
+    return makeCompaction(this.#toolsOf(pages), { keysMax, entropy: { uuid: this.newId } as never })
+  }
+
+  #toolsOf(pages: IndexPages["Service"]): ReturnType<typeof makeTools> {
+    const read = (runs: ReadonlyArray<RunRef>) =>
+      Effect.sync(() => runs.map((run) => (this.runsRead++, this.readRun(run))))
+    return { ...makeTools({ log: this.#log, store: this.store } as never, pages), read, canBeSealed: () => true }
   }
 
   /**
@@ -222,9 +229,7 @@ export class TransactionalPartition {
     compaction: Compaction,
     others: ReadonlyArray<Compaction> = []
   ) {
-    const read = (runs: ReadonlyArray<RunRef>) =>
-      Effect.sync(() => runs.map((run) => (this.runsRead++, this.readRun(run))))
-    const tools = { ...makeTools({ log: this.#log, store: this.store } as never, pages), read, canBeSealed: () => true }
+    const tools = this.#toolsOf(pages)
     const self = { name: "one", session: TOPIC_ID, region: "east" }
     const context = {
       log: this.#log,
@@ -259,23 +264,24 @@ export class TransactionalPartition {
     plan: RewritePlan,
     tools: ReturnType<typeof makeTools>
   ) {
-    const clean = yield* compaction.cleaner(plan, tools)
+    const clean = yield* compaction.cleaner(plan)
     const built = []
     for (const output of plan.outputs) {
       const builder = new OutputBuilder(plan, output)
       for (const piece of output.pieces) {
         const runs = (yield* loadCheckedInputs(tools, [piece])).get(piece)!
-        builder.add(yield* clean(piece, Buffer.concat(yield* tools.read(runs))))
+        const kept = yield* clean(piece, yield* tools.read(runs), yield* leaseTarget(piece.inputBytes))
+        for (const { batches, summary } of kept) builder.add(batches, summary)
         builder.endPiece()
       }
       const { chunks, written } = builder.seal(this.nowMs)
       built.push({ bytes: Buffer.concat(chunks), written })
     }
     return built
-  })
+  }, Effect.scoped)
 
   /** Executes compaction plans until none is due. */
-  compact(pages: IndexPages["Service"], compaction = this.newCompaction()) {
+  compact(pages: IndexPages["Service"], compaction = this.newCompaction(pages)) {
     return Effect.repeat(this.compactOnce(pages, compaction), { while: (wasDue) => wasDue })
   }
 

@@ -4,8 +4,10 @@ import { makeConnectionService } from "#backends/network/connection-service.ts"
 import { JOB_SERVICE, makeJobService } from "#backends/threads/job-service.ts"
 import { serveThread } from "#backends/threads/serve.ts"
 import type { AnyJob } from "#core/model/job.ts"
+import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
+import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
-const JOBS: ReadonlyArray<AnyJob> = []
+const JOBS: ReadonlyArray<AnyJob> = [copyRunsJob, cleanerJob]
 
 serveThread({
   [CONNECTION_SERVICE]: makeConnectionService(),

@@ -94,10 +94,10 @@ export class KeyMapper {
 
 /** Cleans the batches of one run. */
 export class RunCleaner {
-  byteLength = 0
   recordsRemoved = 0
   readonly #rules: CleaningRules
   readonly #kept: Array<Buffer> = []
+  #hasKept = false
   /** The most recently added batch, if all of its records were removed. */
   #removed: Buffer | undefined = undefined
 
@@ -107,7 +107,7 @@ export class RunCleaner {
 
   /**
    * Cleans a batch and returns the number of uncompressed bytes examined. Batches must be added in offset order, and
-   * must not be modified until `finish` is called.
+   * must not be modified until `takeKept` or `finish` is called.
    */
   add(batch: Buffer): number {
     try {
@@ -116,24 +116,30 @@ export class RunCleaner {
       this.#removed = cleaned === undefined ? batch : undefined
       this.recordsRemoved += batchHeader.recordCount(batch, 0) - (cleaned ? batchHeader.recordCount(cleaned, 0) : 0)
       if (cleaned !== undefined) this.#kept.push(cleaned)
-      this.byteLength += cleaned?.length ?? 0
+      this.#hasKept ||= cleaned !== undefined
       return cursor.bytes.length
     } finally {
       cursor.release()
     }
   }
 
+  /** Returns the cleaned batches since the last call. Afterwards, the cleaner refers to none of the added batches. */
+  takeKept(): ReadonlyArray<Buffer> {
+    this.#removed &&= Buffer.from(this.#removed.subarray(0, batchHeader.BATCH_HEADER_BYTES))
+    return this.#kept.splice(0)
+  }
+
   /**
-   * Returns the cleaned run, which ends at the same offset as the original. The last batch is always kept, if necessary
-   * as an empty header, so that consumers can advance to that offset.
+   * Returns the rest of the cleaned run, which ends at the same offset as the original. The last batch is always kept, if
+   * necessary as an empty header, so that consumers can advance to that offset.
    */
-  finish(): Buffer {
-    if (this.#removed === undefined) return Buffer.concat(this.#kept)
+  finish(): ReadonlyArray<Buffer> {
+    if (this.#removed === undefined) return this.#kept
     const isDetached = this.#rules.markers !== undefined && batchHeader.isTransactional(this.#removed, 0)
     const headerOf = isDetached ? detachedHeader : emptiedBatch
     // If a run has no timestamp, retention uses the time of its segment, which is recent after a rewrite. A run without
     // records therefore gets timestamp 0, so that it never delays retention.
-    return Buffer.concat([...this.#kept, headerOf(this.#removed, this.#kept.length === 0 ? 0 : -1)])
+    return [...this.#kept, headerOf(this.#removed, this.#hasKept ? -1 : 0)]
   }
 }
 

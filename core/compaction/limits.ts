@@ -50,7 +50,7 @@ export const compactionLimits = {
    */
   dirtyBytesAwaitedMax: 16 * MiB,
   dirtyAgeAwaitedMsMax: 3_600_000,
-  /** The uncompressed bytes that are processed before yielding to the event loop. This takes 2 to 4 ms. */
+  /** The uncompressed bytes that one step of the cleaner's job processes. This takes 2 to 4 ms. */
   sliceBytes: 128 * 1024,
   /** The backoff after compaction of a partition fails. It doubles after each failure. */
   retryMsMin: 2_000,

@@ -59,3 +59,12 @@ export class PlanPieces {
     return true
   }
 }
+
+/** Groups the runs into reads of at most `compactionLimits.pieceBytes`. */
+export function* inReads<Run extends InputRun>(runs: ReadonlyArray<Run>): Generator<ReadonlyArray<Run>> {
+  for (let first = 0, end = 1; first < runs.length; first = end++) {
+    let bytes = runs[first]!.byteLength
+    while (end < runs.length && (bytes += runs[end]!.byteLength) <= compactionLimits.pieceBytes) end++
+    yield runs.slice(first, end)
+  }
+}

@@ -8,6 +8,7 @@
  * - The same arguments produce the same bytes on every agent. A compressed batch is therefore recompressed with our own
  *   LZ4 encoder, whatever its original codec, if that makes it smaller.
  */
+import { copyInto } from "#core/model/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
@@ -139,7 +140,7 @@ const joinRanges = ({ bytes, ranges }: KeptRecords): Buffer => {
   for (let index = 0; index < ranges.length; index += 2) length += ranges[index + 1]! - ranges[index]!
   const records = Buffer.allocUnsafe(length)
   for (let index = 0, at = 0; index < ranges.length; index += 2) {
-    at += bytes.copy(records, at, ranges[index], ranges[index + 1])
+    at = copyInto(records, at, bytes.subarray(ranges[index], ranges[index + 1]))
   }
   return records
 }

@@ -5,11 +5,26 @@
 import { assert } from "#core/model/assert.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 
-export class UnmarkedRecords {
+/** Plain data, so that it can be sent to a worker thread and back. */
+export interface UnmarkedState {
   /** The last offset of each producer's kept records, or `MARKED` if a marker followed them. */
-  readonly #lastOffsets = new Map<number, number>()
-  /** The state at the offset where this object started, or undefined while that state is not known. */
-  #earlier: ReadonlyMap<number, number> | undefined = undefined
+  readonly lastOffsets: ReadonlyMap<number, number>
+  /** The state at the offset where the tracking started, or undefined while that state is not known. */
+  readonly earlier: ReadonlyMap<number, number> | undefined
+}
+
+export class UnmarkedRecords {
+  readonly #lastOffsets: Map<number, number>
+  #earlier: UnmarkedState["earlier"]
+
+  constructor(state?: UnmarkedState) {
+    this.#lastOffsets = new Map(state?.lastOffsets)
+    this.#earlier = state?.earlier
+  }
+
+  get state(): UnmarkedState {
+    return { lastOffsets: this.#lastOffsets, earlier: this.#earlier }
+  }
 
   /** Supplies the result of `toMap` for all batches before the first one that was added. */
   continueFrom(earlier: ReadonlyMap<number, number>): void {

@@ -10,7 +10,7 @@
  * - Batches that the log rejected stay in the segment, but get no offset and are left out of every response.
  */
 import { assert } from "#core/model/assert.ts"
-import { type RunRef } from "#core/log/state/log-state.ts"
+import type { RunRef, SegmentRef } from "#core/log/format/run-ref.ts"
 import {
   AT_LEADER_EPOCH,
   AT_MAX_TIMESTAMP,
@@ -25,15 +25,21 @@ import { stampBatch } from "#core/records/stamp-batch.ts"
 /** The leader epoch of every partition. It never changes, because a log that is never truncated cannot diverge. */
 const LEADER_EPOCH = 0
 
+/** The fields of a run that describe its bytes. Worker threads verify and stamp runs, and know nothing else of them. */
+export interface RunContents extends Omit<RunRef, "segment" | "byteOffset" | "maxTimestampMs" | "isCopied"> {
+  readonly segment: Pick<SegmentRef, "appendTimeMs">
+  readonly isCopied?: boolean
+}
+
 /** Verifies the unstamped bytes of a run against its CRC and its offsets. */
-export const isRunValid = (bytes: Buffer, run: RunRef): boolean =>
+export const isRunValid = (bytes: Buffer, run: RunContents): boolean =>
   bytes.length === run.byteLength && crc32c(bytes) === run.crc && isContinuous(bytes, run)
 
 /**
  * Writes the offsets, the leader epoch and (for LogAppendTime) the append time into the accepted batches of a verified
  * run.
  */
-export const stampRun = (bytes: Buffer, run: RunRef): void => {
+export const stampRun = (bytes: Buffer, run: RunContents): void => {
   let offset = run.baseOffset
   let excludedSeen = 0
   for (let at = 0, index = 0; at < bytes.length; index++) {
@@ -94,7 +100,7 @@ interface RunSlice {
  */
 export const sliceRun = (
   runBytes: Buffer,
-  run: RunRef,
+  run: RunContents,
   range: {
     readonly fromOffset: number
     readonly bytesMax: number
@@ -145,13 +151,13 @@ export const readInlineRun = (inlineBytes: Uint8Array, run: RunRef): Buffer => {
 }
 
 /** Stamps a verified run and returns all of its accepted batches. */
-export const acceptedBatches = (bytes: Buffer, run: RunRef): Buffer => {
+export const acceptedBatches = (bytes: Buffer, run: RunContents): Buffer => {
   stampRun(bytes, run)
   if (run.excluded.length === 0) return bytes
   return Buffer.concat(sliceRun(bytes, run, { fromOffset: 0, bytesMax: Infinity, minOneBatch: true }).chunks)
 }
 
-const isContinuous = (bytes: Buffer, run: RunRef): boolean => {
+const isContinuous = (bytes: Buffer, run: RunContents): boolean => {
   let offset = run.baseOffset
   let excludedSeen = 0
   let at = 0

@@ -27,7 +27,7 @@ import { FreeExtents } from "./extents.ts"
 const SLAB_BYTES = 128 * MiB
 const PAGE_BYTES = 4 * KiB
 /** Smaller buffers are cheaper to allocate than to lease. */
-const LEASED_BYTES_MIN = 16 * KiB
+export const LEASED_BYTES_MIN = 16 * KiB
 const POISON = 0xdb
 
 interface Slab {

@@ -34,3 +34,15 @@ export const copyChunks = (
   for (const chunk of chunks) at = copyInto(copy, at, chunk)
   return copy
 }
+
+/** Replaces views that follow each other in the same memory by one view. No bytes are copied. */
+export const joinAdjacent = (views: ReadonlyArray<Buffer>): Array<Buffer> => {
+  const joined: Array<Buffer> = []
+  for (let next = 0; next < views.length;) {
+    const { buffer, byteOffset } = views[next]!
+    let end = byteOffset
+    while (views[next]?.buffer === buffer && views[next]!.byteOffset === end) end += views[next++]!.length
+    joined.push(Buffer.from(buffer, byteOffset, end - byteOffset))
+  }
+  return joined
+}

@@ -46,3 +46,7 @@ export type WorkPriority = "foreground" | "background"
 export const WorkPriority = Context.Reference<WorkPriority>("meridian/core/ports/WorkPriority", {
   defaultValue: () => "foreground"
 })
+
+/** Runs the effect, and the fibers that it forks, with the priority of background work. */
+export const inBackground = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.provideService(effect, WorkPriority, "background")

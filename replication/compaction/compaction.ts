@@ -5,18 +5,18 @@
  * Invariant: the output of `makeCleaner` depends only on the plan and the records. It reads no config and no clock.
  */
 import { Effect } from "effect"
-import { abortedByProducer, isMarker, RunCleaner } from "#core/compaction/cleaner.ts"
+import { abortedByProducer, isMarker } from "#core/compaction/cleaner.ts"
 import { SEED_BYTES } from "#core/compaction/key-map.ts"
 import { passOf, startOffsetOf } from "#core/compaction/pass.ts"
+import { UnmarkedRecords } from "#core/compaction/unmarked-records.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
-import { limits } from "#core/model/limits.ts"
+import { bytesOf } from "#core/model/copy-bytes.ts"
 import { walkBatches } from "#core/records/batch-header.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type RewriteKind, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
-import { eachBatch } from "./each-batch.ts"
-import { fillKeyMap, KeyMaps } from "./key-maps.ts"
+import { fillKeyMap, KeyMaps, type Mapping } from "./key-maps.ts"
 import { PassTransactions } from "./pass-transactions.ts"
 import { makePlanner, type PlannerOptions } from "./planner.ts"
 
@@ -28,6 +28,8 @@ export interface Compaction extends Required<Pick<RewriteKind, "propose" | "clea
   readonly counters: CompactionCounters
   /** Returns the number of partitions whose compaction is failing, among those that this agent plans for. */
   readonly failingCount: () => number
+  /** Ends the jobs that hold the cached key maps. */
+  readonly dropKeyMaps: Effect.Effect<void>
 }
 
 interface CompactionCounters {
@@ -35,11 +37,16 @@ interface CompactionCounters {
   recordsRemoved: number
 }
 
-export const makeCompaction = (options: CompactionOptions): Compaction => {
+export const makeCompaction = (tools: RewriteTools, options: CompactionOptions): Compaction => {
   const maps = new KeyMaps(() => Buffer.from(options.entropy.uuid(), "hex").subarray(-SEED_BYTES))
   const counters = { bytesCleaned: 0, recordsRemoved: 0 }
-  const parts = { maps, transactions: new PassTransactions(), counters }
-  return { ...makePlanner(maps, options), cleaner: (plan, tools) => makeCleaner(parts, plan, tools), counters }
+  const parts = { tools, maps, transactions: new PassTransactions(), counters }
+  return {
+    ...makePlanner(tools, maps, options),
+    cleaner: (plan) => makeCleaner(parts, plan),
+    counters,
+    dropKeyMaps: maps.dropWhere(() => true)
+  }
 }
 
 export const observeCompaction = Effect.fnUntraced(function* ({ counters, failingCount }: Compaction) {
@@ -50,15 +57,15 @@ export const observeCompaction = Effect.fnUntraced(function* ({ counters, failin
 })
 
 interface CleanerParts {
+  readonly tools: RewriteTools
   readonly maps: KeyMaps
   readonly transactions: PassTransactions
   readonly counters: CompactionCounters
 }
 
 const makeCleaner = Effect.fnUntraced(function* (
-  { maps, transactions, counters }: CleanerParts,
-  plan: RewritePlan,
-  tools: RewriteTools
+  { tools, maps, transactions, counters }: CleanerParts,
+  plan: RewritePlan
 ) {
   const { dirtyOffset, endOffset, keyCount, expiredMs, deleteHorizonMs, markerHorizonMs } = passOf(plan.parameters)
   const pieces = piecesOf(plan)
@@ -72,41 +79,37 @@ const makeCleaner = Effect.fnUntraced(function* (
   // This compaction pass has already cleaned the records below `fromOffset`, and none of them replaces a record that is
   // still to be cleaned.
   const fromOffset = Math.max(dirtyOffset, baseOffset, startOffset)
-  const kept = maps.get(partition, generation)
-  const mapping =
-    kept?.dirtyOffset === dirtyOffset &&
-    kept.mapper.endOffset === endOffset &&
-    kept.mapper.keys.fromOffset <= fromOffset
-      ? kept
-      : maps.create({ partition, generation, dirtyOffset }, { fromOffset, endOffset, keysMax: keyCount })
+  const isUsable = (cached: Mapping): boolean =>
+    cached.dirtyOffset === dirtyOffset &&
+    cached.cleaner.mapped.endOffset === endOffset &&
+    cached.cleaner.fromOffset <= fromOffset
+  const range = { fromOffset, endOffset, keysMax: keyCount }
+  const mapping = yield* maps.acquire({ partition, generation, dirtyOffset }, range, isUsable)
   const search = abortSearchOf(partition, baseOffset)
   const start = { partition, generation, baseOffset, startOffset }
-  const unmarked = transactions.start(start)
-  const markers = markerHorizonMs === 0 ? undefined : { horizonMs: markerHorizonMs, unmarked }
+  let unmarked = markerHorizonMs === 0 ? undefined : transactions.start(start)
   yield* fillKeyMap(tools, mapping, Infinity)
-  if (mapping.mapper.endOffset !== endOffset) return yield* unfit("the partition has more keys than planned")
+  if (mapping.cleaner.mapped.endOffset !== endOffset) return yield* unfit("the partition has more keys than planned")
   if (mapping.skippedOffset > fromOffset || mapping.nextOffset < endOffset) {
     return yield* unfit("records were deleted before their keys were read")
   }
-  const rules = { keys: mapping.mapper.keys, startOffset, dirtyOffset, endOffset, markers, expiredMs, deleteHorizonMs }
-  return Effect.fnUntraced(function* (piece: RewritePiece, batches: Buffer) {
-    if (markers !== undefined && !unmarked.isComplete && hasMarkers(batches)) {
+  const rules = { startOffset, dirtyOffset, endOffset, expiredMs, deleteHorizonMs }
+  return Effect.fnUntraced(function* (piece: RewritePiece, chunks: ReadonlyArray<Buffer>, target: Buffer) {
+    if (unmarked?.isComplete === false && chunks.some(hasMarkers)) {
       unmarked.continueFrom(yield* transactions.readEarlier(tools, start))
     }
-    const aborted = abortedByProducer(yield* tools.findAborted(search, [batches]))
-    const runCleaner = new RunCleaner({ ...rules, aborted })
-    // The cleaner recompresses with LZ4, so a batch whose original codec compressed it better can grow without limit.
-    const isTooLarge = (): boolean => runCleaner.byteLength > limits.segmentBytesMax
-    yield* eachBatch([batches], (batch) => (isTooLarge() ? 0 : runCleaner.add(batch)))
-    if (isTooLarge()) return yield* unfit("rewritten batches are too large for a segment")
-    if (piece.nextOffset >= endOffset) maps.dropWhere((other) => other === mapping)
-    if (markers !== undefined && unmarked.isComplete && piece.nextOffset === pieces.at(-1)!.nextOffset) {
+    const aborted = abortedByProducer(yield* tools.findAborted(search, chunks))
+    const markers = unmarked && { horizonMs: markerHorizonMs, unmarked: unmarked.state }
+    const cleaned = yield* mapping.cleaner.clean(chunks, { ...rules, aborted, markers }, target)
+    unmarked = cleaned.unmarked && new UnmarkedRecords(cleaned.unmarked)
+    if (piece.nextOffset >= endOffset) yield* maps.dropWhere((other) => other === mapping)
+    if (unmarked?.isComplete === true && piece.nextOffset === pieces.at(-1)!.nextOffset) {
       const boundary = { generation, nextOffset: piece.nextOffset, lastOffsets: unmarked.toMap() }
       transactions.noteExecuted(partition, boundary, plan.parameters)
     }
-    counters.bytesCleaned += batches.length
-    counters.recordsRemoved += runCleaner.recordsRemoved
-    return runCleaner.finish()
+    counters.bytesCleaned += bytesOf(chunks)
+    counters.recordsRemoved += cleaned.recordsRemoved
+    return cleaned.kept
   })
 })
 

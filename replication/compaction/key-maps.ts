@@ -1,19 +1,20 @@
 /**
- * Holds and fills the key maps that an agent keeps in memory between the plans of a compaction pass.
+ * Holds and fills the key maps that an agent keeps in memory between the plans of a compaction pass. Each map belongs to
+ * a job on a worker thread (cleaner-client.ts).
  *
  * A cached map only saves reads. If a map is lost, it is rebuilt from the offset that the pass has reached, and gives
  * the same results for the remaining records. Memory is limited to one large map and a few small ones. Filling a map
  * can be interrupted, and resumes where it stopped.
  */
-import { Effect, Semaphore } from "effect"
-import { abortedByProducer, KeyMapper } from "#core/compaction/cleaner.ts"
-import { KeyMap } from "#core/compaction/key-map.ts"
+import { Effect, type Scope, Semaphore } from "effect"
+import { abortedByProducer } from "#core/compaction/cleaner.ts"
 import { compactionLimits } from "#core/compaction/limits.ts"
-import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
-import { baseOffset, lastOffsetDelta } from "#core/records/batch-header.ts"
+import { inReads } from "#core/compaction/pieces.ts"
+import { type AbortSearch, abortSearchOf } from "#core/fetch/aborted-transactions.ts"
+import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type RewriteTools } from "../rewrite/rewrite-kind.ts"
-import { eachBatch, inReads } from "./each-batch.ts"
+import { CleanerClient } from "./cleaner-client.ts"
+import { type KeyRange } from "./cleaner-job.ts"
 
 /** Identifies the compaction pass that a key map belongs to. */
 export interface MappedPass {
@@ -23,7 +24,7 @@ export interface MappedPass {
 }
 
 export interface Mapping extends MappedPass {
-  readonly mapper: KeyMapper
+  readonly cleaner: CleanerClient
   readonly isLarge: boolean
   /** Serializes filling, because the planner and the worker of one agent share the map. */
   readonly filling: Semaphore.Semaphore
@@ -46,64 +47,76 @@ export class KeyMaps {
     this.#seed = seed
   }
 
-  get(partition: PartitionState, generation: number): Mapping | undefined {
-    const mapping = this.#mappings.get(partition)
-    if (mapping?.generation !== generation) return undefined
-    this.#mappings.delete(partition)
-    this.#mappings.set(partition, mapping)
-    return mapping
+  /**
+   * Returns the pass's cached map if `isUsable` accepts it, and otherwise an empty map for the range. All transactions
+   * below the range's end must have ended. The map stays usable until the scope closes, even if it leaves the cache.
+   */
+  acquire(
+    pass: MappedPass,
+    range: KeyRange,
+    isUsable: (cached: Mapping) => boolean
+  ): Effect.Effect<Mapping, never, Scope.Scope> {
+    const acquire = Effect.suspend(() => {
+      const cached = this.#mappings.get(pass.partition)
+      const isHit = cached?.generation === pass.generation && !cached.cleaner.isLost && isUsable(cached)
+      const mapping = isHit ? cached : this.#create(pass, range)
+      const evicted = isHit ? [] : this.#makeRoomFor(mapping)
+      this.#mappings.delete(pass.partition)
+      this.#mappings.set(pass.partition, mapping)
+      mapping.cleaner.retain()
+      return Effect.as(releaseAll(evicted), mapping)
+    })
+    return Effect.acquireRelease(acquire, ({ cleaner }) => cleaner.release)
   }
 
-  /** Creates an empty map. All transactions below `endOffset` must have ended. */
-  create(
-    pass: MappedPass,
-    { fromOffset, endOffset, keysMax }: Readonly<Record<"fromOffset" | "endOffset" | "keysMax", number>>
-  ): Mapping {
+  dropWhere(isUseless: (mapping: Mapping) => boolean): Effect.Effect<void> {
+    return Effect.uninterruptible(Effect.suspend(() => releaseAll(this.#removeWhere(isUseless))))
+  }
+
+  #create(pass: MappedPass, { fromOffset, endOffset, keysMax }: KeyRange): Mapping {
     const capacity = Math.max(1, Math.min(keysMax, endOffset - fromOffset))
-    const isLarge = capacity > compactionLimits.keysSmallMax
-    this.dropWhere((other) => other.partition === pass.partition || (isLarge && other.isLarge))
-    const oldest = [...this.#mappings.values()].find((other) => !other.isLarge)
-    if (oldest !== undefined && this.#mappings.size >= compactionLimits.keyMapsKept)
-      this.#mappings.delete(oldest.partition)
-    const keys = new KeyMap({ fromOffset, keysMax: capacity, seed: this.#seed() })
-    const mapper = new KeyMapper(keys, endOffset)
-    const mapping = {
+    return {
       ...pass,
-      mapper,
-      isLarge,
+      cleaner: new CleanerClient({ fromOffset, endOffset, keysMax: capacity, seed: this.#seed() }),
+      isLarge: capacity > compactionLimits.keysSmallMax,
       filling: Semaphore.makeUnsafe(1),
       nextOffset: fromOffset,
       skippedOffset: 0,
       mappedBytes: 0
     }
-    this.#mappings.set(pass.partition, mapping)
-    return mapping
   }
 
-  dropWhere(isUseless: (mapping: Mapping) => boolean): void {
-    for (const mapping of this.#mappings.values()) if (isUseless(mapping)) this.#mappings.delete(mapping.partition)
+  #makeRoomFor({ partition, isLarge }: Mapping): ReadonlyArray<Mapping> {
+    const replaced = this.#removeWhere((other) => other.partition === partition || (isLarge && other.isLarge))
+    if (this.#mappings.size < compactionLimits.keyMapsKept) return replaced
+    const oldest = this.#mappings.values().find((other) => !other.isLarge)
+    return [...replaced, ...this.#removeWhere((other) => other === oldest)]
+  }
+
+  #removeWhere(isUseless: (mapping: Mapping) => boolean): ReadonlyArray<Mapping> {
+    const removed = [...this.#mappings.values()].filter(isUseless)
+    for (const { partition } of removed) this.#mappings.delete(partition)
+    return removed
   }
 }
 
-export const isFilled = ({ nextOffset, mapper, partition }: Mapping): boolean =>
-  Math.max(nextOffset, partition.logStartOffset) >= mapper.endOffset
+const releaseAll = (mappings: ReadonlyArray<Mapping>): Effect.Effect<void> =>
+  Effect.forEach(mappings, ({ cleaner }) => cleaner.release, { discard: true })
+
+export const isFilled = ({ nextOffset, cleaner, partition }: Mapping): boolean =>
+  Math.max(nextOffset, partition.logStartOffset) >= cleaner.mapped.endOffset
 
 /** Adds records to the map until it is complete, or until about `bytesMax` more bytes have been read. */
 export const fillKeyMap = Effect.fnUntraced(
   function* (tools: RewriteTools, mapping: Mapping, bytesMax: number) {
-    const { partition, mapper } = mapping
+    const { partition, cleaner } = mapping
     const bytesEnd = mapping.mappedBytes + bytesMax
     while (!isFilled(mapping) && mapping.mappedBytes < bytesEnd) {
       const fromOffset = Math.max(mapping.nextOffset, partition.logStartOffset)
       const search = abortSearchOf(partition, fromOffset)
-      for (const runs of inReads(yield* tools.loadRuns(partition, fromOffset, mapper.endOffset))) {
+      for (const runs of inReads(yield* tools.loadRuns(partition, fromOffset, cleaner.mapped.endOffset))) {
         if (isFilled(mapping) || mapping.mappedBytes >= bytesEnd) return
-        const batches = yield* tools.read(runs)
-        const aborted = abortedByProducer(yield* tools.findAborted(search, batches))
-        // A merge may have created a run that starts below `fromOffset`. The search omits the transactions that were
-        // aborted there, so those batches must not be added again.
-        const isNew = (batch: Buffer): boolean => baseOffset(batch, 0) + lastOffsetDelta(batch, 0) >= fromOffset
-        yield* eachBatch(batches, (batch) => (isNew(batch) ? mapper.add(batch, aborted) : 0))
+        yield* mapRuns(tools, cleaner, search, runs)
         for (const { byteLength } of runs) mapping.mappedBytes += byteLength
         if (fromOffset > mapping.nextOffset) mapping.skippedOffset = fromOffset
         mapping.nextOffset = runs.at(-1)!.nextOffset
@@ -112,3 +125,14 @@ export const fillKeyMap = Effect.fnUntraced(
   },
   (filling, _tools, mapping) => mapping.filling.withPermits(1)(filling)
 )
+
+const mapRuns = Effect.fnUntraced(function* (
+  tools: RewriteTools,
+  cleaner: CleanerClient,
+  search: AbortSearch,
+  runs: ReadonlyArray<RunRef>
+) {
+  const chunks = yield* tools.read(runs)
+  const aborted = abortedByProducer(yield* tools.findAborted(search, chunks))
+  yield* cleaner.map(chunks, { fromOffset: search.offset, aborted })
+}, Effect.scoped)

@@ -7,10 +7,11 @@
  * it stopped.
  */
 import { Effect } from "effect"
+import { inReads } from "#core/compaction/pieces.ts"
 import { UnmarkedRecords } from "#core/compaction/unmarked-records.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { walkBatches } from "#core/records/batch-header.ts"
 import { RewriteFailed, type RewriteTools } from "../rewrite/rewrite-kind.ts"
-import { eachBatch, inReads } from "./each-batch.ts"
 
 /** The unmarked records of a pass, after the batches below `nextOffset`. */
 interface Boundary {
@@ -57,7 +58,7 @@ export class PassTransactions {
         }
         const unmarked = new UnmarkedRecords()
         unmarked.continueFrom(lastOffsets)
-        yield* eachBatch(yield* tools.read(runs), (batch) => (unmarked.add(batch), 0))
+        yield* Effect.scoped(Effect.map(tools.read(runs), (chunks) => addAll(unmarked, chunks)))
         nextOffset = runs.at(-1)!.nextOffset
         lastOffsets = unmarked.toMap()
         this.#swapped.set(partition, { generation, nextOffset, lastOffsets })
@@ -81,4 +82,9 @@ export class PassTransactions {
       known?.generation === generation && known.nextOffset > startOffset && known.nextOffset <= baseOffset
     return isUsable ? known : { generation, nextOffset: startOffset, lastOffsets: new Map() }
   }
+}
+
+/** Only the headers of the batches are read, which is too little work for a worker thread. */
+const addAll = (unmarked: UnmarkedRecords, chunks: ReadonlyArray<Buffer>): void => {
+  for (const chunk of chunks) walkBatches(chunk, (at, length) => unmarked.add(chunk.subarray(at, at + length)))
 }

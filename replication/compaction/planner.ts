@@ -28,7 +28,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
 import { pieceOf } from "../rewrite/stored-runs.ts"
 import { extendSurvey, type Survey, surveyFrom } from "./dirty-records.ts"
-import { fillKeyMap, isFilled, type KeyMaps, type MappedPass } from "./key-maps.ts"
+import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
 
@@ -76,7 +76,7 @@ const REST_MS_PER_SLICE = 200
  */
 const ATTEMPTS_UNTIL_FAILING = 6
 
-export const makePlanner = (maps: KeyMaps, { keysMax }: PlannerOptions) => {
+export const makePlanner = (tools: RewriteTools, maps: KeyMaps, { keysMax }: PlannerOptions) => {
   const planner: Planner = {
     keysMax,
     maps,
@@ -88,14 +88,14 @@ export const makePlanner = (maps: KeyMaps, { keysMax }: PlannerOptions) => {
     restUntilMs: 0
   }
   return {
-    propose: (tools: RewriteTools, share: PlannerShare) =>
+    propose: (share: PlannerShare) =>
       Effect.map(propose(planner, { ...tools, ...share }), (draft) => (draft === undefined ? [] : [draft])),
     failingCount: () => [...planner.attempts.values()].filter(({ count }) => count >= ATTEMPTS_UNTIL_FAILING).length
   }
 }
 
 const propose = Effect.fnUntraced(function* (planner: Planner, tools: Tools) {
-  forgetFinished(planner, tools)
+  yield* forgetFinished(planner, tools)
   planner.largePasses.observe(tools.state.rewrites.open, tools.nowMs(), tools)
   // The pass with the large key map goes first, because other large passes wait for it. The planner visits the other
   // partitions while that pass's plan is being executed.
@@ -132,7 +132,7 @@ const settingsOf = (state: LogState, topic: TopicState): TopicSettings | undefin
 
 const isOwn = (tools: Tools, { topic, partition }: PartitionState): boolean => tools.isOwn(topic.topicId, partition)
 
-const forgetFinished = (planner: Planner, tools: Tools): void => {
+const forgetFinished = (planner: Planner, tools: Tools): Effect.Effect<void> => {
   const { state } = tools
   const { attempts, maps, large } = planner
   for (const [partition, { progress }] of attempts) {
@@ -142,8 +142,8 @@ const forgetFinished = (planner: Planner, tools: Tools): void => {
   const isOver = ({ partition, generation }: NonNullable<Planner["large"]>): boolean =>
     generation < (unfinishedPass(partition)?.generation ?? nextGeneration(partition)) ||
     !settingsOf(state, partition.topic)
-  maps.dropWhere(isOver)
   if (large !== undefined && (isOver(large) || !isOwn(tools, large.partition))) planner.large = undefined
+  return maps.dropWhere(isOver)
 }
 
 const progressOf = (partition: PartitionState): string => {
@@ -234,27 +234,19 @@ const mapDirty = Effect.fnUntraced(function* (
   pass: MappedPass,
   endOffset: number
 ) {
-  const kept = maps.get(pass.partition, pass.generation)
-  const isUsable =
-    kept !== undefined &&
-    kept.mapper.keys.fromOffset === kept.dirtyOffset &&
-    kept.mapper.endOffset <= endOffset &&
-    kept.mapper.endOffset > pass.dirtyOffset
-  const mapping = isUsable ? kept : maps.create(pass, { fromOffset: pass.dirtyOffset, endOffset, keysMax })
-  const { mapper } = mapping
+  const isUsable = ({ cleaner, dirtyOffset }: Mapping): boolean =>
+    cleaner.fromOffset === dirtyOffset &&
+    cleaner.mapped.endOffset <= endOffset &&
+    cleaner.mapped.endOffset > pass.dirtyOffset
+  const mapping = yield* maps.acquire(pass, { fromOffset: pass.dirtyOffset, endOffset, keysMax }, isUsable)
+  const { cleaner } = mapping
   yield* fillKeyMap(tools, mapping, compactionLimits.mappedBytesPerTurn)
   if (!isFilled(mapping)) {
     if (mapping.mappedBytes < compactionLimits.mappedBytesMax) return undefined
-    mapper.endOffset = mapping.nextOffset
+    cleaner.mapped = { ...cleaner.mapped, endOffset: mapping.nextOffset }
   }
-  return {
-    dirtyOffset: mapping.dirtyOffset,
-    endOffset: mapper.endOffset,
-    keyCount: mapper.keys.keyCount,
-    hasTombstones: mapper.hasTombstones,
-    hasMarkers: mapper.hasMarkers
-  }
-})
+  return { dirtyOffset: mapping.dirtyOffset, ...cleaner.mapped }
+}, Effect.scoped)
 
 /** Drafts the plan that continues the pass from its current offset. */
 const draftPlan = Effect.fnUntraced(function* (

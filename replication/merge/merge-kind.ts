@@ -78,7 +78,7 @@ export const makeMergeKind = (
     rest: undefined
   }
   return {
-    propose: (_tools, share) => (settings.mergeDelayMs === 0 ? Effect.succeed([]) : propose(merging, share)),
+    propose: (share) => (settings.mergeDelayMs === 0 ? Effect.succeed([]) : propose(merging, share)),
     decided: (plan, outcome) => {
       merging.rest = undefined
       merging.suspects.note(tools.state, plan, outcome, tools.nowMs())

@@ -291,7 +291,7 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
     outputs: [output]
   } as const
   const builder = new OutputBuilder(plan, output)
-  for (const batches of open.batches) builder.add(batches)
+  builder.add(Buffer.concat(open.batches))
   builder.endPiece()
   const { chunks, written } = builder.seal(open.appendTimeMs)
   const set = refiller.bucketSets.get(QUORUM_SET)!

@@ -3,6 +3,7 @@ import { Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { checkOrphan } from "./orphans.ts"
 import { make, type RepairOptions, RepairStatus } from "./repairer.ts"
@@ -16,5 +17,5 @@ export const layer = (options: Omit<RepairOptions, "isOrphan" | "source" | "stay
       const store = yield* MetadataStore
       const source = { store, shard: options.shard, residents: listResidentSegments(log.state), nowMs: log.nowMs }
       return yield* make({ ...options, stayIn, source, isOrphan: (address) => checkOrphan(log, source, address) })
-    })
+    }).pipe(inBackground)
   )

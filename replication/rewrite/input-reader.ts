@@ -1,26 +1,36 @@
 /**
  * Reads the inputs of rewrites from this region's bucket, within the byte budget. Neighbouring runs are read with one
- * request.
+ * request. A worker thread copies the runs of each response to their places in the outputs (copy-runs-job.ts), and the
+ * response is then released.
  *
  * Invariants:
  * - Each run is validated as if it were served to a consumer. Another bucket is read only if this region's copy is
  *   missing or damaged. That read uses the ordinary segment reader, which also reports the copy for repair. Reads from
  *   this region's bucket are not hedged, because no client waits for them.
- * - Clients have priority. Validation runs in short steps, and requests wait while producers' writes are queueing.
+ * - Clients have priority. Jobs are short, and requests wait while producers' writes are queueing.
  */
-import { Effect, Result, Semaphore } from "effect"
-import { acceptedBatches, isRunValid } from "#core/fetch/run-bytes.ts"
+import { Effect } from "effect"
+import { isRunValid } from "#core/fetch/run-bytes.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
+import { Budget } from "#core/model/budget.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { unpackRows } from "#core/model/number-table.ts"
+import { sizedGroupsOf } from "#core/model/sized-groups.ts"
+import { type TokenBucket } from "#core/model/token-bucket.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentStore } from "#core/ports/segment-store.ts"
+import { inlineWorkers, Workers } from "#core/ports/workers.ts"
+import { paced, withReserved } from "#core/runtime/limiting.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { type TokenBucket } from "#core/model/token-bucket.ts"
-import { paced } from "#core/runtime/limiting.ts"
-import { extraGetMs, within } from "#replication/quorum/timeouts.ts"
+import { getLeased } from "../quorum/leased-get.ts"
 import { bucketsOf } from "../quorum/placement.ts"
+import { type SummarizedBatches, SUMMARY_FIELDS } from "./batch-summary.ts"
+import { copyRunsJob, describeRuns, type PlacedRun } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
+import { failureOfLoss, leaseTarget, makeTurns } from "./rewrite-jobs.ts"
 import { RewriteFailed } from "./rewrite-kind.ts"
 
 export interface InputSource extends Pick<
@@ -32,53 +42,39 @@ export interface InputSource extends Pick<
   readonly getTimeoutMs: number
 }
 
-/** Implements `RewriteTools.read`. */
-export const readInputs = Effect.fnUntraced(function* (source: InputSource, runs: ReadonlyArray<RunRef>) {
-  const batches = new Map<RunRef, Buffer>()
-  const turns = Semaphore.makeUnsafe(1)
-  const yieldAfter = makeYielder()
-  const acceptRun = (range: InputRange, bytes: Buffer, run: RunRef): boolean => {
-    const own = bytesOf(bytes, range, run)
-    if (!isRunValid(own, run)) return false
-    // A view would keep the whole range in memory, which may be far larger than its runs.
-    const isSparse = range.length > rewriteLimits.rewriteHeldShareMax * range.runBytes
-    batches.set(run, acceptedBatches(isSparse ? Buffer.from(own) : own, run))
-    return true
-  }
-  const acceptInSteps = Effect.fnUntraced(function* (range: InputRange, bytes: Buffer) {
-    for (const run of range.runs) {
-      if (!acceptRun(range, bytes, run)) return false
-      yield* yieldAfter(run.byteLength)
-    }
-    return true
-  })
-  // Long ranges are validated one at a time. Otherwise a client would wait for one step of validation for every range
-  // that has arrived.
-  const accept: Accept = (range, bytes) =>
-    range.runBytes <= rewriteLimits.rewriteYieldBytes / 2
-      ? Effect.succeed(range.runs.every((run) => acceptRun(range, bytes, run)))
-      : turns.withPermit(acceptInSteps(range, bytes))
-  const concurrency = concurrencyOf(source.memoryBytes).readsInFlight
-  yield* Effect.forEach(rangesOf(runs), (range) => readRange(source, range, accept), { concurrency, discard: true })
-  return runs.map((run) => batches.get(run)!)
-})
-
-/** Validates the range's runs and keeps their batches. Returns false if a run is corrupt. */
-type Accept = (range: InputRange, bytes: Buffer) => Effect.Effect<boolean>
-
-/**
- * Returns a function that must be called with the number of bytes just processed. It yields to other work after every
- * `rewriteYieldBytes`.
- */
-export const makeYielder = (): ((bytes: number) => Effect.Effect<void>) => {
-  let done = 0
-  return (bytes) => {
-    done += bytes
-    if (done < rewriteLimits.rewriteYieldBytes) return Effect.void
-    done = 0
-    return Effect.yieldNow
-  }
+/** The progress of one call of `readInputs`. */
+interface Reading {
+  readonly source: InputSource
+  readonly takeTurn: Effect.Effect<void>
+  readonly places: ReadonlyMap<RunRef, PlacedRun>
+  readonly copies: Map<RunRef, SummarizedBatches>
 }
+
+/** Implements `RewriteTools.readGroups`. */
+export const readInputs = Effect.fnUntraced(function* (
+  source: InputSource,
+  groups: ReadonlyArray<ReadonlyArray<RunRef>>
+) {
+  const places = new Map<RunRef, PlacedRun>()
+  const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
+  for (const runs of groups) {
+    const target = yield* leaseTarget(runs.reduce((sum, run) => sum + run.byteLength, 0))
+    let targetAt = 0
+    for (const run of runs) {
+      places.set(run, { run, target, targetAt })
+      targetAt += run.byteLength
+    }
+    yield* yieldAfter(runs.length)
+  }
+  const reading: Reading = { source, takeTurn: makeTurns(), places, copies: new Map() }
+  const memory = new Budget(source.memoryBytes * rewriteLimits.rewriteReadingShare)
+  yield* Effect.forEach(
+    rangesOf([...places.keys()]),
+    (range) => withReserved(memory, range.length, readRange(reading, range)),
+    { concurrency: concurrencyOf(source.memoryBytes).readsInFlight, discard: true }
+  )
+  return reading.copies
+})
 
 /**
  * Waits while producers keep the bucket busy. The wait is limited, so that a cluster that is always busy still merges.
@@ -130,26 +126,54 @@ const isNear = ({ offset, length, runBytes }: InputRange, { byteOffset, byteLeng
 const bytesOf = (bytes: Buffer, { offset }: InputRange, { byteOffset, byteLength }: RunRef): Buffer =>
   bytes.subarray(byteOffset - offset, byteOffset - offset + byteLength)
 
-const readRange = Effect.fnUntraced(function* (source: InputSource, range: InputRange, accept: Accept) {
+const readRange = Effect.fnUntraced(function* (reading: Reading, range: InputRange) {
+  const { source } = reading
   const { segment, offset, length, runs } = range
+  const copyFrom = <E>(read: Effect.Effect<Buffer, E>): Effect.Effect<boolean, E | RewriteFailed> =>
+    useLeased(read, (bytes) => copyRuns(reading, range, bytes))
   yield* paced(source.rate, length)
   const bucket = ownBucketOf(source, segment)
   if (bucket !== undefined) {
     yield* waitForProducers(source, bucket.name)
-    const key = segmentKey(segment)
-    const timeoutMs = source.getTimeoutMs + extraGetMs(length)
-    const own = yield* Effect.result(within(bucket, key, "get", timeoutMs, bucket.store.get(key, { offset, length })))
-    if (Result.isSuccess(own) && (yield* accept(range, own.success.bytes))) {
+    const own = copyFrom(getLeased(bucket, segmentKey(segment), { offset, length }, source.getTimeoutMs))
+    if (yield* Effect.catchTag(own, "ObjectStoreError", () => Effect.succeed(false))) {
       source.counters.readBytes.own += length
       return
     }
   }
   const isValid = (bytes: Buffer): boolean => runs.every((run) => isRunValid(bytesOf(bytes, range, run), run))
-  const bytes = yield* source.segments
+  const any = source.segments
     .read(segment, { offset, length }, isValid)
     .pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
+  assert(yield* copyFrom(any), "the segment store returns valid runs")
   source.counters.readBytes.any += length
-  assert(yield* accept(range, bytes), "the segment store returns valid runs")
+})
+
+/** Releases the bytes after their use. The read itself stays interruptible. */
+const useLeased = <A, E, UseError>(
+  read: Effect.Effect<Buffer, E>,
+  use: (bytes: Buffer) => Effect.Effect<A, UseError>
+): Effect.Effect<A, E | UseError> =>
+  Effect.acquireUseRelease(Effect.interruptible(read), use, (bytes) => Effect.sync(() => bufferPool.release(bytes)))
+
+/** Copies the range's runs to their places. Returns false if a run is corrupt. */
+const copyRuns = Effect.fnUntraced(function* ({ takeTurn, places, copies }: Reading, range: InputRange, bytes: Buffer) {
+  const workers = range.runBytes <= rewriteLimits.rewriteInlineBytesMax ? inlineWorkers : yield* Workers
+  const size = { bytes: rewriteLimits.rewriteJobBytes, itemsMax: rewriteLimits.rewriteYieldRuns }
+  for (const runs of sizedGroupsOf(range.runs, ({ byteLength }) => byteLength, size)) {
+    yield* takeTurn
+    const placed = runs.map((run) => places.get(run)!)
+    const table = yield* Effect.mapError(
+      workers.run(copyRunsJob, describeRuns(bytes, range.offset, placed)),
+      failureOfLoss
+    )
+    if (table === undefined) return false
+    for (const [index, summary] of unpackRows(SUMMARY_FIELDS, table).entries()) {
+      const { run, target, targetAt } = placed[index]!
+      copies.set(run, { batches: target.subarray(targetAt, targetAt + summary.byteLength), summary })
+    }
+  }
+  return true
 })
 
 /** Returns a bucket in this region that should have the segment, or undefined if none is available. */

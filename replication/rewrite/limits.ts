@@ -49,10 +49,13 @@ export const rewriteLimits = {
   rewriteGapBytesMax: 1 * MiB,
   /** Reading across a gap of this size costs less CPU time than another request, however small the runs are. */
   rewriteCheapGapBytes: 64 * 1024,
-  /** The runs are copied out of a range that is more than this many times as large as they are. */
-  rewriteHeldShareMax: 1.25,
-  /** An agent yields to clients after it has copied or validated this many bytes, or decoded this many runs. */
-  rewriteYieldBytes: 256 * 1024,
+  /** The ranges that are being read may take this share of `rewrite.memory.bytes`, in addition to the outputs. */
+  rewriteReadingShare: 1 / 4,
+  /** The input of one job, unless a single run is larger. It takes 1 ms, or 5 ms if the batches are tiny. */
+  rewriteJobBytes: 2 * MiB,
+  /** The main thread copies the runs of a range itself if they have at most this size, which costs less than a job. */
+  rewriteInlineBytesMax: 64 * 1024,
+  /** The main thread yields to clients after it has processed the descriptions of this many runs. */
   rewriteYieldRuns: 2_000,
   /**
    * While a bucket has this many unfinished PUTs of producers, or `segments.in.flight` if that is more, a rewrite

@@ -1,5 +1,6 @@
 /**
- * Builds one output segment of a rewrite, from batches that already have their offsets [pure].
+ * Builds one output segment of a rewrite, from batches that already have their offsets [pure]. The builder works with
+ * summaries, and neither copies nor checksums the batches.
  *
  * Invariants:
  * - The output's bytes depend only on the plan and the batches.
@@ -10,7 +11,10 @@ import { trimmedBatch } from "#core/compaction/rewrite-batch.ts"
 import { type PlannedOutput, type RewritePlan, type WrittenOutput } from "#core/log/format/rewrite.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { baseOffset, checkedBatchBytes, lastOffsetDelta, maxTimestamp } from "#core/records/batch-header.ts"
+import { joinAdjacent } from "#core/model/copy-bytes.ts"
+import { type ObjectBody } from "#core/ports/object-store.ts"
+import { baseOffset, lastOffsetDelta, walkBatches } from "#core/records/batch-header.ts"
+import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
 import {
@@ -19,21 +23,17 @@ import {
   SEGMENT_HEADER_BYTES,
   type SegmentRun
 } from "#core/segment/segment-format.ts"
+import { type BatchSummary, summarizeBatches } from "./batch-summary.ts"
 
 export interface BuiltOutput {
-  readonly chunks: ReadonlyArray<Buffer>
+  readonly chunks: ObjectBody
   readonly written: WrittenOutput
 }
-
-/** Shorter chunks are concatenated, so that an output consists of few chunks. */
-const CHUNK_BYTES_MIN = 32 * 1024
 
 export class OutputBuilder {
   readonly #createdAtMs: number
   readonly #output: PlannedOutput
-  readonly #chunks: Array<Buffer> = []
-  #short: Array<Buffer> = [encodeSegmentHeader()]
-  #shortBytes = SEGMENT_HEADER_BYTES
+  readonly #parts: Array<Buffer> = []
   readonly #runs: Array<SegmentRun> = []
   #byteOffset = SEGMENT_HEADER_BYTES
   #open = emptyRun()
@@ -55,51 +55,35 @@ export class OutputBuilder {
    * If a mirror's source starts in the middle of a batch, that batch overlaps the gap before it. Readers accept an
    * overlap only at the start of a run, so the records that the source had deleted are trimmed from the batch.
    */
-  add(batches: Buffer): void {
-    let start = 0
-    let endOffset = this.#open.nextOffset
-    for (let at = 0; at < batches.length;) {
-      const end = at + checkedBatchBytes(batches, at)
-      const first = baseOffset(batches, at)
-      const nextOffset = first + lastOffsetDelta(batches, at) + 1
-      if (first < endOffset && endOffset < nextOffset) {
-        this.#append(batches.subarray(start, at))
-        this.#append(trimmedBatch(batches.subarray(at, end), endOffset))
-        this.#isTrimmed = true
-        start = end
-      }
-      endOffset = nextOffset
-      at = end
+  add(batches: Buffer, summary: BatchSummary = summarizeBatches(batches)): void {
+    if (batches.length === 0) return
+    if (summary.misplacedCount === 0 && baseOffset(batches, 0) >= this.#open.nextOffset) {
+      return this.#append(batches, summary)
     }
-    this.#append(batches.subarray(start))
+    walkBatches(batches, (at, length) => {
+      const batch = batches.subarray(at, at + length)
+      const endOffset = this.#open.nextOffset
+      const overlaps = baseOffset(batch, 0) < endOffset && endOffset < firstBatchEndOf(batch)
+      const kept = overlaps ? trimmedBatch(batch, endOffset) : batch
+      this.#append(kept, summarizeBatches(kept))
+      this.#isTrimmed ||= overlaps
+    })
   }
 
-  #append(batches: Buffer): void {
+  #append(batches: Buffer, summary: BatchSummary): void {
     const run = this.#open
     const piece = this.#output.pieces[this.#runs.length]!
-    for (let at = 0; at < batches.length;) {
-      const length = checkedBatchBytes(batches, at)
-      const first = baseOffset(batches, at)
-      const nextOffset = first + lastOffsetDelta(batches, at) + 1
-      // In a mirror topic, the first batch may start below the base offset of its run.
-      const isAscending = run.batchCount === 0 ? nextOffset > piece.baseOffset : first >= run.nextOffset
-      assert(isAscending && nextOffset > first, "batches are in the order of their offsets")
-      run.nextOffset = nextOffset
-      // Timestamps are capped as in a commit, because log entries cannot hold a later time.
-      run.maxTimestampMs = Math.min(Math.max(run.maxTimestampMs, maxTimestamp(batches, at)), limits.timestampMsMax)
-      run.batchCount++
-      at += length
-    }
-    run.crc = crc32c(batches, run.crc)
+    // In a mirror topic, the first batch may start below the base offset of its run.
+    const isAscending =
+      run.batchCount === 0 ? firstBatchEndOf(batches) > piece.baseOffset : baseOffset(batches, 0) >= run.nextOffset
+    assert(isAscending && summary.misplacedCount === 0, "batches are in the order of their offsets")
+    run.nextOffset = summary.nextOffset
+    // Timestamps are capped as in a commit, because log entries cannot hold a later time.
+    run.maxTimestampMs = Math.min(Math.max(run.maxTimestampMs, summary.maxTimestampMs), limits.timestampMsMax)
+    run.batchCount += summary.batchCount
+    run.crc = combineCrc32c(run.crc, summary.crc, batches.length)
     run.byteLength += batches.length
-    if (batches.length >= CHUNK_BYTES_MIN) {
-      this.#joinShort()
-      this.#chunks.push(batches)
-      return
-    }
-    this.#short.push(batches)
-    this.#shortBytes += batches.length
-    if (this.#shortBytes >= CHUNK_BYTES_MIN) this.#joinShort()
+    this.#parts.push(batches)
   }
 
   endPiece(): void {
@@ -119,10 +103,10 @@ export class OutputBuilder {
     const runs = this.#runs
     assert(runs.length === this.#output.pieces.length, "an output has a run for each piece")
     const tail = encodeSegmentTail({ segmentId: this.#output.segmentId, createdAtMs: this.#createdAtMs, runs })
-    this.#short.push(tail)
-    this.#joinShort()
+    const header = encodeSegmentHeader()
+    const dataCrc = runs.reduce((crc, run) => combineCrc32c(crc, run.crc, run.byteLength), crc32c(header))
     return {
-      chunks: this.#chunks,
+      chunks: Object.assign([header, ...joinAdjacent(this.#parts), tail], { crc32c: crc32c(tail, dataCrc) }),
       written: {
         segmentBytes: this.#byteOffset + tail.length,
         appendTimeMs,
@@ -131,13 +115,9 @@ export class OutputBuilder {
       }
     }
   }
-
-  #joinShort(): void {
-    if (this.#short.length > 0) this.#chunks.push(Buffer.concat(this.#short))
-    this.#short = []
-    this.#shortBytes = 0
-  }
 }
+
+const firstBatchEndOf = (batches: Buffer): number => baseOffset(batches, 0) + lastOffsetDelta(batches, 0) + 1
 
 const emptyRun = () => ({
   byteLength: 0,

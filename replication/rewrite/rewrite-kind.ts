@@ -2,11 +2,12 @@
  * The interface through which merging and compaction plug into the shared rewrite mechanism. docs/decisions/0031
  * describes a rewrite's plan and its steps.
  */
-import { Effect, Schema } from "effect"
+import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
 import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type JoinedPiece, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { type SummarizedBatches } from "./batch-summary.ts"
 
 export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteFailed", {
   /**
@@ -74,9 +75,14 @@ export interface RewriteTools {
   ) => Effect.Effect<ReadonlyArray<ReadonlyArray<StoredRun>>, RewriteFailed>
   /**
    * Reads the accepted batches of each run, validated and stamped with their offsets. It reads from this region's
-   * bucket, within the byte budget, and bypasses the cache.
+   * bucket, within the byte budget, and bypasses the cache. The runs of a group follow each other in one leased buffer,
+   * which is released when the scope closes.
    */
-  readonly read: (runs: ReadonlyArray<RunRef>) => Effect.Effect<ReadonlyArray<Buffer>, RewriteFailed>
+  readonly readGroups: (
+    groups: ReadonlyArray<ReadonlyArray<RunRef>>
+  ) => Effect.Effect<ReadonlyMap<RunRef, SummarizedBatches>, RewriteFailed, Scope.Scope>
+  /** Reads one group, and returns its batches in as few chunks as possible. */
+  readonly read: (runs: ReadonlyArray<RunRef>) => Effect.Effect<ReadonlyArray<Buffer>, RewriteFailed, Scope.Scope>
 }
 
 interface Draft {
@@ -110,21 +116,22 @@ export type PlanOutcome = "swapped" | "dropped"
 
 /**
  * Maps the batches of a piece to the batches that are kept. The last of those must end where the piece ends. The
- * pieces of a plan must be cleaned in order.
+ * pieces of a plan must be cleaned in order. The results are views of `target` as far as they fit, and never of the input.
  */
-export type Cleaner = (piece: RewritePiece, batches: Buffer) => Effect.Effect<Buffer, RewriteFailed>
+export type Cleaner = (
+  piece: RewritePiece,
+  chunks: ReadonlyArray<Buffer>,
+  target: Buffer
+) => Effect.Effect<ReadonlyArray<SummarizedBatches>, RewriteFailed>
 
 export interface RewriteKind {
   /** A leader calls this until nothing is due or enough plans are open. The drafts must not share a partition. */
-  readonly propose: (
-    tools: RewriteTools,
-    share: PlannerShare
-  ) => Effect.Effect<ReadonlyArray<RewriteDraft>, RewriteFailed>
+  readonly propose: (share: PlannerShare) => Effect.Effect<ReadonlyArray<RewriteDraft>, RewriteFailed>
   /** A leader calls this with the outcome of each of its plans. */
   readonly decided?: (plan: RewritePlan, outcome: PlanOutcome) => void
   /**
    * The worker of every region calls this function and must write the same bytes, so its result may depend only on the
    * plan and the records. Without a cleaner, all batches are kept.
    */
-  readonly cleaner?: (plan: RewritePlan, tools: RewriteTools) => Effect.Effect<Cleaner, RewriteFailed>
+  readonly cleaner?: (plan: RewritePlan) => Effect.Effect<Cleaner, RewriteFailed, Scope.Scope>
 }

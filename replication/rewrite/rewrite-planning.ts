@@ -53,7 +53,7 @@ export const makePlanner = (
 }
 
 const planWhileDue = Effect.fnUntraced(function* (planning: Planning) {
-  const { kind, tools } = planning
+  const { kind } = planning
   const rewriteKind = planning.kinds[kind]
   if (rewriteKind === undefined) return
   for (;;) {
@@ -61,7 +61,7 @@ const planWhileDue = Effect.fnUntraced(function* (planning: Planning) {
     noteOutcomes(planning, nowMs)
     const share = shareOf(planning)
     if (share === undefined || planning.pauses.isPaused(kind, nowMs)) return
-    const drafts = yield* rewriteKind.propose(tools, share)
+    const drafts = yield* rewriteKind.propose(share)
     let accepted = 0
     const submitting = drafts.map((draft) =>
       Effect.map(submitPlan(planning, draft), (isAccepted) => void (accepted += Number(isAccepted)))

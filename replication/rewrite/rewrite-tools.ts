@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { findAborted } from "#core/fetch/aborted-transactions.ts"
 import { type IndexPages, type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { joinAdjacent } from "#core/model/copy-bytes.ts"
 import { type InputSource, readInputs } from "./input-reader.ts"
 import { PlannedSpans } from "./planned-spans.ts"
 import { RewriteFailed, type RewriteTools } from "./rewrite-kind.ts"
@@ -32,7 +33,9 @@ export const makeTools = (
       ),
     loadStoredRuns: (wanted) => loadStoredRuns({ store: source.store, loadPage }, wanted),
     findAborted: (search, batches) => Effect.mapError(findAborted(pages, search, batches), toFailure),
-    read: (runs) => readInputs(source, runs)
+    readGroups: (groups) => readInputs(source, groups),
+    read: (runs) =>
+      Effect.map(readInputs(source, [runs]), (copies) => joinAdjacent(runs.map((run) => copies.get(run)!.batches)))
   }
 }
 

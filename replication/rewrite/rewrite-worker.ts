@@ -8,7 +8,7 @@
  * - The worker changes nothing that readers use. A worker that was frozen, or two workers on the same plan, can at
  *   worst leave orphan segments.
  */
-import { Cause, Effect, Exit, Result, Semaphore } from "effect"
+import { Cause, Effect, Exit, Result, type Scope } from "effect"
 import { chunksOf } from "effect/Array"
 import {
   piecesOf,
@@ -24,17 +24,20 @@ import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { BucketCounters } from "../quorum/bucket-state.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { putCopy } from "../quorum/copy-put.ts"
 import { membersOf } from "../quorum/placement.ts"
-import { waitForProducers, makeYielder } from "./input-reader.ts"
+import { type SummarizedBatches } from "./batch-summary.ts"
+import { waitForProducers } from "./input-reader.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
 import { type PlanInputs, slicesOf } from "./plan-slices.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
+import { leaseTarget, makeTurns } from "./rewrite-jobs.ts"
 import { type Cleaner, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { rewritersOf, workerAmong } from "./work-division.ts"
@@ -42,11 +45,8 @@ import { rewritersOf, workerAmong } from "./work-division.ts"
 interface Worker extends RewriteContext {
   readonly kind: RewritePlan["kind"]
   readonly pauses: Pauses
-  /**
-   * Serializes the starts of PUTs, so that clients are served in between. A store copies or hashes the body when a PUT
-   * starts.
-   */
-  readonly putStarts: Semaphore.Semaphore
+  /** Runs before each PUT, because a store may copy or hash the body when a PUT starts. */
+  readonly takeTurn: Effect.Effect<void>
   /** The acknowledged copies of the current plan's outputs, so that a retry of the plan does not write them again. */
   acknowledged: { readonly planId: string; readonly copies: Set<string> }
 }
@@ -59,7 +59,7 @@ export const makeWorker = (context: RewriteContext, kind: RewritePlan["kind"]): 
     ...context,
     kind,
     pauses,
-    putStarts: Semaphore.makeUnsafe(1),
+    takeTurn: makeTurns(),
     acknowledged: { planId: "", copies: new Set() }
   })
 }
@@ -71,7 +71,7 @@ const work = Effect.fnUntraced(function* (worker: Worker) {
     if (rewrite === undefined || worker.pauses.isPaused(planId, yield* monotonicMs)) continue
     const buckets = bucketsDue(worker, rewrite)
     if (buckets.length === 0) continue
-    const done = yield* Effect.exit(executePlan(worker, rewrite, buckets))
+    const done = yield* Effect.exit(Effect.scoped(executePlan(worker, rewrite, buckets)))
     if (Exit.isSuccess(done) || unsealed(worker, planId) === undefined) continue
     const error = Cause.squash(done.cause)
     // A defect, such as a batch that cannot be decoded, drops the plan but does not stop the agent.
@@ -119,10 +119,10 @@ const executePlan = Effect.fnUntraced(function* (
   const kind = worker.kinds[plan.kind]
   if (kind === undefined) return yield* unfit(`this agent does not support ${plan.kind} plans`)
   const inputs = yield* loadCheckedInputs(worker.tools, piecesOf(plan))
-  const clean = yield* kind.cleaner?.(plan, worker.tools) ?? Effect.undefined
+  const clean = yield* kind.cleaner?.(plan) ?? Effect.undefined
   const execution: Execution = { planId, plan, inputs, clean, written: [], buckets, failure: undefined }
   for (const slice of slicesOf(plan.outputs, inputs, worker.memoryBytes)) {
-    if (isWanted(worker, execution)) yield* writeSlice(worker, execution, slice)
+    if (isWanted(worker, execution)) yield* Effect.scoped(writeSlice(worker, execution, slice))
   }
   if (unsealed(worker, planId) === undefined) return
   for (const { name } of execution.buckets) yield* report(worker, execution, name)
@@ -164,30 +164,28 @@ const report = Effect.fnUntraced(function* ({ log }: Worker, { planId, plan, wri
   if (result === "differs") yield* logEvent("rewrite.outputs_differ", { kind: plan.kind, plan: planId, bucket })
 })
 
-/** Returns the batches of a piece. It may be called only once for each piece. */
-type BatchSource = (piece: RewritePiece) => Effect.Effect<ReadonlyArray<Buffer>, RewriteFailed>
+/** Returns the batches of a piece. They are valid until the scope of the slice closes. */
+type BatchSource = (piece: RewritePiece) => Effect.Effect<ReadonlyArray<SummarizedBatches>, RewriteFailed, Scope.Scope>
 
 /**
- * A merge reads all inputs of a slice at once, because its pieces share their segments. A compaction reads one piece at
- * a time.
+ * A merge reads all inputs of a slice at once, because its pieces share their segments. Each output gets one buffer. A
+ * compaction reads one piece at a time, and releases the input when it has cleaned the piece.
  */
 const openSlice = Effect.fnUntraced(function* (
   { tools }: Worker,
   { inputs, clean }: Execution,
   outputs: ReadonlyArray<PlannedOutput>
-): Effect.fn.Return<BatchSource, RewriteFailed> {
+): Effect.fn.Return<BatchSource, RewriteFailed, Scope.Scope> {
   if (clean !== undefined) {
-    return (piece) =>
-      tools.read(inputs.get(piece)!).pipe(
-        Effect.flatMap((batches) => clean(piece, Buffer.concat(batches))),
-        Effect.map((kept) => [kept])
+    return Effect.fnUntraced(function* (piece) {
+      const target = yield* leaseTarget(piece.inputBytes)
+      return yield* Effect.scoped(
+        Effect.flatMap(tools.read(inputs.get(piece)!), (chunks) => clean(piece, chunks, target))
       )
+    })
   }
-  const runs = outputs.flatMap(({ pieces }) => pieces.flatMap((piece) => inputs.get(piece)!))
-  // Callers request the pieces in order. Each piece's batches are removed from the array, so that their memory is
-  // released together with the output.
-  const remaining = (yield* tools.read(runs)).toReversed()
-  return (piece) => Effect.sync(() => remaining.splice(-inputs.get(piece)!.length).reverse())
+  const copies = yield* tools.readGroups(outputs.map(({ pieces }) => pieces.flatMap((piece) => inputs.get(piece)!)))
+  return (piece) => Effect.sync(() => inputs.get(piece)!.map((run) => copies.get(run)!))
 })
 
 const build = Effect.fnUntraced(function* (
@@ -197,13 +195,13 @@ const build = Effect.fnUntraced(function* (
   batchesOf: BatchSource
 ) {
   const builder = new OutputBuilder(plan, output)
-  const yieldAfter = makeYielder()
+  const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   let appendTimeMs = 0
   for (const piece of output.pieces) {
     for (const run of inputs.get(piece)!) appendTimeMs = Math.max(appendTimeMs, run.segment.appendTimeMs)
-    for (const batches of yield* batchesOf(piece)) {
-      builder.add(batches)
-      yield* yieldAfter(batches.length)
+    for (const { batches, summary } of yield* batchesOf(piece)) {
+      builder.add(batches, summary)
+      yield* yieldAfter(1)
     }
     // The plan is dropped if a batch was trimmed, because a mirror topic must keep the bytes of its source. The mirror
     // will move the log start offset past the gap, and later plans then need no trimming.
@@ -225,7 +223,7 @@ const put = Effect.fnUntraced(function* (
   const name = `${bucket.name} ${key} ${written.runs.map(({ crc }) => crc).join()}`
   if (copies.has(name)) return
   yield* waitForProducers(worker, bucket.name)
-  yield* worker.putStarts.withPermit(Effect.yieldNow)
+  yield* worker.takeTurn
   const copy = putCopy({
     store: bucket.store,
     key,

@@ -13,6 +13,7 @@ import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"
@@ -42,7 +43,7 @@ export interface RewriterOptions {
 }
 
 export const layer = (options: RewriterOptions) =>
-  Layer.effectDiscard(start(options)).pipe(Layer.provide(IndexPages.layer))
+  Layer.effectDiscard(inBackground(start(options))).pipe(Layer.provide(IndexPages.layer))
 
 const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   const { regions = [], buckets, bucketSets, settings } = options
@@ -70,7 +71,8 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   }
   const tools = makeTools({ ...shared, ...reads }, yield* IndexPages)
   const entropy = yield* Entropy
-  const compaction = makeCompaction({ keysMax: settings.compactionKeysMax, entropy })
+  const compaction = makeCompaction(tools, { keysMax: settings.compactionKeysMax, entropy })
+  yield* Effect.addFinalizer(() => compaction.dropKeyMaps)
   const skippedTopics = () =>
     regionsWithoutAgentsOf({ regions, buckets, bucketSets }, shared.directory.members()).length === 0
       ? undefined

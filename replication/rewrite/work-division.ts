@@ -41,7 +41,9 @@ export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): Reado
 
 /** Returns the agent among a region's rewriters that executes the plan. */
 export const workerAmong = (rewriters: ReadonlyArray<AgentRecord>, planId: Uuid, plan: RewritePlan): AgentRecord =>
-  plan.kind === "merge" ? ownerAmong(rewriters, seedOf(planId))! : compactorAmong(rewriters, plan.outputs[0]!.pieces[0]!)
+  plan.kind === "merge"
+    ? ownerAmong(rewriters, seedOf(planId))!
+    : compactorAmong(rewriters, plan.outputs[0]!.pieces[0]!)
 
 /** All plans for a compacted partition go to the same agent, because that agent holds the partition's key map. */
 export const compactorAmong = (

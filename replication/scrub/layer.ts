@@ -3,6 +3,7 @@ import { Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { type BackgroundScrubOptions, BackgroundScrubStatus, make } from "./background-scrub.ts"
 
 export const layer = (
@@ -14,5 +15,5 @@ export const layer = (
       const { state, nowMs } = yield* CommitLog
       const epoch = () => (options.isGcEnabled && state.formatLevel >= LEVEL_OF_STORAGE ? state.epoch : undefined)
       return yield* make({ ...options, residents: listResidentSegments(state), nowMs, seq: () => state.seq, epoch })
-    })
+    }).pipe(inBackground)
   )

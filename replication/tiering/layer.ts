@@ -5,6 +5,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { inBackground } from "#core/ports/workers.ts"
 import { topologyAgreement } from "#regions/status/other-topologies.ts"
 import { type ReferencedSegments } from "./copier.ts"
 import { make, type MoveOptions, MoveStatus } from "./tiering.ts"
@@ -18,7 +19,7 @@ export const layer = (
       const { state, nowMs } = yield* CommitLog
       const isTopologyShared = topologyAgreement(yield* PeerDirectory, yield* PeerLinks, options.topologyDigest)
       return yield* make({ ...options, nowMs, isTopologyShared, referenced: referencedBy(state) })
-    })
+    }).pipe(inBackground)
   )
 
 /**

@@ -54,7 +54,7 @@ const measure = Effect.fnUntraced(function* (dir: string, hours: number, hoursPe
   const log = new TransactionalPartition({ store, segments, configs: CONFIGS })
   const pages = yield* log.newPages()
   const flusher = log.newFlusher()
-  const compaction = log.newCompaction()
+  const compaction = log.newCompaction(pages)
   const samples: Record<string, Readonly<Record<string, number>>> = {}
   for (let count = 1; count <= hours * TRANSACTIONS_PER_HOUR; count += 1) {
     log.nowMs += TRANSACTION_MS

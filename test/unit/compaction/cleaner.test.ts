@@ -39,7 +39,7 @@ const clean = (
   const rules = { keys, startOffset: 0, dirtyOffset, aborted, expiredMs: 0, deleteHorizonMs: HORIZON_MS, ...asked }
   const cleaner = new RunCleaner({ ...rules, endOffset: mapper.endOffset })
   for (const batch of batches) cleaner.add(batch)
-  const run = cleaner.finish()
+  const run = Buffer.concat(cleaner.finish())
   const cleaned: Array<Buffer> = []
   batchHeader.walkBatches(run, (at, length) => {
     assert.strictEqual(batchHeader.crc(run, at), batchHeader.computeCrc(run, at))

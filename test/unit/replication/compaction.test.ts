@@ -15,6 +15,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker } from "#core/records/transaction-marker.ts"
 import { CODEC_GZIP, CODEC_NONE } from "#core/records/codec-id.ts"
 import { type Compaction, makeCompaction } from "#replication/compaction/compaction.ts"
+import { leaseTarget } from "#replication/rewrite/rewrite-jobs.ts"
 import { type OutputDraft, type RewriteTools } from "#replication/rewrite/rewrite-kind.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { withLimits } from "../../limits.ts"
@@ -121,22 +122,26 @@ class Partition {
   }
 }
 
-const agentOf = (keysMax = 1_000, digit = "1"): Compaction =>
-  makeCompaction({ keysMax, entropy: { uuid: () => digit.repeat(32) } })
+const agentOf = (log: Partition, keysMax = 1_000, digit = "1"): Compaction =>
+  makeCompaction(log.tools, { keysMax, entropy: { uuid: () => digit.repeat(32) } })
 
 const ONLY_LEADER = { plansMax: 1, isOwn: () => true, compactorsOf: () => [] }
 
-const propose = (agent: Compaction, log: Partition) =>
-  Effect.map(agent.propose(log.tools, ONLY_LEADER), ([draft]) => draft as OutputDraft | undefined)
+const propose = (agent: Compaction) =>
+  Effect.map(agent.propose(ONLY_LEADER), ([draft]) => draft as OutputDraft | undefined)
 
 const outputsOf = Effect.fnUntraced(function* (agent: Compaction, log: Partition, draft: OutputDraft) {
   const pieces = draft.slices.flat()
   const plan = { parameters: draft.parameters, outputs: pieces.map((piece) => ({ pieces: [piece] })) }
-  const clean = yield* agent.cleaner(plan as unknown as RewritePlan, log.tools)
-  return yield* Effect.forEach(pieces, (piece) =>
-    clean(piece, Buffer.concat(log.within(piece.baseOffset, piece.nextOffset).map(({ bytes }) => bytes)))
-  )
-})
+  const clean = yield* agent.cleaner(plan as unknown as RewritePlan)
+  const outputs: Array<Buffer> = []
+  for (const piece of pieces) {
+    const chunks = log.within(piece.baseOffset, piece.nextOffset).map(({ bytes }) => bytes)
+    const kept = yield* clean(piece, chunks, yield* leaseTarget(piece.inputBytes))
+    outputs.push(Buffer.concat(kept.map(({ batches }) => batches)))
+  }
+  return outputs
+}, Effect.scoped)
 
 const swap = (log: Partition, { slices, parameters }: OutputDraft, outputs: ReadonlyArray<Buffer>): void => {
   for (const [index, { baseOffset, nextOffset, generation }] of slices.flat().entries()) {
@@ -154,7 +159,7 @@ const swap = (log: Partition, { slices, parameters }: OutputDraft, outputs: Read
 /** Carries out plans until nothing is due. Answers with how many there were. */
 const compact = Effect.fnUntraced(function* (agent: Compaction, log: Partition) {
   for (let plans = 0; ; plans++) {
-    const draft = yield* propose(agent, log)
+    const draft = yield* propose(agent)
     if (draft === undefined) return plans
     swap(log, draft, yield* outputsOf(agent, log, draft))
   }
@@ -164,7 +169,7 @@ describe("compaction of a partition", () => {
   it.effect("waits for the dirty ratio, until a record is older than the largest lag", () =>
     Effect.gen(function* () {
       const log = new Partition({ "min.cleanable.dirty.ratio": "0.5", "max.compaction.lag.ms": String(HOUR_MS) })
-      const agent = agentOf()
+      const agent = agentOf(log)
       log.write(Array.from("abcdefghijklmnop", (key) => [key, "1"]))
       log.nowMs += 1
       assert.strictEqual(yield* compact(agent, log), 1)
@@ -185,7 +190,7 @@ describe("compaction of a partition", () => {
       const log = new Partition({ "min.cleanable.dirty.ratio": "0.9" })
       for (const key of "abcdefabcdef") log.write([[key, "1"]])
       log.nowMs += 1
-      assert.strictEqual(yield* compact(agentOf(2), log), 6)
+      assert.strictEqual(yield* compact(agentOf(log, 2), log), 6)
       assert.deepStrictEqual(log.offsets(), [6, 7, 8, 9, 10, 11])
     })
   )
@@ -195,7 +200,7 @@ describe("compaction of a partition", () => {
       const log = new Partition({ "min.compaction.lag.ms": "1000", "delete.retention.ms": "5000" })
       const offsetsAfter = (ms: number, isSteady: boolean) => {
         Object.assign(log, { nowMs: log.nowMs + ms, isSteady })
-        return Effect.map(compact(agentOf(), log), () => log.offsets())
+        return Effect.map(compact(agentOf(log), log), () => log.offsets())
       }
       log.write([
         ["a", "1"],
@@ -215,7 +220,7 @@ describe("compaction of a partition", () => {
     it.effect(`keeps an expired tombstone at the last offset until a record follows (${batches.join(" ")})`, () =>
       Effect.gen(function* () {
         const log = new Partition({ "delete.retention.ms": "1000" })
-        const agent = agentOf()
+        const agent = agentOf(log)
         const afterAnHour = Effect.suspend(() => {
           log.nowMs += HOUR_MS
           return Effect.map(compact(agent, log), (plans) => [plans, log.offsets()])
@@ -239,7 +244,7 @@ describe("compaction of a partition", () => {
           ["a", "2"]
         ])
         log.nowMs += HOUR_MS
-        assert.strictEqual(yield* compact(agentOf(), log), 0)
+        assert.strictEqual(yield* compact(agentOf(log), log), 0)
       }
     })
   )
@@ -251,7 +256,7 @@ describe("compaction of a partition", () => {
         log.write([[key, "1"]])
         log.nowMs += HOUR_MS
       }
-      yield* compact(agentOf(), log)
+      yield* compact(agentOf(log), log)
       assert.deepStrictEqual(
         log.runs.map(({ nextOffset }) => nextOffset),
         [2, 4]
@@ -278,11 +283,11 @@ describe("compaction of a partition", () => {
       log.write([["b", "1"]])
       log.runs = [log.runOf(Buffer.concat(log.runs.map(({ bytes }) => bytes)), { baseOffset: 0, nextOffset: 3 })]
       log.nowMs += 1
-      const draft = (yield* propose(agentOf(), log))!
+      const draft = (yield* propose(agentOf(log)))!
       log.logStartOffset = 2
       log.transactions.dropBefore(2)
-      assert.strictEqual((yield* Effect.flip(outputsOf(agentOf(), log, draft))).message, "the log start has moved")
-      assert.strictEqual(yield* compact(agentOf(), log), 1)
+      assert.strictEqual((yield* Effect.flip(outputsOf(agentOf(log), log, draft))).message, "the log start has moved")
+      assert.strictEqual(yield* compact(agentOf(log), log), 1)
       assert.deepStrictEqual(log.offsets(), [2])
     })
   )
@@ -292,10 +297,10 @@ describe("compaction of a partition", () => {
       const log = new Partition({})
       log.write([["a", "1"]], { codec: CODEC_GZIP })
       log.runs[0]!.bytes.fill(7, 64)
-      const agent = agentOf()
+      const agent = agentOf(log)
       for (let seconds = 0; seconds < 100; seconds++) {
         log.nowMs += 1_000
-        assert.isUndefined(yield* propose(agent, log))
+        assert.isUndefined(yield* propose(agent))
       }
       assert.deepStrictEqual([agent.failingCount(), log.pageReads], [1, 1 + 6])
     })
@@ -342,12 +347,16 @@ const history = Effect.fnUntraced(function* (random: Prng, name: string) {
     [...new Map(records.map((record) => [record[1], record])).values()]
       .filter(([offset, , value]) => value !== null && offset >= log.logStartOffset)
       .sort(([one], [other]) => one - other)
-  let agent = agentOf(keysMax)
+  let agent = agentOf(log, keysMax)
   const step = Effect.fnUntraced(function* (dropChance: number) {
-    const draft = yield* propose(agent, log)
+    const draft = yield* propose(agent)
     if (draft === undefined) return false
     const outputs = yield* outputsOf(agent, log, draft)
-    assert.deepStrictEqual(yield* Effect.result(outputsOf(agentOf(1, "a"), log, draft)), Result.succeed(outputs), name)
+    assert.deepStrictEqual(
+      yield* Effect.result(outputsOf(agentOf(log, 1, "a"), log, draft)),
+      Result.succeed(outputs),
+      name
+    )
     if (!random.chance(dropChance)) swap(log, draft, outputs)
     const committed = new Set(model.map(([offset]) => offset))
     assert.deepStrictEqual(stateOf(log.records().filter(([offset]) => committed.has(offset))), stateOf(model), name)
@@ -357,7 +366,7 @@ const history = Effect.fnUntraced(function* (random: Prng, name: string) {
     log.nowMs += random.whole(1, HOUR_MS)
     if (random.chance(0.3)) write()
     if (random.chance(0.1)) endTransaction()
-    if (random.chance(0.05)) agent = agentOf(keysMax)
+    if (random.chance(0.05)) agent = agentOf(log, keysMax)
     if (random.chance(0.01)) log.logStartOffset = random.whole(log.logStartOffset, log.residentOffset)
     if (random.chance(0.6)) yield* step(0.1)
   }

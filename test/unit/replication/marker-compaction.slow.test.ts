@@ -70,7 +70,7 @@ describe("a key map", () => {
       const runs = residentRunsOf(partition)
       const maps = new KeyMaps(() => Buffer.alloc(SEED_BYTES))
       const pass = { partition, generation: 3, dirtyOffset: 0 }
-      const mapping = maps.create(pass, { fromOffset: 0, endOffset: 4, keysMax: 4 })
+      const mapping = yield* maps.acquire(pass, { fromOffset: 0, endOffset: 4, keysMax: 4 }, () => false)
       mapping.nextOffset = 2
       const tools = {
         loadRuns: () => Effect.succeed([{ ...runs[0]!, nextOffset: 4 }]),
@@ -78,7 +78,7 @@ describe("a key map", () => {
         findAborted: (search: AbortSearch, batches: ReadonlyArray<Buffer>) => findAborted(pages, search, batches)
       }
       yield* fillKeyMap(tools as never, mapping, Infinity)
-      assert.equal(mapping.mapper.keys.keyCount, 1)
+      assert.equal(mapping.cleaner.mapped.keyCount, 1)
     })
   )
 })
@@ -139,10 +139,10 @@ describe("compaction of transaction markers", () => {
         for (const key of "ab") log.end(key, "committed")
         yield* log.flush(2)
         log.nowMs += 1
-        const agent = log.newCompaction()
+        const agent = log.newCompaction(pages)
         for (let plans = 0; plans < 2; plans += 1) yield* log.compactOnce(pages, agent)
         log.runsRead = 0
-        yield* log.compact(pages, isReplaced ? log.newCompaction() : agent)
+        yield* log.compact(pages, isReplaced ? log.newCompaction(pages) : agent)
         assert.equal(yield* layout, "0- 1 2h 3m")
         return log.runsRead
       })
@@ -176,7 +176,7 @@ const runHistory = Effect.fnUntraced(function* (random: Prng, name: string) {
     if (outcome === "committed") for (const [offset, key] of open.get(producer)!) committed.set(offset, key)
     open.delete(producer)
   }
-  let agent = log.newCompaction(keysMax)
+  let agent = log.newCompaction(pages, keysMax)
   for (let turn = 0; turn < 120; turn += 1) {
     log.nowMs += random.whole(1, HOUR_MS / 10)
     const [producer, key] = [`p${random.below(3)}`, `k${random.below(8)}`]
@@ -185,12 +185,12 @@ const runHistory = Effect.fnUntraced(function* (random: Prng, name: string) {
     else open.set(producer, [...(open.get(producer) ?? []), [log.write(producer, key, "v"), key]])
     if (random.chance(0.15)) yield* log.flush()
     if (random.chance(0.05)) yield* log.collectGarbage()
-    if (random.chance(0.1)) agent = log.newCompaction(keysMax)
+    if (random.chance(0.1)) agent = log.newCompaction(pages, keysMax)
     if (random.chance(0.02)) {
       const offset = random.whole(log.partition.logStartOffset, log.partition.highWatermark)
       log.submit({ kind: "delete-records", starts: [{ topicId: TOPIC_ID, partition: 0, offset, position: 0 }] })
     }
-    if (random.chance(0.4)) yield* log.compactOnce(pages, agent, [log.newCompaction()])
+    if (random.chance(0.4)) yield* log.compactOnce(pages, agent, [log.newCompaction(pages)])
     if (random.chance(0.2)) yield* checkConsumers(log, committed, random, name)
   }
   for (const producer of open.keys()) end(producer)

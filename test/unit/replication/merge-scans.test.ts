@@ -14,7 +14,7 @@ it.effect("scans again only after an index flush, after the outcome of its own p
     const kind = makeMergeKind(tools, defaultSettings)
     const scansOfTwoProposals = Effect.gen(function* () {
       scans = 0
-      for (let call = 0; call < 2; call++) yield* kind.propose(tools, { plansMax: 1, isOwn: () => true } as never)
+      for (let call = 0; call < 2; call++) yield* kind.propose({ plansMax: 1, isOwn: () => true } as never)
       return scans
     })
     assert.strictEqual(yield* scansOfTwoProposals, 1)

@@ -76,9 +76,9 @@ describe("a merge of records and packed markers", () => {
       ])
       const pieces = [0, 1].map((partition) => ({ topicId: TOPIC, partition, baseOffset: 0, nextOffset }))
       const builder = new OutputBuilder({ createdAtMs: NOW_MS }, { segmentId: idOf("segment", 0), pieces } as never)
-      const inputs = yield* readInputs(indexed.source, indexed.runs.flat())
-      for (const first of [0, nextOffset]) {
-        for (const batches of inputs.slice(first, first + nextOffset)) builder.add(batches)
+      const copies = yield* readInputs(indexed.source, [indexed.runs.flat()])
+      for (const runs of indexed.runs) {
+        for (const run of runs) builder.add(copies.get(run)!.batches, copies.get(run)!.summary)
         builder.endPiece()
       }
       const report = inspectSegment(Buffer.concat(builder.seal(NOW_MS).chunks), { records: false })
@@ -95,9 +95,10 @@ describe("a merge of records and packed markers", () => {
     Effect.gen(function* () {
       const { runs, source, packReads } = indexedTransactions()
       const firstMarkers: ReadonlyArray<RunRef> = runs.map(([first]) => first!)
-      const [one, two] = yield* readInputs(source, firstMarkers)
+      const copies = yield* readInputs(source, [firstMarkers])
+      const [one, two] = firstMarkers.map((run) => copies.get(run)!.batches)
       assert.equal(packReads(), 1)
-      assert.notEqual(two!.byteOffset - one!.byteOffset, TRANSACTIONS * MARKER_BYTES)
+      assert.equal(two!.byteOffset - one!.byteOffset, MARKER_BYTES)
     })
   )
 })
