@@ -40,7 +40,7 @@ autoscaling:
       stabilizationWindowSeconds: 900
       policies: [{ type: Pods, value: 1, periodSeconds: 300 }]
 
-# An agent does most of its work on one core, and derives its budgets from its memory limit.
+# An agent starts a worker thread for each core that it can use, and derives its budgets from its memory limit.
 resources:
   requests: { cpu: "1", memory: 2Gi }
   limits: { memory: 2Gi }

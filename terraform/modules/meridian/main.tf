@@ -211,7 +211,7 @@ module "agents" {
   bootstrap_ports    = local.balanced_ports[each.key]
   other_ports        = concat([local.ports.peer, local.ports.http], [for name, port in local.kafka_ports[each.key] : port if !can(local.balanced_ports[each.key][name])])
   cloud_map          = local.uses_cloud_map
-  size               = { cpu = var.agent_cpu, memory = var.agent_memory, architecture = var.architecture }
+  size               = { cpu = local.agent_cpu, memory = local.agent_memory, architecture = var.architecture }
   scaling            = { min = each.value.agents_min, max = each.value.agents_max, cpu_percent = var.cpu_target_percent }
   roles              = local.serving_roles[each.key]
   pools              = local.pools[each.key]

@@ -10,7 +10,7 @@ locals {
   vcpus_min = var.capacity == "ec2" ? 2 : 0
   needed_vcpus = {
     for name, region in local.own_regions : name => 2 * sum(concat(
-      [region.agents_max * max(var.agent_cpu / 1024, local.vcpus_min)],
+      [region.agents_max * max(local.agent_cpu / 1024, local.vcpus_min)],
       [for pool in local.pools[name] : pool.max * max(pool.cpu / 1024, local.vcpus_min)],
     ))
   }

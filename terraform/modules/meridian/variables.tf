@@ -541,26 +541,34 @@ variable "architecture" {
 }
 
 variable "agent_cpu" {
-  description = "The CPU units of each agent; 1024 units are one vCPU. An agent runs on one thread, so add agents rather than units."
+  description = "The CPU units of each agent; 1024 units are one vCPU. If null, it is 2048 on Fargate, or 1024 on EC2 or if `agent_memory` is set. See [sizing](../../../docs/sizing.md#agents)."
   type        = number
-  default     = 1024
-  nullable    = false
+  default     = null
 
   validation {
-    condition     = contains([512, 1024, 2048, 4096], var.agent_cpu)
-    error_message = "agent_cpu must be 512, 1024, 2048 or 4096."
+    condition     = contains([512, 1024, 2048, 4096, 8192], coalesce(var.agent_cpu, 1024))
+    error_message = "agent_cpu must be 512, 1024, 2048, 4096 or 8192."
   }
 }
 
+locals {
+  # The amounts of memory, in MiB, that Fargate accepts for each number of CPU units.
+  fargate_memory = merge(
+    { for cpu in [512, 1024, 2048, 4096] : cpu => range(2 * cpu, min(8 * cpu, 30720) + 1, 1024) },
+    { 8192 = range(16384, 61440 + 1, 4096) },
+  )
+}
+
 variable "agent_memory" {
-  description = "The memory of each agent, in MiB."
+  description = "The memory of each agent, in MiB. If null, it is 2048, or on Fargate twice the CPU units if that is more."
   type        = number
-  default     = 2048
-  nullable    = false
+  default     = null
 
   validation {
-    condition     = var.capacity == "ec2" ? var.agent_memory >= 1024 : contains(range(2 * var.agent_cpu, min(8 * var.agent_cpu, 30720) + 1, 1024), var.agent_memory)
-    error_message = "agent_memory must be at least 1024. Fargate accepts multiples of 1024, from two to eight times agent_cpu, up to 30720."
+    condition = var.agent_memory == null ? true : (
+      var.capacity == "ec2" ? var.agent_memory >= 1024 : contains(lookup(local.fargate_memory, coalesce(var.agent_cpu, 1024), []), var.agent_memory)
+    )
+    error_message = "agent_memory must be at least 1024. Fargate accepts multiples of 1024, from two to eight times agent_cpu, up to 30720. With an agent_cpu of 8192, it accepts multiples of 4096 from 16384 to 61440."
   }
 }
 
@@ -571,8 +579,8 @@ variable "cpu_target_percent" {
   nullable    = false
 
   validation {
-    condition     = var.cpu_target_percent >= 10 && var.cpu_target_percent <= 90 && var.cpu_target_percent * var.agent_cpu < 100 * 1024
-    error_message = "cpu_target_percent must be from 10 to 90, and that share of agent_cpu must be less than one vCPU. An agent runs on one thread, so it would never reach a higher target."
+    condition     = var.cpu_target_percent >= 10 && var.cpu_target_percent <= 90 && var.cpu_target_percent * coalesce(var.agent_cpu, 2048) <= 100 * 4096
+    error_message = "cpu_target_percent must be from 10 to 90, and that share of agent_cpu must be at most four vCPUs. An agent's main thread could be saturated before the agent reaches a higher target."
   }
 }
 
@@ -612,10 +620,10 @@ variable "pools" {
 
   validation {
     condition = alltrue([
-      for pool in var.pools : contains([512, 1024, 2048, 4096], pool.cpu) &&
-      (var.capacity == "ec2" ? pool.memory >= 1024 : contains(range(2 * pool.cpu, min(8 * pool.cpu, 30720) + 1, 1024), pool.memory))
+      for pool in var.pools : contains([512, 1024, 2048, 4096, 8192], pool.cpu) &&
+      (var.capacity == "ec2" ? pool.memory >= 1024 : contains(lookup(local.fargate_memory, pool.cpu, []), pool.memory))
     ])
-    error_message = "A pool's cpu must be 512, 1024, 2048 or 4096, and its memory must be at least 1024. On Fargate, memory must be a multiple of 1024, from two to eight times cpu, up to 30720."
+    error_message = "A pool's cpu must be 512, 1024, 2048, 4096 or 8192, and its memory must be at least 1024. On Fargate, memory must be a multiple of 1024, from two to eight times cpu, up to 30720, or with a cpu of 8192 a multiple of 4096 from 16384 to 61440."
   }
 
   validation {
@@ -623,7 +631,7 @@ variable "pools" {
       for pool in var.pools : pool.cpu_target_percent >= 10 && pool.cpu_target_percent <= 90 &&
       (pool.cpu_target_percent * pool.cpu < 100 * 1024 || coalesce(pool.max, pool.min) == pool.min)
     ])
-    error_message = "A pool's cpu_target_percent must be from 10 to 90. If the pool autoscales, that share of its cpu must be less than one vCPU, because an agent runs on one thread."
+    error_message = "A pool's cpu_target_percent must be from 10 to 90. If the pool autoscales, that share of its cpu must be less than one vCPU, because an agent without clients may keep only one thread busy."
   }
 }
 

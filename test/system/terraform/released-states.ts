@@ -58,7 +58,7 @@ export async function upgradeSeparateStates(tools: Tools): Promise<void> {
   assert.match(await apply(global, "global", []), /This cluster still uses Cloud Map/)
 
   global.override({ cloud_map: false, require_http_token: true, check_quotas: true })
-  assert.match(await apply(region, west, [TASK_DEFINITION]), /us-west-2 allows 6 and needs 24/)
+  assert.match(await apply(region, west, [TASK_DEFINITION]), /us-west-2 allows 6 and needs 48/)
   assert.deepEqual(await guestRoutes(tools), { ports: [9096, 9196, 9396], registries: 0 })
   assert.doesNotMatch(await apply(global, "global", CLOUD_MAP), /Check block assertion failed/)
   await region.assertPlanIsEmpty()

@@ -130,7 +130,7 @@ const refused: ReadonlyArray<readonly [string, object]> = [
   ["architecture must be amd64 or arm64", { architecture: "x86" }],
   ["agent_cpu must be 512", { agent_cpu: 2 }],
   ["Fargate accepts multiples of 1024", { agent_memory: 1024 }],
-  ["An agent runs on one thread", { agent_cpu: 4096, agent_memory: 8192 }],
+  ["must be at most four vCPUs", { agent_cpu: 8192, cpu_target_percent: 60 }],
   ["The name agents belongs to the serving agents", { pools: { agents: { roles: ["mirror"] } } }],
   ["one or more of sequence, background and mirror", pool({ roles: ["serve"] })],
   ["one or more keys of regions", pool({ regions: ["eu-west-1"] })],

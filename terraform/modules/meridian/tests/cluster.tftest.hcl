@@ -155,7 +155,7 @@ run "agents_reach_cockroachdb_in_every_region" {
   }
 
   assert {
-    condition     = join(", ", local.quota_shortages) == "us-west-2 allows 6 and needs 24"
+    condition     = join(", ", local.quota_shortages) == "us-west-2 allows 6 and needs 48"
     error_message = "The warning does not name the region whose quota is too low."
   }
 
@@ -192,7 +192,7 @@ run "pools_take_roles_over_from_the_serving_agents" {
   }
 
   assert {
-    condition     = local.needed_vcpus["us-east-1"] == 2 * (12 + 4 + 8)
+    condition     = local.needed_vcpus["us-east-1"] == 2 * (12 * 2 + 4 + 8)
     error_message = "The quota check ignores the pools."
   }
 }
