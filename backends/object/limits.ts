@@ -1,6 +1,6 @@
 /** Limits for the object store adapters. */
 import { assert } from "#core/model/assert.ts"
-import { MiB } from "#core/model/byte-units.ts"
+import { KiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 
 export const objectStoreLimits = {
@@ -22,10 +22,18 @@ export const objectStoreLimits = {
   /** The timeout of an object store call, for callers without their own deadline. Each MiB adds `storeCallMsPerMiB`. */
   storeCallMs: 15_000,
   /**
-   * The maximum total size of the buffers that are retained for reuse by S3 puts (s3/joined-body.ts), across all
-   * buckets.
+   * A request body is written in slices of this size. Node encrypts each write into a new buffer, and the allocator
+   * reuses the memory of small buffers, while the kernel must clear every page of a large one.
    */
-  joinedBytesKept: 64 * MiB,
+  httpSliceBytes: 256 * KiB,
+  /**
+   * A transfer or checksum moves to a worker thread only if it has at least `threadBytesMin` in leased buffers, and less
+   * than `threadCopyBytesMax` in other buffers, which must be copied.
+   */
+  threadBytesMin: 128 * KiB,
+  threadCopyBytesMax: 128 * KiB,
+  /** A bucket sends its transfers to one thread until that thread has this many, from all buckets together. */
+  exchangesPerThread: 8,
   /**
    * The maximum number of pages (of up to 1,000 keys each) that one list call reads while it looks for matching keys.
    */

@@ -1,15 +1,18 @@
 /** The program of an agent's worker threads (backends/threads). It lists everything that may run on them. */
 import { CONNECTION_SERVICE } from "#backends/network/connection-messages.ts"
 import { makeConnectionService } from "#backends/network/connection-service.ts"
+import { digestJob } from "#backends/object/http/digest-job.ts"
+import { EXCHANGE_SERVICE, makeExchangeService } from "#backends/object/http/exchange-service.ts"
 import { JOB_SERVICE, makeJobService } from "#backends/threads/job-service.ts"
 import { serveThread } from "#backends/threads/serve.ts"
 import type { AnyJob } from "#core/model/job.ts"
 import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
 import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
-const JOBS: ReadonlyArray<AnyJob> = [copyRunsJob, cleanerJob]
+const JOBS: ReadonlyArray<AnyJob> = [copyRunsJob, cleanerJob, digestJob]
 
 serveThread({
   [CONNECTION_SERVICE]: makeConnectionService(),
+  [EXCHANGE_SERVICE]: makeExchangeService(),
   [JOB_SERVICE]: makeJobService(JOBS)
 })

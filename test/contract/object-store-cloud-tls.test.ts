@@ -12,7 +12,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as azure from "#backends/object/azure/store.ts"
 import * as gcs from "#backends/object/gcs/store.ts"
-import { HttpConnections } from "#backends/object/http/exchange.ts"
+import { HttpConnections } from "#backends/object/http/connections.ts"
 import { HttpFault } from "#backends/object/http/fault.ts"
 import { PLAIN_ACCESS } from "#backends/object/store-access.ts"
 import { isInstalled } from "../peers/child-process.ts"
@@ -129,14 +129,16 @@ describe.skipIf(!isInstalled("openssl", ["version"]))("cloud stores over TLS", (
       const fault = yield* Effect.flip(
         Effect.tryPromise({
           try: () =>
-            connections.send({
-              method: "POST",
-              path: "/",
-              headers: {},
-              body: [Buffer.from("secret")],
-              responseBytesMax: 10,
-              signal: new AbortController().signal
-            }),
+            connections.send(
+              {
+                method: "POST",
+                path: "/",
+                headers: {},
+                body: [Buffer.from("secret")],
+                responseBytesMax: 10
+              },
+              { signal: new AbortController().signal }
+            ),
           catch: (error) => error
         })
       )

@@ -16,6 +16,7 @@ import { type ContainerClient } from "@azure/storage-blob"
 import {
   type ByteRange,
   type KeptOfDeleted,
+  type ObjectBody,
   type ObjectBytes,
   type ObjectHead,
   type ObjectStore,
@@ -25,14 +26,16 @@ import { type AzureAccess, type AzureLocation, azureAccess } from "./credentials
 import { type AzureEnvironment } from "./identity.ts"
 import { AzureToken } from "./token.ts"
 import { type AzureErrorResponse, classifyAzureError } from "./error.ts"
-import { checksumPolicy, computeMd5, tokenPolicy, makeTransport, uploadBody } from "./transport.ts"
+import { checksumPolicy, describeTransfer, makeTransport, tokenPolicy, unreadBody } from "./transport.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
+import type { BucketCall } from "#backends/object/http/call.ts"
+import { computeDigest } from "#backends/object/http/digest.ts"
 import { deleteEach, listPages, findPrefixProblem, successorOf } from "#backends/object/http/keys.ts"
 import { partOf, wholeOf } from "#backends/object/http/range.ts"
 import { type CloudBucket, openCloudStore } from "#backends/object/http/store.ts"
 import { placeText } from "#backends/object/failure-text.ts"
-import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/exchange.ts"
+import { HttpConnections, type HttpConnectionsOptions } from "#backends/object/http/connections.ts"
 import { clockSkewOf, CloudFault, cloudFault, classifyHttpFault, HttpFault } from "#backends/object/http/fault.ts"
 import { type ListRequest, type ObjectOperation, type PutMode, invalidRequest } from "#backends/object/request-check.ts"
 import { type StoreAccess } from "#backends/object/store-access.ts"
@@ -118,22 +121,27 @@ class AzureContainer implements CloudBucket {
     return placeText(`az://${account}/${container}/${prefix}`, endpoint)
   }
 
-  async put(key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode, signal: AbortSignal): Promise<void> {
-    const md5 = await computeMd5(chunks, signal)
+  async put(key: string, chunks: ObjectBody, mode: PutMode, call: BucketCall): Promise<void> {
+    const md5 = await computeDigest("md5", chunks, call)
     const blob = this.#client.getBlockBlobClient(this.#name(key))
     await this.#callSdk("put", key, () =>
-      blob.upload(uploadBody(chunks, md5), bytesOf(chunks), {
-        abortSignal: signal,
+      blob.upload(unreadBody, bytesOf(chunks), {
+        abortSignal: describeTransfer({ call, upload: { chunks, md5 } }),
         ...(this.#encryptionScope === undefined ? {} : { encryptionScope: this.#encryptionScope }),
         ...(mode === "if-absent" ? { conditions: { ifNoneMatch: "*" } } : {})
       })
     )
   }
 
-  async get(key: string, range: ByteRange | undefined, signal: AbortSignal): Promise<ObjectBytes> {
+  async get(
+    key: string,
+    range: ByteRange | undefined,
+    into: Buffer | undefined,
+    call: BucketCall
+  ): Promise<ObjectBytes> {
     let requested = range
     if (range !== undefined && "last" in range) {
-      requested = resolveRange(range, (await this.head(key, signal, "get")).objectBytes)
+      requested = resolveRange(range, (await this.head(key, call, "get")).objectBytes)
       if (requested === undefined) throw cloudFault("RangeNotSatisfiable", "the object is empty")
     }
     const { offset, length } =
@@ -142,20 +150,21 @@ class AzureContainer implements CloudBucket {
     const count = length !== undefined && Number.isSafeInteger(offset + length) ? length : undefined
     const { bytes, contentRange } = await this.#callSdk("get", key, async () => {
       const blob = this.#client.getBlobClient(this.#name(key))
-      const response = await blob.download(offset, count, { abortSignal: signal, maxRetryRequests: 0 })
+      const abortSignal = describeTransfer({ call, into })
+      const response = await blob.download(offset, count, { abortSignal, maxRetryRequests: 0 })
       return { bytes: await readStream(response.readableStreamBody), contentRange: response.contentRange }
     })
     return contentRange === undefined ? wholeOf(bytes, requested) : partOf(bytes, contentRange, requested)
   }
 
-  async head(key: string, signal: AbortSignal, operation: ObjectOperation = "head"): Promise<ObjectHead> {
+  async head(key: string, { signal }: BucketCall, operation: ObjectOperation = "head"): Promise<ObjectHead> {
     const blob = this.#client.getBlobClient(this.#name(key))
     const { contentLength } = await this.#callSdk(operation, key, () => blob.getProperties({ abortSignal: signal }))
     if (contentLength === undefined) throw cloudFault("Unavailable", "the response has no length")
     return { key, objectBytes: contentLength }
   }
 
-  list(request: ListRequest, signal: AbortSignal): Promise<ReadonlyArray<ObjectHead>> {
+  list(request: ListRequest, { signal }: BucketCall): Promise<ReadonlyArray<ObjectHead>> {
     const { prefix, after } = request
     const options = {
       prefix: this.#name(prefix),
@@ -177,7 +186,7 @@ class AzureContainer implements CloudBucket {
     })
   }
 
-  async deleteMany(keys: ReadonlyArray<string>, signal: AbortSignal): Promise<void> {
+  async deleteMany(keys: ReadonlyArray<string>, { signal }: BucketCall): Promise<void> {
     await deleteEach(keys, async (key) => {
       await this.#callSdk("delete", key, () =>
         this.#client.getBlobClient(this.#name(key)).delete({ abortSignal: signal, deleteSnapshots: "include" })
@@ -185,7 +194,7 @@ class AzureContainer implements CloudBucket {
     })
   }
 
-  async keptOfDeleted(prefix: string, signal: AbortSignal): Promise<KeptOfDeleted | undefined> {
+  async keptOfDeleted(prefix: string, { signal }: BucketCall): Promise<KeptOfDeleted | undefined> {
     const pages = this.#client
       .listBlobsFlat({ prefix: this.#name(prefix), abortSignal: signal, includeDeleted: true, includeVersions: true })
       .byPage({ maxPageSize: 1 })

@@ -21,7 +21,7 @@ import {
   HttpConnections,
   type HttpConnectionsOptions,
   type HttpRequest
-} from "#backends/object/http/exchange.ts"
+} from "#backends/object/http/connections.ts"
 import { CloudFault, HttpFault } from "#backends/object/http/fault.ts"
 
 const RESOURCE = "https://storage.azure.com/"
@@ -90,7 +90,9 @@ export class AzureToken {
 
   async #request(): Promise<HeldToken> {
     try {
-      const response = await this.#connections.send(await buildRequest(this.#identity))
+      const response = await this.#connections.send(await buildRequest(this.#identity), {
+        signal: new AbortController().signal
+      })
       const atMs = performance.now()
       const { text, lifeMs } = parseToken(response, this.#identity)
       this.#held = { text, lifeMs, atMs }
@@ -115,10 +117,7 @@ export class AzureToken {
 }
 
 const buildRequest = async (identity: AzureIdentity): Promise<HttpRequest> => {
-  const shared = {
-    responseBytesMax: objectStoreLimits.azureTokenResponseBytesMax,
-    signal: new AbortController().signal
-  }
+  const responseBytesMax = objectStoreLimits.azureTokenResponseBytesMax
   if ("authority" in identity) {
     const { authority, tenant, client, proof } = identity
     const form = new URLSearchParams({
@@ -130,7 +129,7 @@ const buildRequest = async (identity: AzureIdentity): Promise<HttpRequest> => {
         : { client_assertion_type: ASSERTION_TYPE, client_assertion: await readAssertion(proof.file) })
     })
     return {
-      ...shared,
+      responseBytesMax,
       method: "POST",
       path: `${authority.pathname.replace(/\/+$/, "")}/${encodeURIComponent(tenant)}/oauth2/v2.0/token`,
       headers: { "content-type": "application/x-www-form-urlencoded" },
@@ -145,7 +144,7 @@ const buildRequest = async (identity: AzureIdentity): Promise<HttpRequest> => {
     ...(client === undefined ? {} : { client_id: client })
   })
   return {
-    ...shared,
+    responseBytesMax,
     method: "GET",
     path: `${isService ? endpoint.pathname : "/metadata/identity/oauth2/token"}?${query.toString()}`,
     headers: isService ? { "x-identity-header": identity.header } : { metadata: "true" }

@@ -1,18 +1,14 @@
 /**
- * Runs Azure's SDK over our own HTTP connections (http/exchange.ts), which are limited in number, can be aborted
- * immediately, and send a body as chunks.
+ * Runs Azure's SDK over our own HTTP connections (http/connections.ts).
  *
- * The SDK builds and signs requests and parses responses. It accepts a body as a Buffer, or as a function that creates
- * a stream. The adapter passes a function, and the transport uses that function as the key to look up the body's chunks
- * in a map. So nothing is copied, and the request has a known length. An object's bytes are returned as a stream with a
- * single piece, which also avoids a copy.
+ * The SDK builds and signs requests and parses responses, but never touches an object's bytes. It passes a call's abort
+ * signal to the transport, which uses the signal as the key to look up the chunks to send or the buffer to read into.
+ * An object's bytes are returned as a stream with a single piece, which avoids a copy.
  *
- * Each upload has a Content-MD5 header, which Azure verifies before it creates the blob. MD5 takes 1.3 ms per MiB, so
- * it is computed in slices, and other work can run in between. CRC-64 (x-ms-content-crc64) would take 0.6 ms per MiB
- * with the SDK's WebAssembly code, but that code is in a package that we do not depend on. In JavaScript, CRC-64 is
- * slower than MD5.
+ * Each upload has a Content-MD5 header, which Azure verifies before it creates the blob. MD5 takes 1.3 ms per MiB.
+ * CRC-64 (x-ms-content-crc64) would take 0.6 ms per MiB with the SDK's WebAssembly code, but that code is in a package
+ * that we do not depend on. In JavaScript, CRC-64 is slower than MD5.
  */
-import { createHash } from "node:crypto"
 import { Readable } from "node:stream"
 import {
   type HttpOperationResponse,
@@ -24,45 +20,32 @@ import {
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
-import { type HttpResponse, type HttpConnections } from "#backends/object/http/exchange.ts"
+import type { BucketCall } from "#backends/object/http/call.ts"
+import { type HttpResponse, type HttpConnections } from "#backends/object/http/connections.ts"
 
-interface Upload {
-  readonly chunks: ReadonlyArray<Uint8Array>
-  /** The MD5 of the body, in Base64. */
-  readonly md5: string
+interface Transfer {
+  readonly call: BucketCall
+  /** The body of an upload, and its MD5 in Base64. */
+  readonly upload?: { readonly chunks: ReadonlyArray<Uint8Array>; readonly md5: string }
+  readonly into?: Buffer | undefined
 }
 
-const uploads = new WeakMap<object, Upload>()
+const transfers = new WeakMap<object, Transfer>()
 
-/** Wraps the chunks as a request body for the SDK. */
-export const uploadBody = (chunks: ReadonlyArray<Uint8Array>, md5: string): HttpRequestBody => {
-  const body = () => Readable.from(chunks)
-  uploads.set(body, { chunks, md5 })
-  return body
+/** Returns the abort signal for the SDK's call. The transfer applies to all later requests with that signal. */
+export const describeTransfer = (transfer: Transfer): AbortSignal => {
+  transfers.set(transfer.call.signal, transfer)
+  return transfer.call.signal
 }
 
-/** Computes the MD5 in Base64. It yields to the event loop after each MiB, and stops early if the signal is aborted. */
-export const computeMd5 = async (chunks: ReadonlyArray<Uint8Array>, signal: AbortSignal): Promise<string> => {
-  const hash = createHash("md5")
-  let sliceBytes = 0
-  for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length && !signal.aborted; at += objectStoreLimits.cloudHashSliceBytes) {
-      const slice = chunk.subarray(at, at + objectStoreLimits.cloudHashSliceBytes)
-      hash.update(slice)
-      sliceBytes += slice.length
-      if (sliceBytes < objectStoreLimits.cloudHashSliceBytes) continue
-      sliceBytes = 0
-      await new Promise((resolve) => setImmediate(resolve))
-    }
-  }
-  return hash.digest("base64")
-}
+/** The SDK requires a body for an upload, although the transport sends the transfer's chunks instead. */
+export const unreadBody: HttpRequestBody = () => Readable.from([])
 
 /** Adds the checksum to uploads, before they are signed. */
 export const checksumPolicy: RequestPolicyFactory = {
   create: (next) => ({
     sendRequest: (request) => {
-      const upload = uploadOf(request)
+      const upload = transferOf(request).upload
       if (upload !== undefined) request.headers.set("content-md5", upload.md5)
       return next.sendRequest(request)
     }
@@ -86,25 +69,31 @@ export const makeTransport = (connections: HttpConnections): IHttpClient => ({
     const range = /^bytes=(\d+)-(\d+)$/.exec(request.headers.get("x-ms-range") ?? "")
     const rangeBytes = range === null ? undefined : Number(range[2]) - Number(range[1]) + 1
     const isDownload = request.method === "GET" && (request.streamResponseStatusCodes?.size ?? 0) > 0
-    const response = await connections.send({
-      method: request.method,
-      path: `${url.pathname}${url.search}`,
-      headers: copyHeaders(request),
-      ...bodyOf(request),
-      responseBytesMax: isDownload
-        ? Math.max(
-            Math.min(rangeBytes ?? limits.objectBytesMax, limits.objectBytesMax),
-            objectStoreLimits.cloudResponseBytesMax
-          )
-        : objectStoreLimits.cloudResponseBytesMax,
-      signal: request.abortSignal as AbortSignal
-    })
+    const { call, into } = transferOf(request)
+    const response = await connections.send(
+      {
+        method: request.method,
+        path: `${url.pathname}${url.search}`,
+        headers: copyHeaders(request),
+        ...bodyOf(request),
+        responseBytesMax: isDownload
+          ? Math.max(
+              Math.min(rangeBytes ?? limits.objectBytesMax, limits.objectBytesMax),
+              objectStoreLimits.cloudResponseBytesMax
+            )
+          : objectStoreLimits.cloudResponseBytesMax,
+        into
+      },
+      call
+    )
     return toSdkResponse(request, response)
   }
 })
 
-const uploadOf = ({ body }: WebResource): Upload | undefined =>
-  typeof body === "function" ? uploads.get(body as object) : undefined
+const transferOf = (request: WebResource): Transfer => {
+  const signal = request.abortSignal as AbortSignal
+  return transfers.get(signal) ?? { call: { signal } }
+}
 
 /** Returns the request's headers, without the three that Node sets itself. */
 const copyHeaders = ({ headers }: WebResource): Readonly<Record<string, string>> => {
@@ -117,7 +106,7 @@ const copyHeaders = ({ headers }: WebResource): Readonly<Record<string, string>>
 }
 
 const bodyOf = (request: WebResource): { readonly body?: ReadonlyArray<Uint8Array> } => {
-  const upload = uploadOf(request)
+  const upload = transferOf(request).upload
   if (upload !== undefined) {
     const bytes = bytesOf(upload.chunks)
     const signed = request.headers.get("content-length")

@@ -14,7 +14,6 @@
  */
 import { parseJson } from "#core/model/json.ts"
 import type { ObjectHead } from "#core/ports/object-store.ts"
-import { crcText } from "#backends/object/bytes.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
 
 export const uploadPath = (bucket: string, mode: PutMode, encryptionKey?: string): string =>
@@ -31,11 +30,12 @@ export const uploadType = (boundary: string): string => `multipart/related; boun
 /** Returns the parts of the multipart body that come before and after the object's bytes. */
 export const uploadFrame = (object: {
   readonly name: string
-  readonly crc: number
+  /** The checksum, in Base64. */
+  readonly crc32c: string
   readonly boundary: string
 }): readonly [before: Buffer, after: Buffer] => {
-  const { name, crc, boundary } = object
-  const metadata = JSON.stringify({ name, crc32c: crcText(crc), contentType: "application/octet-stream" })
+  const { name, crc32c, boundary } = object
+  const metadata = JSON.stringify({ name, crc32c, contentType: "application/octet-stream" })
   const before =
     `--${boundary}\r\nContent-Type: application/json\r\n\r\n${metadata}\r\n` +
     `--${boundary}\r\nContent-Type: application/octet-stream\r\n\r\n`

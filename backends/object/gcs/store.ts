@@ -16,14 +16,16 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import {
   type ByteRange,
   type KeptOfDeleted,
+  type ObjectBody,
   type ObjectBytes,
   type ObjectHead,
   type ObjectStore,
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
-import { crc32c } from "#core/records/crc32c.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
-import { rangeHeader } from "#backends/object/bytes.ts"
+import { crcText, rangeHeader } from "#backends/object/bytes.ts"
+import type { BucketCall } from "#backends/object/http/call.ts"
+import { computeDigest } from "#backends/object/http/digest.ts"
 import { deleteEach, listPages, findPrefixProblem, successorOf } from "#backends/object/http/keys.ts"
 import { partOf, wholeOf } from "#backends/object/http/range.ts"
 import { type CloudBucket, openCloudStore } from "#backends/object/http/store.ts"
@@ -36,7 +38,7 @@ import {
   HttpConnections,
   type HttpConnectionsOptions,
   type HttpRequest
-} from "#backends/object/http/exchange.ts"
+} from "#backends/object/http/connections.ts"
 import { clockSkewOf, CloudFault, cloudFault, classifyHttpFault, HttpFault } from "#backends/object/http/fault.ts"
 import { type ListRequest, type ObjectOperation, type PutMode, invalidRequest } from "#backends/object/request-check.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
@@ -106,12 +108,11 @@ class GcsBucket implements CloudBucket {
     this.#connections.close()
   }
 
-  async put(key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode, signal: AbortSignal): Promise<void> {
-    let crc = 0
-    for (const chunk of chunks) crc = crc32c(chunk, crc)
+  async put(key: string, chunks: ObjectBody, mode: PutMode, call: BucketCall): Promise<void> {
+    const crc32c = await computeDigest("crc32c", chunks, call)
     const boundary = randomUUID()
-    const [before, after] = requests.uploadFrame({ name: this.#name(key), crc, boundary })
-    const response = await this.#send("put", key, signal, {
+    const [before, after] = requests.uploadFrame({ name: this.#name(key), crc32c, boundary })
+    const response = await this.#send("put", key, call, {
       method: "POST",
       path: requests.uploadPath(this.#location.bucket, mode, this.#access.encryptionKey),
       headers: { "content-type": requests.uploadType(boundary) },
@@ -126,15 +127,21 @@ class GcsBucket implements CloudBucket {
     throw cloudFault("Corrupt", `${bytes} bytes were sent, ${stored.objectBytes} stored`, { outcome: "indefinite" })
   }
 
-  async get(key: string, range: ByteRange | undefined, signal: AbortSignal): Promise<ObjectBytes> {
+  async get(
+    key: string,
+    range: ByteRange | undefined,
+    into: Buffer | undefined,
+    call: BucketCall
+  ): Promise<ObjectBytes> {
     const requestedBytes = range === undefined ? limits.objectBytesMax : "last" in range ? range.last : range.length
-    const response = await this.#send("get", key, signal, {
+    const response = await this.#send("get", key, call, {
       method: "GET",
       path: `${requests.objectPath(this.#location.bucket, this.#name(key))}?alt=media`,
       headers: {
         "accept-encoding": "identity",
         ...(range === undefined ? {} : { range: rangeHeader(range) })
       },
+      into,
       responseBytesMax: Math.max(
         Math.min(requestedBytes, limits.objectBytesMax),
         objectStoreLimits.cloudResponseBytesMax
@@ -142,11 +149,11 @@ class GcsBucket implements CloudBucket {
     })
     return response.status === 206
       ? partOf(response.body, response.headers["content-range"], range)
-      : wholeOf(verifyCrc(response), range)
+      : wholeOf(await verifyCrc(response, call), range)
   }
 
-  async head(key: string, signal: AbortSignal): Promise<ObjectHead> {
-    const { body } = await this.#send("head", key, signal, {
+  async head(key: string, call: BucketCall): Promise<ObjectHead> {
+    const { body } = await this.#send("head", key, call, {
       method: "GET",
       path: `${requests.objectPath(this.#location.bucket, this.#name(key))}?fields=name,size`
     })
@@ -155,25 +162,25 @@ class GcsBucket implements CloudBucket {
     return { key, objectBytes: object.objectBytes }
   }
 
-  list(request: ListRequest, signal: AbortSignal): Promise<ReadonlyArray<ObjectHead>> {
+  list(request: ListRequest, call: BucketCall): Promise<ReadonlyArray<ObjectHead>> {
     const { prefix, after } = request
     const from = after === undefined ? undefined : this.#name(successorOf(after))
-    return listPages(request, (token, limit) => this.#page({ prefix: this.#name(prefix), from, limit, token }, signal))
+    return listPages(request, (token, limit) => this.#page({ prefix: this.#name(prefix), from, limit, token }, call))
   }
 
-  async deleteMany(keys: ReadonlyArray<string>, signal: AbortSignal): Promise<void> {
+  async deleteMany(keys: ReadonlyArray<string>, call: BucketCall): Promise<void> {
     await deleteEach(keys, async (key) => {
-      await this.#send("delete", key, signal, {
+      await this.#send("delete", key, call, {
         method: "DELETE",
         path: requests.objectPath(this.#location.bucket, this.#name(key))
       })
     })
   }
 
-  async keptOfDeleted(prefix: string, signal: AbortSignal): Promise<KeptOfDeleted | undefined> {
+  async keptOfDeleted(prefix: string, call: BucketCall): Promise<KeptOfDeleted | undefined> {
     const found = async (as: "softDeleted" | "versions") => {
       const path = requests.deletedPath(this.#location.bucket, this.#name(prefix), as)
-      return requests.parseDeleted((await this.#send("list", "", signal, { method: "GET", path })).body)
+      return requests.parseDeleted((await this.#send("list", "", call, { method: "GET", path })).body)
     }
     // No live object is left under the prefix, so any version that is listed belongs to a deleted object.
     if ((await found("versions")) !== undefined) return { as: "old versions", days: undefined }
@@ -190,8 +197,8 @@ class GcsBucket implements CloudBucket {
     return `${this.#location.prefix}${key}`
   }
 
-  async #page(place: Parameters<typeof requests.listPath>[1], signal: AbortSignal): Promise<requests.ListPage> {
-    const response = await this.#send("list", "", signal, {
+  async #page(place: Parameters<typeof requests.listPath>[1], call: BucketCall): Promise<requests.ListPage> {
+    const response = await this.#send("list", "", call, {
       method: "GET",
       path: requests.listPath(this.#location.bucket, place)
     })
@@ -201,15 +208,15 @@ class GcsBucket implements CloudBucket {
   }
 
   /** Sends the request and returns a 2xx response. Throws for any other status. */
-  async #send(operation: ObjectOperation, key: string, signal: AbortSignal, sending: Sending): Promise<HttpResponse> {
-    const authorization = await withTimeout(this.#authorization(), signal, (why) =>
+  async #send(operation: ObjectOperation, key: string, call: BucketCall, sending: Sending): Promise<HttpResponse> {
+    const authorization = await withTimeout(this.#authorization(), call.signal, (why) =>
       cloudFault("Unavailable", `no access token: ${why}`)
     )
     const headers = { ...sending.headers, ...authorization }
     const { requesterPays } = this.#access
     const path = requests.paidPath(sending.path, typeof requesterPays === "string" ? requesterPays : undefined)
     const response = await this.#connections
-      .send({ responseBytesMax: objectStoreLimits.cloudResponseBytesMax, signal, ...sending, path, headers })
+      .send({ responseBytesMax: objectStoreLimits.cloudResponseBytesMax, ...sending, path, headers }, call)
       .catch((error: unknown) => {
         throw error instanceof HttpFault
           ? new CloudFault(classifyHttpFault(error), key === "" ? undefined : key)
@@ -224,14 +231,14 @@ class GcsBucket implements CloudBucket {
     const failure = classifyGcsError({ ...refusal, clockSkewMs: clockSkewOf(response.headers.date, Date.now()) })
     const isAbsence = response.status === 404 && operation !== "put" && operation !== "list"
     if (!isAbsence) throw new CloudFault(failure, key === "" ? undefined : key)
-    await this.#requireBucket(signal)
+    await this.#requireBucket(call)
     throw new CloudFault({ ...failure, reason: "NotFound" }, key)
   }
 
   /** Fails if the bucket does not exist. */
-  async #requireBucket(signal: AbortSignal): Promise<void> {
+  async #requireBucket(call: BucketCall): Promise<void> {
     if (performance.now() - this.#seenAtMs < this.#bucketSeenMs) return
-    await this.#page({ prefix: this.#location.prefix, from: undefined, limit: 1, token: undefined }, signal)
+    await this.#page({ prefix: this.#location.prefix, from: undefined, limit: 1, token: undefined }, call)
   }
 
   /** Returns the authorization headers. Requests to an emulator have none. */
@@ -265,9 +272,9 @@ const GOOGLE = "https://storage.googleapis.com"
 const isGoogle = (url: URL): boolean =>
   url.protocol === "https:" && (url.hostname === "googleapis.com" || url.hostname.endsWith(".googleapis.com"))
 
-const verifyCrc = ({ body, headers }: HttpResponse): Buffer => {
+const verifyCrc = async ({ body, headers }: HttpResponse, call: BucketCall): Promise<Buffer> => {
   const crc = requests.crcOfHashes(headers["x-goog-hash"] as string | undefined)
-  if (crc === undefined || crc === crc32c(body)) return body
+  if (crc === undefined || crcText(crc) === (await computeDigest("crc32c", [body], call))) return body
   throw cloudFault("Corrupt", "the data does not match the CRC-32C that the store has for it")
 }
 

@@ -1,233 +1,215 @@
 /**
- * Sends HTTP requests to one host over the connections of one bucket. The Google and Azure adapters use it.
- *
- * The SDKs' own transports are not used. Google's cannot abort a request and does not limit its sockets, so a store
- * that hangs would accumulate bodies without limit. Both transports copy a body several times, and neither reports
- * whether a failed request may have reached the server. docs/benchmarks.md has the measurements.
+ * Sends one HTTP request and receives its response. The same code runs on the main thread and on worker threads
+ * (exchange-service.ts), so it must not import Effect. connections.ts adds the limits and the timeout of a request.
  *
  * Invariants:
- * - There are at most limits.storeSocketsMax sockets and objectStoreLimits.cloudCallsPerBucket calls.
- * - Every call has a timeout.
- * - An abandoned call closes its socket immediately and releases its body.
- * - A request body is sent as the given chunks, without copying.
- * - A response is either returned complete, in one Buffer of its own, or the call fails.
+ * - An exchange ends with one `response` or `failure` event, or with a call of `abort`. After that, its socket neither
+ *   reads the request's body nor writes to `into`.
+ * - A request body is sent from the given chunks, without copying.
+ * - A response is either received completely, or the exchange fails.
  * - There are no retries, and redirects are not followed.
  */
 import * as http from "node:http"
 import * as https from "node:https"
 import { type Socket } from "node:net"
-import { limits } from "#core/model/limits.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { targetOf } from "#backends/object/bytes.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf, copyChunks } from "#core/model/copy-bytes.ts"
-import { ANY_FAMILY } from "#backends/object/connect-options.ts"
-import { HttpFault, type HttpFaultKind } from "./fault.ts"
-import { type ProxyVariables } from "#backends/object/store-access.ts"
+import type { SocketPool } from "./socket-pool.ts"
 
-export interface HttpRequest {
+export interface ExchangeRequest {
   readonly method: string
   /** The path and query, already escaped. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
-  readonly body?: ReadonlyArray<Uint8Array>
+  readonly body?: ReadonlyArray<Uint8Array> | undefined
+  /** The body of a 2xx response is written to this buffer if its announced length fits. */
+  readonly into?: Buffer | undefined
   readonly responseBytesMax: number
-  readonly signal: AbortSignal
 }
 
-export interface HttpResponse {
-  readonly status: number
-  readonly headers: http.IncomingHttpHeaders
-  /** The body, in a buffer that belongs to the caller. */
-  readonly body: Buffer
+export type HttpFaultKind =
+  /** Too many calls to this bucket are already in progress. */
+  | "crowded"
+  /** The store was closed. */
+  | "closed"
+  /** The caller gave up. */
+  | "abandoned"
+  /** Connecting, sending or receiving failed. `code` has the errno or the TLS library's error code. */
+  | "socket"
+  /** The connection was not established in time. */
+  | "connect-timeout"
+  /** The complete response did not arrive in time. */
+  | "timeout"
+  /** The response was shorter than its Content-Length. */
+  | "truncated"
+  /** The response is longer than the limit. */
+  | "too-long"
+  /** The worker thread that was sending the request crashed or hung. */
+  | "thread-lost"
+
+export interface ExchangeFailure {
+  readonly kind: HttpFaultKind
+  /** True if bytes of the request may have reached the server. */
+  readonly isSent: boolean
+  readonly detail: string
+  /** The errno, or the error code of Node or of the TLS library. */
+  readonly code?: string
 }
 
-export interface HttpConnectionsOptions {
-  /** Only the scheme, host and port are used. */
-  readonly endpoint: URL
-  readonly proxy?: ProxyVariables | undefined
-  /** Replaces objectStoreLimits.cloudRequestMs and limits.storeConnectMs in tests. */
-  readonly requestMs?: number
-  readonly connectMs?: number
-}
-
-export class HttpConnections {
-  readonly host: string
-  readonly #endpoint: URL
-  readonly #agent: http.Agent
-  readonly #requestMs: number
-  readonly #connectMs: number
-  #calls = 0
-  /** For each exchange in progress, a function that aborts it. */
-  readonly #ends = new Set<() => void>()
-  #isClosed = false
-
-  constructor({ endpoint, proxy, requestMs, connectMs }: HttpConnectionsOptions) {
-    this.#endpoint = endpoint
-    this.host = endpoint.host
-    this.#requestMs = requestMs ?? objectStoreLimits.cloudRequestMs
-    this.#connectMs = connectMs ?? limits.storeConnectMs
-    const options: http.AgentOptions = {
-      // Node's agents set TCP_NODELAY by themselves.
-      keepAlive: true,
-      ...ANY_FAMILY,
-      maxSockets: limits.storeSocketsMax,
-      maxFreeSockets: limits.storeSocketsMax,
-      // The most recently used socket is reused first, so that surplus sockets can time out. The timeout closes only
-      // idle sockets. On a socket that is in use, it only emits an event.
-      scheduling: "lifo",
-      timeout: objectStoreLimits.cloudSocketIdleMs,
-      proxyEnv: proxy
+/** Events are plain data, so that a worker thread can send them to the main thread. */
+export type ExchangeEvent =
+  /** The response's headers have arrived, and announce a body of this size. */
+  | { readonly kind: "announcement"; readonly bytes: number }
+  | {
+      readonly kind: "response"
+      readonly status: number
+      readonly headers: http.IncomingHttpHeaders
+      /** A buffer that shares its memory with nothing else, or the number of bytes that were written to `into`. */
+      readonly body: Buffer | number
     }
-    this.#agent = endpoint.protocol === "https:" ? new https.Agent(options) : new http.Agent(options)
+  | { readonly kind: "failure"; readonly failure: ExchangeFailure }
+
+export interface RunningExchange {
+  /** True if bytes of the request may have reached the server. */
+  readonly isSent: boolean
+  /** Closes the socket. No event follows. */
+  readonly abort: () => void
+}
+
+export class Exchange implements RunningExchange {
+  isSent = false
+  readonly #request: ExchangeRequest
+  readonly #onEvent: (event: ExchangeEvent) => void
+  #sending: http.ClientRequest | undefined
+  #connectTimer: NodeJS.Timeout | undefined
+  #isEnded = false
+
+  /** Starts the exchange. `onEvent` is never called synchronously. */
+  constructor(sockets: SocketPool, request: ExchangeRequest, onEvent: (event: ExchangeEvent) => void) {
+    this.#request = request
+    this.#onEvent = onEvent
+    try {
+      this.#start(sockets)
+    } catch (error) {
+      // Node throws if a header is invalid, for example because a secret contains a line break.
+      queueMicrotask(() => this.#failWith(error))
+    }
   }
 
-  /** The number of calls in progress. */
-  get calls(): number {
-    return this.#calls
+  abort(): void {
+    this.#isEnded = true
+    clearTimeout(this.#connectTimer)
+    this.#sending?.destroy()
   }
 
-  /** Resolves for a response with any status. Rejects only with HttpFault. */
-  send(request: HttpRequest): Promise<HttpResponse> {
-    const refuse = (kind: HttpFaultKind, message: string) =>
-      Promise.reject(new HttpFault({ kind, isSent: false, message: `${this.host}: ${message}` }))
-    if (this.#isClosed) return refuse("closed", "the store was closed")
-    if (request.signal.aborted) return refuse("abandoned", "the call was cancelled before it started")
-    if (this.#calls >= objectStoreLimits.cloudCallsPerBucket)
-      return refuse("crowded", `${this.#calls} calls are already in progress`)
-    this.#calls++
-    return this.#exchange(request).finally(() => this.#calls--)
+  #start({ agent, options: { protocol, hostname, port, connectMs } }: SocketPool): void {
+    const { method, path, body } = this.#request
+    const headers =
+      body === undefined ? this.#request.headers : { ...this.#request.headers, "content-length": bytesOf(body) }
+    const sending = (protocol === "https:" ? https : http).request({ agent, hostname, port, method, path, headers })
+    this.#sending = sending
+    if (!sending.reusedSocket) {
+      const fail = (): void => this.#fail("connect-timeout", `no connection within ${connectMs} ms`)
+      this.#connectTimer = setTimeout(fail, connectMs)
+    }
+    sending.on("socket", (socket) => this.#awaitConnection(socket))
+    sending.on("error", (error) => this.#failWith(error))
+    sending.on("response", (response) => this.#receive(response))
+    this.#write(sending, slicesOf(body ?? []), 0)
   }
 
-  /** Aborts all calls, including those that are waiting for a socket. */
-  close(): void {
-    this.#isClosed = true
-    for (const end of this.#ends) end()
-    this.#agent.destroy()
+  /** With TLS, no byte of the request is sent until the handshake has completed. The handshake has its own timeout. */
+  #awaitConnection(socket: Socket): void {
+    const connected = (): void => {
+      this.isSent = true
+      clearTimeout(this.#connectTimer)
+    }
+    if (!socket.connecting) connected()
+    else if (!("encrypted" in socket)) socket.once("connect", connected)
+    else socket.once("connect", () => this.#connectTimer?.refresh()).once("secureConnect", connected)
   }
 
-  #exchange(request: HttpRequest): Promise<HttpResponse> {
-    return new Promise((resolve, reject) => {
-      const { body = [], signal } = request
-      const bodyBytes = bytesOf(body)
-      const sending = this.#begin(request, bodyBytes)
-      let isSent = false
-      const end = (): void => {
-        clearTimeout(timer)
-        clearTimeout(connectTimer)
-        signal.removeEventListener("abort", abandon)
-        this.#ends.delete(close)
-      }
-      const fail = (kind: HttpFaultKind, message: string, code = ""): void => {
-        end()
-        reject(new HttpFault({ kind, isSent, message: `${this.host}: ${message}`, code }))
-        sending.destroy()
-      }
-      const abandon = (): void => fail("abandoned", "the caller cancelled the call")
-      const close = (): void => fail("closed", "the store was closed")
-      const begunMs = performance.now()
-      let timer: NodeJS.Timeout | undefined
-      const allowFor = (bytes: number): void => {
-        const timeMs = this.#timeMs(bytes)
-        clearTimeout(timer)
-        timer = setTimeout(
-          () => fail("timeout", `no response within ${timeMs} ms`),
-          timeMs - (performance.now() - begunMs)
-        )
-      }
-      allowFor(bodyBytes)
-      let connectTimer: NodeJS.Timeout | undefined
-      signal.addEventListener("abort", abandon)
-      this.#ends.add(close)
-      sending.on("socket", (socket) => {
-        const connected = (): void => {
-          isSent = true
-          clearTimeout(connectTimer)
-        }
-        if (!socket.connecting) return connected()
-        const connectMs = this.#connectMs
-        connectTimer = setTimeout(() => fail("connect-timeout", `no connection within ${connectMs} ms`), connectMs)
-        onceConnected(socket, connected)
-      })
-      sending.on("error", (error) => fail("socket", error.message, errnoOf(error)))
-      sending.on("response", (response) => {
-        // The timeout is extended here, because the size of the response was not known before.
-        allowFor(bodyBytes + (contentLengthOf(response.headers) ?? 0))
-        receive(response, request, {
-          succeed: (whole) => {
-            end()
-            resolve({ status: response.statusCode ?? 0, headers: response.headers, body: whole })
-            // If the response came before the whole request was sent, the connection cannot be reused.
-            if (!sending.writableFinished) sending.destroy()
-          },
-          fail
-        })
-      })
-      sending.cork()
-      for (const chunk of body) sending.write(chunk)
-      sending.uncork()
-      sending.end()
+  /** Writes each slice when the kernel has accepted the previous one. */
+  #write(sending: http.ClientRequest, slices: ReadonlyArray<ReadonlyArray<Uint8Array>>, index: number): void {
+    const slice = slices[index]!
+    const isLast = index === slices.length - 1
+    const writeNext = (error?: Error | null): void => {
+      if (!isLast && !error && !this.#isEnded) this.#write(sending, slices, index + 1)
+    }
+    // Node joins the writes of one tick, so a slice of many small chunks costs one system call.
+    for (const [at, piece] of slice.entries()) sending.write(piece, at === slice.length - 1 ? writeNext : undefined)
+    if (isLast) sending.end()
+  }
+
+  /** With a Content-Length, each piece is copied to its final place. Without one, the pieces are joined at the end. */
+  #receive(response: http.IncomingMessage): void {
+    const { method, into, responseBytesMax } = this.#request
+    const { statusCode: status = 0, headers } = response
+    const announced = method === "HEAD" ? 0 : contentLengthOf(headers)
+    if (announced !== undefined && announced > responseBytesMax) {
+      const detail = `the response has ${announced} bytes, but the limit for one read is ${responseBytesMax}`
+      return this.#fail("too-long", detail)
+    }
+    const target = announced === undefined ? undefined : targetOf(status < 300 ? into : undefined, announced)
+    const bytesMax = announced ?? responseBytesMax
+    const pieces: Array<Buffer> = []
+    let at = 0
+    response.on("data", (piece: Buffer) => {
+      if (this.#isEnded) return
+      if (at + piece.length > bytesMax) return this.#fail("too-long", `the response has more than ${bytesMax} bytes`)
+      if (target === undefined) pieces.push(piece)
+      else copyInto(target, at, piece)
+      at += piece.length
     })
+    response.on("end", () => {
+      if (at < (announced ?? 0)) return this.#fail("truncated", `the response ended at ${at} of ${announced} bytes`)
+      const body = target ?? copyChunks(pieces)
+      this.#end({ kind: "response", status, headers, body: body.buffer === into?.buffer ? at : body })
+    })
+    response.on("error", (error) => {
+      if (response.complete) this.#failWith(error)
+      else this.#fail("truncated", `the response ended after ${at} bytes: ${error.message}`, codeOf(error))
+    })
+    if (announced !== undefined && announced > 0) this.#onEvent({ kind: "announcement", bytes: announced })
   }
 
-  #begin({ method, path, headers, body }: HttpRequest, bodyBytes: number): http.ClientRequest {
-    const { protocol, hostname, port } = this.#endpoint
-    const options: https.RequestOptions = {
-      agent: this.#agent,
-      protocol,
-      // A URL puts an IPv6 address in brackets, but a socket needs it without them.
-      hostname: hostname.replace(/^\[|\]$/g, ""),
-      port,
-      method,
-      path,
-      headers: body === undefined ? headers : { ...headers, "content-length": String(bodyBytes) }
+  #failWith(error: unknown): void {
+    // If none of the host's addresses accepts the connection, Node reports an aggregate error without a message.
+    const first: unknown = error instanceof AggregateError ? error.errors[0] : error
+    this.#fail("socket", first instanceof Error ? first.message : String(first), codeOf(first))
+  }
+
+  #fail(kind: HttpFaultKind, detail: string, code = ""): void {
+    this.#end({ kind: "failure", failure: { kind, isSent: this.isSent, detail, code } })
+  }
+
+  #end(event: ExchangeEvent): void {
+    if (this.#isEnded) return
+    // If the response came before the whole request was sent, the socket must stop reading the body.
+    if (event.kind === "response" && this.#sending!.writableFinished) this.#isEnded = true
+    else this.abort()
+    this.#onEvent(event)
+  }
+}
+
+/** Divides the chunks into slices of `httpSliceBytes`, without copying. There is always at least one slice. */
+const slicesOf = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<ReadonlyArray<Uint8Array>> => {
+  const slices: Array<Array<Uint8Array>> = [[]]
+  let room: number = objectStoreLimits.httpSliceBytes
+  for (const chunk of chunks) {
+    for (let at = 0; at < chunk.length;) {
+      if (room === 0) {
+        slices.push([])
+        room = objectStoreLimits.httpSliceBytes
+      }
+      const piece = chunk.subarray(at, at + room)
+      slices.at(-1)!.push(piece)
+      at += piece.length
+      room -= piece.length
     }
-    return protocol === "https:" ? https.request(options) : http.request(options)
   }
-
-  #timeMs(bytes: number): number {
-    return this.#requestMs + Math.ceil((bytes / objectStoreLimits.cloudRequestBytesPerSecondMin) * 1_000)
-  }
-}
-
-/** With TLS, no byte of the request is sent until the handshake has completed. */
-const onceConnected = (socket: Socket, connected: () => void): void => {
-  socket.once("encrypted" in socket ? "secureConnect" : "connect", connected)
-}
-
-interface Receiver {
-  readonly succeed: (body: Buffer) => void
-  readonly fail: (kind: HttpFaultKind, message: string, code?: string) => void
-}
-
-/**
- * Reads the response into one Buffer. With a Content-Length, the buffer is allocated in advance. Without one, the
- * pieces are joined at the end.
- */
-const receive = (response: http.IncomingMessage, request: HttpRequest, { succeed, fail }: Receiver): void => {
-  const { responseBytesMax, method } = request
-  const promised = method === "HEAD" ? 0 : contentLengthOf(response.headers)
-  if (promised !== undefined && promised > responseBytesMax) {
-    return fail("too-long", `the response has ${promised} bytes, but the limit is ${responseBytesMax}`)
-  }
-  const whole = promised === undefined ? undefined : Buffer.allocUnsafeSlow(promised)
-  const pieces: Array<Buffer> = []
-  let at = 0
-  response.on("data", (piece: Buffer) => {
-    if (at + piece.length > (promised ?? responseBytesMax)) {
-      fail("too-long", `the response has more than ${promised ?? responseBytesMax} bytes`)
-      return
-    }
-    if (whole === undefined) pieces.push(piece)
-    else piece.copy(whole, at)
-    at += piece.length
-  })
-  response.on("end", () => {
-    if (promised !== undefined && at < promised) fail("truncated", `the response ended at ${at} of ${promised} bytes`)
-    else succeed(whole ?? copyChunks(pieces))
-  })
-  response.on("error", (error) => {
-    if (!response.complete) fail("truncated", `the response ended after ${at} bytes: ${error.message}`, errnoOf(error))
-    else fail("socket", error.message, errnoOf(error))
-  })
+  return slices
 }
 
 const contentLengthOf = (headers: http.IncomingHttpHeaders): number | undefined => {
@@ -235,5 +217,5 @@ const contentLengthOf = (headers: http.IncomingHttpHeaders): number | undefined 
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined
 }
 
-const errnoOf = (error: unknown): string =>
+const codeOf = (error: unknown): string =>
   error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : ""

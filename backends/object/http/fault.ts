@@ -11,24 +11,7 @@
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import { PROXY_FIX, withFix } from "#backends/object/failure-text.ts"
-
-export type HttpFaultKind =
-  /** Too many calls to this bucket are already in progress. */
-  | "crowded"
-  /** The store was closed. */
-  | "closed"
-  /** The caller gave up. */
-  | "abandoned"
-  /** Connecting, sending or receiving failed. `code` has the errno or the TLS library's error code. */
-  | "socket"
-  /** The connection was not established in time. */
-  | "connect-timeout"
-  /** The complete response did not arrive in time. */
-  | "timeout"
-  /** The response was shorter than its Content-Length. */
-  | "truncated"
-  /** The response is longer than the limit. */
-  | "too-long"
+import type { ExchangeFailure, HttpFaultKind } from "./exchange.ts"
 
 export class HttpFault extends Error {
   override readonly name = "HttpFault"
@@ -36,17 +19,15 @@ export class HttpFault extends Error {
   /** True if bytes of the request may have reached the server. */
   readonly isSent: boolean
   readonly code: string
+  /** The message without the host. */
+  readonly detail: string
 
-  constructor(options: {
-    readonly kind: HttpFaultKind
-    readonly isSent: boolean
-    readonly message: string
-    readonly code?: string
-  }) {
-    super(options.message)
-    this.kind = options.kind
-    this.isSent = options.isSent
-    this.code = options.code ?? ""
+  constructor(host: string, { kind, isSent, detail, code = "" }: ExchangeFailure) {
+    super(`${host}: ${detail}`)
+    this.kind = kind
+    this.isSent = isSent
+    this.code = code
+    this.detail = detail
   }
 }
 
@@ -107,6 +88,7 @@ const fixOf = ({ kind, code }: HttpFault): string | undefined => {
       return "the store cannot keep up with the requests: check its latency, or use a different store"
     case "abandoned":
     case "closed":
+    case "thread-lost":
     case "timeout":
     case "truncated":
       return undefined

@@ -6,6 +6,7 @@ import { Effect, type Scope } from "effect"
 import {
   type ByteRange,
   type KeptOfDeleted,
+  type ObjectBody,
   type ObjectBytes,
   type ObjectHead,
   type ObjectStore,
@@ -19,6 +20,7 @@ import {
   type ObjectOperation,
   type PutMode
 } from "#backends/object/request-check.ts"
+import { type BucketCall, runCall } from "./call.ts"
 import { CloudFault } from "./fault.ts"
 
 /** The methods of a cloud bucket are called only with valid requests. They reject with CloudFault. */
@@ -27,12 +29,17 @@ export interface CloudBucket {
   readonly bucket: string
   /** The bucket's location, as shown in messages. */
   readonly place: string
-  readonly put: (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode, signal: AbortSignal) => Promise<void>
-  readonly get: (key: string, range: ByteRange | undefined, signal: AbortSignal) => Promise<ObjectBytes>
-  readonly head: (key: string, signal: AbortSignal) => Promise<ObjectHead>
-  readonly list: (request: ListRequest, signal: AbortSignal) => Promise<ReadonlyArray<ObjectHead>>
-  readonly deleteMany: (keys: ReadonlyArray<string>, signal: AbortSignal) => Promise<void>
-  readonly keptOfDeleted: (prefix: string, signal: AbortSignal) => Promise<KeptOfDeleted | undefined>
+  readonly put: (key: string, chunks: ObjectBody, mode: PutMode, call: BucketCall) => Promise<void>
+  readonly get: (
+    key: string,
+    range: ByteRange | undefined,
+    into: Buffer | undefined,
+    call: BucketCall
+  ) => Promise<ObjectBytes>
+  readonly head: (key: string, call: BucketCall) => Promise<ObjectHead>
+  readonly list: (request: ListRequest, call: BucketCall) => Promise<ReadonlyArray<ObjectHead>>
+  readonly deleteMany: (keys: ReadonlyArray<string>, call: BucketCall) => Promise<void>
+  readonly keptOfDeleted: (prefix: string, call: BucketCall) => Promise<KeptOfDeleted | undefined>
   /** Closes the connections and aborts the calls on them. */
   readonly close: () => void
 }
@@ -54,42 +61,35 @@ export const openCloudStore = (
 }
 
 const makeStore = (cloud: CloudBucket): ObjectStore => {
-  const put = (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode) =>
-    call(cloud, "put", key, (signal) => cloud.put(key, chunks, mode, signal))
+  /** A rejection with anything other than a `CloudFault` is a defect. */
+  const run = <A>(
+    operation: ObjectOperation,
+    key: string,
+    work: (call: BucketCall) => Promise<A>,
+    buffers: ReadonlyArray<Uint8Array> = []
+  ): Effect.Effect<A, ObjectStoreError> =>
+    runCall(buffers, work, (failed) =>
+      failed instanceof CloudFault ? Effect.fail(toError(cloud, operation, key, failed)) : Effect.die(failed)
+    )
+  const put = (key: string, chunks: ObjectBody, mode: PutMode) =>
+    run("put", key, (call) => cloud.put(key, chunks, mode, call), chunks)
   return checkingRequests({
     bucket: cloud.bucket,
     interruptFrees: true,
     put: (key, chunks) => put(key, chunks, "if-absent"),
     replace: (key, chunks) => put(key, chunks, "replacing"),
-    get: (key, range) => call(cloud, "get", key, (signal) => cloud.get(key, range, signal)),
-    head: (key) => call(cloud, "head", key, (signal) => cloud.head(key, signal)),
-    list: (request) => call(cloud, "list", request.prefix, (signal) => cloud.list(request, signal)),
-    deleteMany: (keys) => call(cloud, "delete", keys[0] ?? "", (signal) => cloud.deleteMany(keys, signal)),
-    keptOfDeleted: (prefix) => call(cloud, "list", prefix, (signal) => cloud.keptOfDeleted(prefix, signal))
+    get: (key, range, into) => run("get", key, (call) => cloud.get(key, range, into, call), into && [into]),
+    head: (key) => run("head", key, (call) => cloud.head(key, call)),
+    list: (request) => run("list", request.prefix, (call) => cloud.list(request, call)),
+    deleteMany: (keys) => run("delete", keys[0] ?? "", (call) => cloud.deleteMany(keys, call)),
+    keptOfDeleted: (prefix) => run("list", prefix, (call) => cloud.keptOfDeleted(prefix, call))
   })
 }
 
 /**
- * Runs the work as an effect. A rejection with anything other than a `CloudFault` is a defect. An interrupted caller
- * does not wait for the work to end. The `cause` of an error is always Meridian's own text and never an SDK error,
- * because SDK errors contain requests with signatures and tokens.
+ * The `cause` of an error is always Meridian's own text and never an SDK error, because SDK errors contain requests
+ * with signatures and tokens.
  */
-const call = <A>(
-  cloud: CloudBucket,
-  operation: ObjectOperation,
-  key: string,
-  work: (signal: AbortSignal) => Promise<A>
-): Effect.Effect<A, ObjectStoreError> =>
-  Effect.callback<A, ObjectStoreError>((resume) => {
-    const controller = new AbortController()
-    work(controller.signal).then(
-      (result) => resume(Effect.succeed(result)),
-      (failed: unknown) =>
-        resume(failed instanceof CloudFault ? Effect.fail(toError(cloud, operation, key, failed)) : Effect.die(failed))
-    )
-    return Effect.sync(() => controller.abort())
-  })
-
 const toError = (
   { bucket, place }: CloudBucket,
   operation: ObjectOperation,

@@ -7,18 +7,18 @@
  * - `Expect: 100-continue` is off, because it costs each put a round trip and makes the SDK open another connection.
  * - Over TLS, the body is not signed (UNSIGNED-PAYLOAD, as in other AWS SDKs). TLS and the CRC-32C protect it, and its
  *   SHA-256 would cost more than the rest of the put.
- * - Connections are reused, are limited in number, and have TCP_NODELAY set.
+ * - Requests are sent over our own connections (request-handler.ts).
  */
-import { Agent as HttpAgent } from "node:http"
-import { Agent as HttpsAgent } from "node:https"
 import { CreateSessionCommand, S3Client, type S3ClientConfig } from "@aws-sdk/client-s3"
 import { fromIni, fromNodeProviderChain, fromTemporaryCredentials } from "@aws-sdk/credential-providers"
-import { limits } from "#core/model/limits.ts"
-import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/connect-options.ts"
+import { computeDigest } from "#backends/object/http/digest.ts"
+import type { HttpFaultKind } from "#backends/object/http/exchange.ts"
+import { HttpFault } from "#backends/object/http/fault.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type AwsCredentialSource, withCredentialsTimeout } from "./credentials.ts"
 import { ExpressSession, type SessionCredentials, SessionFailed } from "./express-session.ts"
 import { type S3Failure } from "./error.ts"
+import { RequestHandler, Upload } from "./request-handler.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 
 interface S3ClientOptions {
@@ -46,15 +46,6 @@ export const connect = (options: S3ClientOptions): S3Connection => {
   const makeCredentials = () => options.credentials ?? makeCredentialSource(access.credentials)
   const credentials = makeCredentials()
   const { profile } = access.credentials
-  const agent = {
-    ...(dualStack ? IPV6_FIRST : ANY_FAMILY),
-    keepAlive: true,
-    noDelay: true,
-    maxSockets: limits.storeSocketsMax,
-    maxFreeSockets: limits.storeSocketsMax,
-    timeout: objectStoreLimits.storeSocketIdleMs,
-    proxyEnv: access.proxy
-  }
   const session: ExpressSession | undefined = isExpress
     ? new ExpressSession(() => createSession(client, options.bucket))
     : undefined
@@ -79,15 +70,7 @@ export const connect = (options: S3ClientOptions): S3Connection => {
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     expectContinueHeader: false,
-    requestHandler: {
-      connectionTimeout: limits.storeConnectMs,
-      // Calls to the bucket have their own, shorter timeouts. This timeout is for the SDK's own requests, such as
-      // requests for STS tokens, because all calls wait for those requests.
-      requestTimeout: limits.putStuckMs,
-      throwOnRequestTimeout: true,
-      httpAgent: new HttpAgent(agent),
-      httpsAgent: new HttpsAgent(agent)
-    },
+    requestHandler: new RequestHandler({ proxy: access.proxy, isIpv6First: dualStack }),
     ...(session === undefined
       ? {}
       : { s3ExpressIdentityProvider: { getS3ExpressIdentity: async () => await session.credentials() } })
@@ -125,15 +108,21 @@ interface AwsKeys {
   readonly sessionToken?: string
 }
 
-/** Adds headers before a request is signed: for response checksums, for unsigned bodies, and for Requester Pays. */
+/** Adds headers before a request is signed: for response checksums, for the signature of a body, and for Requester Pays. */
 const addHeaders = (client: S3Client, requesterPays: boolean): void => {
   client.middlewareStack.add(
     (next, context) => async (args) => {
-      const request = args.request as { readonly protocol: string; readonly headers: Record<string, string> }
+      const request = args.request as {
+        readonly protocol: string
+        readonly headers: Record<string, string>
+        readonly body: unknown
+      }
       if (context.commandName === "GetObjectCommand") request.headers["x-amz-checksum-mode"] = "ENABLED"
       if (requesterPays) request.headers["x-amz-request-payer"] = "requester"
-      if (context.commandName === "PutObjectCommand" && request.protocol === "https:") {
-        request.headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
+      if (request.body instanceof Upload) {
+        const { chunks, call } = request.body
+        request.headers["x-amz-content-sha256"] =
+          request.protocol === "https:" ? "UNSIGNED-PAYLOAD" : await computeDigest("sha256", chunks, call)
       }
       return await next(args)
     },
@@ -167,6 +156,7 @@ export class S3Fault extends Error {
 export const failureOf = (error: unknown): S3Failure => {
   if (error instanceof SessionFailed) return { ...failureOf(error.cause), phase: "session" }
   if (error instanceof S3Fault) return { code: error.code, status: undefined, message: error.message, phase: "request" }
+  if (error instanceof HttpFault) return exchangeFailure(error)
   // None of the host's addresses accepted the connection. The aggregate error has no `message` and no `syscall`, so its
   // first error is used.
   if (error instanceof AggregateError && error.errors.length > 0) return failureOf(error.errors[0])
@@ -185,6 +175,26 @@ export const failureOf = (error: unknown): S3Failure => {
   }
 }
 
+/** The code in the table of error.ts for each failure that has no errno. */
+const CODE_BY_KIND: Readonly<Record<HttpFaultKind, string>> = {
+  abandoned: "AbortError",
+  closed: "ConnectionClosed",
+  "connect-timeout": "ConnectTimedOut",
+  crowded: "TooManyCalls",
+  socket: "UnknownError",
+  "thread-lost": "WorkerLost",
+  timeout: "TimedOut",
+  "too-long": "TooLarge",
+  truncated: "ECONNRESET"
+}
+
+const exchangeFailure = ({ kind, isSent, code, detail }: HttpFault): S3Failure => ({
+  code: code === "ETIMEDOUT" && !isSent ? "ConnectTimedOut" : code || CODE_BY_KIND[kind],
+  status: undefined,
+  message: detail,
+  phase: isSent ? "request" : "connect"
+})
+
 /** The fields of errors from the SDK and from Node. Any of them may be missing. */
 interface ThrownError extends Error {
   readonly code?: string
@@ -197,6 +207,7 @@ interface ThrownError extends Error {
 
 const CREDENTIAL_ERRORS: ReadonlySet<string> = new Set(["CredentialsProviderError", "TokenProviderError"])
 
+/** Converts an error that the SDK threw before it called the handler, or while it was requesting credentials. */
 const connectionFailure = (error: ThrownError): S3Failure => {
   const { name, code, syscall, message } = error
   if (CREDENTIAL_ERRORS.has(name)) return { code: name, status: undefined, message, phase: "credentials" }

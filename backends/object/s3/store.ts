@@ -3,8 +3,7 @@
  *
  * - `put` sends `If-None-Match: *` and the CRC-32C of the body, which the store verifies first. `replace` has no
  *   condition.
- * - The body is one buffer (joined-body.ts), because streams over keep-alive connections occasionally fail on several
- *   stores.
+ * - The SDK builds and signs the requests, but never touches an object's bytes (request-handler.ts).
  * - A call is aborted, and its connection closed, if it is interrupted or exceeds the timeout for its size
  *   (objectStoreLimits.storeCallMs). The store may still execute it.
  * - The number of connections limits the running calls. The queue of waiting calls has a limit too.
@@ -20,15 +19,17 @@ import { Effect, type Scope } from "effect"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { type ObjectStore, ObjectStoreError, PROBE_KEY } from "#core/ports/object-store.ts"
+import { type ObjectBody, type ObjectStore, ObjectStoreError, PROBE_KEY } from "#core/ports/object-store.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
-import { joinBody } from "./joined-body.ts"
+import { type BucketCall, runCall } from "#backends/object/http/call.ts"
+import { computeDigest } from "#backends/object/http/digest.ts"
 import { checkingRequests, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { connect, failureOf, type S3Connection, S3Fault } from "./client.ts"
 import { type S3Failure, s3Message, classifyS3Failure } from "./error.ts"
 import { getObject, getSize } from "./get.ts"
 import { DirectoryBucketLists } from "./express-list.ts"
 import { listOrdered } from "./list.ts"
+import { Upload } from "./request-handler.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { Budget } from "#core/model/budget.ts"
 
@@ -121,45 +122,49 @@ const makeStore = (bucket: S3Bucket): ObjectStore => {
   const at = { client, bucket: location.bucket, prefix: location.prefix }
   const directories = location.kind === "s3-express" ? new DirectoryBucketLists(at) : undefined
   const listMs = directories === undefined ? objectStoreLimits.storeCallMs : objectStoreLimits.expressListMs
-  const read = (key: string, signal: AbortSignal) => ({ ...at, key: location.prefix + key, signal })
-  const put = (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode) =>
-    runLimited(bucket, { operation: "put", key, bytes: bytesOf(chunks) }, (signal) =>
-      putObject(bucket, { key, chunks, mode }, signal)
+  const read = (key: string, call: BucketCall) => ({ ...at, key: location.prefix + key, call })
+  const put = (key: string, chunks: ObjectBody, mode: PutMode) =>
+    runLimited(bucket, { operation: "put", key, bytes: bytesOf(chunks), buffers: chunks }, (call) =>
+      putObject(bucket, { key, chunks, mode }, call)
     )
   return checkingRequests({
     bucket: bucket.name,
     interruptFrees: true,
     put: (key, chunks) => put(key, chunks, "if-absent"),
     replace: (key, chunks) => put(key, chunks, "replacing"),
-    get: (key, range) => {
+    get: (key, range, into) => {
       // The size of a whole object is not known in advance, but no object that is read whole is larger than a segment.
       const bytes = range === undefined ? limits.segmentBytesMax : "last" in range ? range.last : range.length
-      return runLimited(bucket, { operation: "get", key, bytes }, (signal) => getObject(read(key, signal), range))
+      return runLimited(bucket, { operation: "get", key, bytes, buffers: into && [into] }, (call) =>
+        getObject(read(key, call), range, into)
+      )
     },
     head: (key) =>
-      runLimited(bucket, { operation: "head", key, bytes: 0 }, async (signal) => ({
+      runLimited(bucket, { operation: "head", key, bytes: 0 }, async (call) => ({
         key,
-        objectBytes: await getSize(read(key, signal))
+        objectBytes: await getSize(read(key, call))
       })),
     list: (request) =>
-      runLimited(bucket, { operation: "list", key: request.prefix, bytes: 0, baseTimeoutMs: listMs }, (signal) =>
+      runLimited(bucket, { operation: "list", key: request.prefix, bytes: 0, baseTimeoutMs: listMs }, ({ signal }) =>
         directories === undefined ? listOrdered(at, request, signal) : directories.list(request, signal)
       ),
     deleteMany: (keys) =>
       keys.length === 0
         ? Effect.void
-        : runLimited(bucket, { operation: "delete", key: keys[0]!, bytes: 0 }, (signal) =>
+        : runLimited(bucket, { operation: "delete", key: keys[0]!, bytes: 0 }, ({ signal }) =>
             deleteObjects(bucket, keys, signal)
           ),
     keptOfDeleted: () => Effect.sync(() => (bucket.isVersioned ? { as: "old versions", days: undefined } : undefined))
   })
 }
 
-interface Call {
+interface CallSummary {
   readonly operation: ObjectOperation
   readonly key: string
   /** The maximum number of bytes in the request or the response. */
   readonly bytes: number
+  /** The buffers that the call reads or writes. */
+  readonly buffers?: ReadonlyArray<Uint8Array> | undefined
   /**
    * The base timeout, which is longer for calls that send several requests. The default is
    * objectStoreLimits.storeCallMs.
@@ -170,72 +175,62 @@ interface Call {
 /** Runs the work when a slot is free. The work is aborted if it times out or the caller gives up. */
 const runLimited = <A>(
   bucket: S3Bucket,
-  call: Call,
-  work: (signal: AbortSignal) => Promise<A>
+  call: CallSummary,
+  work: (call: BucketCall) => Promise<A>
 ): Effect.Effect<A, ObjectStoreError> => {
   const timeoutMs =
     (call.baseTimeoutMs ?? objectStoreLimits.storeCallMs) +
     Math.ceil(Math.min(call.bytes, limits.objectBytesMax) / MiB) * limits.storeCallMsPerMiB
-  return Effect.callback<A, ObjectStoreError>((resume) => {
-    const aborter = new AbortController()
-    const { limiter } = bucket
-    const fail = (error: unknown) => resume(Effect.fail(toError(bucket, call, error)))
-    const begin = () => {
-      if (bucket.isClosed) {
-        fail(new S3Fault("StoreClosed", "the store was closed"))
-        limiter.release(1)
-        return
-      }
-      void work(aborter.signal)
-        .then((response) => resume(Effect.succeed(response)), fail)
-        .finally(() => limiter.release(1))
-    }
-    if (limiter.waiting >= objectStoreLimits.storeCallsWaiting)
-      return fail(new S3Fault("TooManyCalls", "too many calls are waiting for the bucket"))
-    const leaveQueue = limiter.reserve(1, begin)
-    return Effect.sync(() => {
-      leaveQueue()
-      aborter.abort()
-    })
-  }).pipe(
+  const fail = (error: unknown) => Effect.suspend(() => Effect.fail(toError(bucket, call, error)))
+  return runCall(call.buffers ?? [], (running) => withSlot(bucket, running, work), fail).pipe(
     Effect.timeoutOrElse({
       duration: timeoutMs,
-      orElse: () =>
-        Effect.suspend(() =>
-          Effect.fail(toError(bucket, call, new S3Fault("TimedOut", `no response within ${timeoutMs} ms`)))
-        )
+      orElse: () => fail(new S3Fault("TimedOut", `no response within ${timeoutMs} ms`))
     })
   )
 }
 
+const withSlot = async <A>(bucket: S3Bucket, call: BucketCall, work: (call: BucketCall) => Promise<A>): Promise<A> => {
+  const { limiter } = bucket
+  if (limiter.waiting >= objectStoreLimits.storeCallsWaiting) {
+    throw new S3Fault("TooManyCalls", "too many calls are waiting for the bucket")
+  }
+  // If the call is aborted while it waits, nothing awaits this promise any more, so the promise need not settle.
+  if (!limiter.tryReserve(1)) {
+    await new Promise<void>((resolve) => call.signal.addEventListener("abort", limiter.reserve(1, resolve)))
+  }
+  try {
+    if (bucket.isClosed) throw new S3Fault("StoreClosed", "the store was closed")
+    return await work(call)
+  } finally {
+    limiter.release(1)
+  }
+}
+
 const putObject = async (
   bucket: S3Bucket,
-  { key, chunks, mode }: { readonly key: string; readonly chunks: ReadonlyArray<Uint8Array>; readonly mode: PutMode },
-  signal: AbortSignal
+  { key, chunks, mode }: { readonly key: string; readonly chunks: ObjectBody; readonly mode: PutMode },
+  call: BucketCall
 ): Promise<void> => {
   const { client, location } = bucket
-  const body = joinBody(chunks)
-  try {
-    const response = await client.send(
-      new PutObjectCommand({
-        Bucket: location.bucket,
-        Key: location.prefix + key,
-        Body: body.bytes,
-        ContentLength: body.bytes.length,
-        ChecksumCRC32C: body.crc32c,
-        ...encryptionOf(bucket),
-        ...(mode === "if-absent" ? { IfNoneMatch: "*" } : {})
-      }),
-      { abortSignal: signal }
-    )
-    // The version id is "null" if versioning has been suspended.
-    bucket.isVersioned = response.VersionId !== undefined && response.VersionId !== "null"
-    const kept = response.ChecksumCRC32C
-    if (kept !== undefined && kept !== body.crc32c) {
-      throw new S3Fault("ChecksumMismatch", `the sent data has CRC-32C ${body.crc32c}, but the store reports ${kept}`)
-    }
-  } finally {
-    body.release()
+  const crc32c = await computeDigest("crc32c", chunks, call)
+  const response = await client.send(
+    new PutObjectCommand({
+      Bucket: location.bucket,
+      Key: location.prefix + key,
+      Body: new Upload(chunks, call) as unknown as Uint8Array,
+      ContentLength: bytesOf(chunks),
+      ChecksumCRC32C: crc32c,
+      ...encryptionOf(bucket),
+      ...(mode === "if-absent" ? { IfNoneMatch: "*" } : {})
+    }),
+    { abortSignal: call.signal }
+  )
+  // The version id is "null" if versioning has been suspended.
+  bucket.isVersioned = response.VersionId !== undefined && response.VersionId !== "null"
+  const kept = response.ChecksumCRC32C
+  if (kept !== undefined && kept !== crc32c) {
+    throw new S3Fault("ChecksumMismatch", `the sent data has CRC-32C ${crc32c}, but the store reports ${kept}`)
   }
 }
 
@@ -289,7 +284,7 @@ class KeyFailed extends S3Fault {
 /** The codes that show that a session has expired. The next call creates a new one. */
 const SESSION_ENDED: ReadonlySet<string> = new Set(["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"])
 
-const toError = (bucket: S3Bucket, call: Call, error: unknown): ObjectStoreError => {
+const toError = (bucket: S3Bucket, call: CallSummary, error: unknown): ObjectStoreError => {
   const failure = failureOf(error)
   const { operation } = call
   const { location, region, session } = bucket

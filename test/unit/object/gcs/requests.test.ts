@@ -18,7 +18,7 @@ describe("requests to Google", () => {
   it("have the checksum in the metadata, big-endian", () => {
     // CRC-32C of "123456789" is 0xe3069283.
     assert.strictEqual(crcText(0xe3069283), "4waSgw==")
-    const [before, after] = requests.uploadFrame({ name: "n", crc: 0xe3069283, boundary: "bbbbbbbbbb" })
+    const [before, after] = requests.uploadFrame({ name: "n", crc32c: "4waSgw==", boundary: "bbbbbbbbbb" })
     assert.include(before.toString(), '{"name":"n","crc32c":"4waSgw==","contentType":"application/octet-stream"}')
     assert.strictEqual(after.toString(), "\r\n--bbbbbbbbbb--\r\n")
   })

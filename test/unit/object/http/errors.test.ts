@@ -5,13 +5,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import { type AzureErrorResponse, classifyAzureError } from "#backends/object/azure/error.ts"
 import { classifyGcsError, classifyGcsTokenError, type GcsErrorResponse } from "#backends/object/gcs/error.ts"
-import {
-  CloudFault,
-  classifyHttpFault,
-  HttpFault,
-  type HttpFaultKind,
-  type StoreFailure
-} from "#backends/object/http/fault.ts"
+import type { HttpFaultKind } from "#backends/object/http/exchange.ts"
+import { CloudFault, classifyHttpFault, HttpFault, type StoreFailure } from "#backends/object/http/fault.ts"
 
 type Expected = readonly [reason: StoreFailure["reason"], outcome: StoreFailure["outcome"], text: RegExp]
 
@@ -156,10 +151,11 @@ const SOCKET_CODES: ReadonlyArray<readonly [code: string, text: RegExp]> = [
   ["EPROTO", /TLS failed/],
   ["HPE_INVALID_CONSTANT", /does not use HTTP/],
   ["EMFILE", /nofile/],
-  ["ECONNRESET", /^of the socket$/]
+  ["ECONNRESET", /^host: of the socket$/]
 ]
 
 const KINDS: Readonly<Record<HttpFaultKind, StoreFailure["reason"]>> = {
+  "thread-lost": "Unavailable",
   crowded: "Unavailable",
   closed: "Unavailable",
   abandoned: "Unavailable",
@@ -194,7 +190,9 @@ describe("errors of cloud stores", () => {
   for (const [code, text] of SOCKET_CODES) {
     it(`sockets: ${code} is Unavailable, and definite only where nothing was sent`, () => {
       for (const isSent of [false, true]) {
-        const failure = classifyHttpFault(new HttpFault({ kind: "socket", isSent, message: "of the socket", code }))
+        const failure = classifyHttpFault(
+          new HttpFault("host", { kind: "socket", isSent, detail: "of the socket", code })
+        )
         assertFailure(failure, ["Unavailable", isSent ? "indefinite" : "definite", text], code)
       }
     })
@@ -202,8 +200,8 @@ describe("errors of cloud stores", () => {
 
   for (const [kind, reason] of Object.entries(KINDS)) {
     it(`sockets: ${kind} is ${reason}`, () => {
-      const fault = new HttpFault({ kind: kind as HttpFaultKind, isSent: true, message: "m" })
-      assertFailure(classifyHttpFault(fault), [reason, "indefinite", /^m/], kind)
+      const fault = new HttpFault("host", { kind: kind as HttpFaultKind, isSent: true, detail: "m" })
+      assertFailure(classifyHttpFault(fault), [reason, "indefinite", /^host: m/], kind)
     })
   }
 })

@@ -18,10 +18,11 @@ export const startFake = (options: Partial<S3FakeOptions> = {}): Effect.Effect<S
 
 export const open = (
   fake: Pick<S3Fake, "endpoint" | "accessKeyId" | "secretAccessKey">,
-  location: Partial<s3.S3BucketLocation> = {}
+  location: Partial<s3.S3BucketLocation> = {},
+  name = "east"
 ): Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope> =>
   s3.make({
-    name: "east",
+    name,
     location: {
       kind: "s3",
       bucket: PLAIN,

@@ -1,0 +1,58 @@
+/** The sockets that one thread keeps open to one bucket. Worker threads load this file. */
+import * as http from "node:http"
+import * as https from "node:https"
+import * as tls from "node:tls"
+import { limits } from "#core/model/limits.ts"
+import { ANY_FAMILY, IPV6_FIRST } from "#backends/object/connect-options.ts"
+import type { ProxyVariables } from "#backends/object/store-access.ts"
+
+/** These options are plain data, so that the main thread can send them to a worker thread. */
+export interface SocketPoolOptions {
+  readonly protocol: string
+  /** An IPv6 address has no brackets. */
+  readonly hostname: string
+  readonly port: string
+  readonly proxy: ProxyVariables | undefined
+  readonly isIpv6First: boolean
+  readonly connectMs: number
+  readonly idleMs: number
+}
+
+export class SocketPool {
+  readonly options: SocketPoolOptions
+  /** Node's agents set TCP_NODELAY, and resume TLS sessions. */
+  readonly agent: http.Agent
+
+  constructor(options: SocketPoolOptions) {
+    const shared: http.AgentOptions = {
+      ...(options.isIpv6First ? IPV6_FIRST : ANY_FAMILY),
+      keepAlive: true,
+      maxSockets: limits.storeSocketsMax,
+      maxFreeSockets: limits.storeSocketsMax,
+      // The most recently used socket is reused first, so that surplus sockets can time out. The timeout closes only
+      // idle sockets. On a socket that is in use, it only emits an event.
+      scheduling: "lifo",
+      timeout: options.idleMs,
+      proxyEnv: options.proxy
+    }
+    this.options = options
+    this.agent =
+      options.protocol === "https:"
+        ? new https.Agent({ ...shared, secureContext: makeSecureContext() })
+        : new http.Agent(shared)
+  }
+
+  get isEmpty(): boolean {
+    const { sockets, freeSockets, requests } = this.agent
+    return Object.keys({ ...sockets, ...freeSockets, ...requests }).length === 0
+  }
+}
+
+const FASTEST_CIPHER = "TLS_AES_128_GCM_SHA256"
+
+/** All sockets of a pool share one context. It allows the same ciphers as the process, but offers the fastest first. */
+const makeSecureContext = (): tls.SecureContext => {
+  const ciphers = tls.DEFAULT_CIPHERS.split(":")
+  ciphers.sort((one, other) => Number(other === FASTEST_CIPHER) - Number(one === FASTEST_CIPHER))
+  return tls.createSecureContext({ ciphers: ciphers.join(":") })
+}
