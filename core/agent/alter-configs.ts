@@ -14,7 +14,7 @@ import {
 } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
-import { topicConfigByName, topicConfigsProblem } from "#core/config/topic-config.ts"
+import { topicConfigByName, topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
@@ -208,7 +208,10 @@ const topicOf = (services: AgentServices, name: string): Resource => {
       if (mirrored !== undefined) return refusal(errorCodes.POLICY_VIOLATION, mirrored)
       const wrongName = topicNameProblem(name)
       if (wrongName !== undefined) return refusal(errorCodes.INVALID_TOPIC_EXCEPTION, wrongName)
-      return invalidConfig(topicConfigsProblem(configs, effectiveBrokerConfigs(dynamicConfigsOf(services))))
+      return invalidConfig(
+        topicConfigsProblem(configs, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
+          topicConfigLevelProblem(configs, services.log.state.formatLevel)
+      )
     }
   }
 }

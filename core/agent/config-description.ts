@@ -9,7 +9,7 @@ import {
 import { CONFIG_TYPE_IDS, type ConfigDefinition, type ConfigType, shownValue } from "#core/config/config-definition.ts"
 import { GROUP_CONFIGS, groupSynonyms } from "#core/config/group-config.ts"
 import { type Settings } from "#core/config/settings.ts"
-import { DELETE_GRACE_CONFIG, TOPIC_CONFIGS } from "#core/config/topic-config.ts"
+import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "#core/config/topic-config.ts"
 
 export interface ConfigDescription {
   readonly name: string
@@ -38,13 +38,11 @@ export const describeTopicConfigs = (
   dynamic: DynamicConfigs,
   names: ReadonlyArray<string> | null
 ): ReadonlyArray<ConfigDescription> =>
-  named(configs.has(DELETE_GRACE_CONFIG.name) ? [...TOPIC_CONFIGS, DELETE_GRACE_CONFIG] : TOPIC_CONFIGS, names).map(
-    (config) => {
-      const { name, brokerName } = config
-      const byDefault = brokerName === undefined ? [] : brokerSynonyms(brokerName, dynamic)
-      return describe(config, withOwn({ name, source: "topic" }, configs, byDefault), config.defaultValue)
-    }
-  )
+  named([...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS.filter(({ name }) => configs.has(name))], names).map((config) => {
+    const { name, brokerName } = config
+    const byDefault = brokerName === undefined ? [] : brokerSynonyms(brokerName, dynamic)
+    return describe(config, withOwn({ name, source: "topic" }, configs, byDefault), config.defaultValue)
+  })
 
 export const describeGroupConfigs = (
   configs: ReadonlyMap<string, string>,

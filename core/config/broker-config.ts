@@ -15,7 +15,7 @@ import { configLimits } from "./limits.ts"
 import { PRINCIPAL_CONFIGS } from "./principal-limits.ts"
 import { type Setting } from "./setting.ts"
 import { type Settings, settingByName, settingsTable } from "./settings.ts"
-import { DELETE_GRACE_CONFIG, TOPIC_CONFIGS } from "./topic-config.ts"
+import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "./topic-config.ts"
 
 /**
  * The origin of a config value. `broker` and `cluster` are dynamic values for one agent and for all agents. `static` is
@@ -174,7 +174,7 @@ const PRODUCER_ID_EXPIRATION = "producer.id.expiration.ms"
 export const producerExpirationMsOf = (cluster: ReadonlyMap<string, string>): number =>
   Number(cluster.get(PRODUCER_ID_EXPIRATION) ?? configLimits.producerIdExpirationMs)
 
-const topicDefaults: ReadonlyArray<DynamicConfig> = [...TOPIC_CONFIGS, DELETE_GRACE_CONFIG].flatMap((config) => {
+const topicDefaults: ReadonlyArray<DynamicConfig> = [...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].flatMap((config) => {
   const { name, brokerName, behind, defaultValue, doc, ...rest } = config
   if (brokerName === undefined) return []
   const value = behind === undefined ? { defaultValue } : { behind }

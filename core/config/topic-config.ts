@@ -21,7 +21,7 @@ import {
 } from "./config-definition.ts"
 import { configLimits } from "./limits.ts"
 
-interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "isWithoutEffect"> {
+interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "formatLevel" | "isWithoutEffect"> {
   /** The dynamic broker config that provides the default. */
   readonly brokerName?: string
 }
@@ -34,6 +34,8 @@ interface TopicSettings {
   readonly timestampType: "create" | "append"
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
+  /** Whether produced batches may be accepted without reading their records. */
+  readonly isHeaderTrusted: boolean
   readonly compressionType: "producer" | "uncompressed" | "gzip" | "snappy" | "lz4" | "zstd"
   /** The level for gzip and zstd. Undefined selects the codec's default. */
   readonly compressionLevel: number | undefined
@@ -68,6 +70,18 @@ export const topicConfigsProblem = (
   return BigInt(minLag) > BigInt(maxLag)
     ? `conflict topic config setting min.compaction.lag.ms (${minLag}) > max.compaction.lag.ms (${maxLag})`
     : undefined
+}
+
+/** Returns an error message if agents that do not know one of the configs may still be running. */
+export const topicConfigLevelProblem = (
+  configs: ReadonlyMap<string, string>,
+  formatLevel: number
+): string | undefined => {
+  const early = MERIDIAN_TOPIC_CONFIGS.find(
+    (config) => configs.has(config.name) && formatLevel < (config.formatLevel ?? 1)
+  )
+  if (early === undefined) return undefined
+  return `${early.name} needs format level ${early.formatLevel}, which the cluster reaches a few minutes after its last agent is upgraded`
 }
 
 const NO_DEFAULTS: ReadonlyMap<string, string> = new Map()
@@ -122,6 +136,7 @@ const parseEffective = (configs: ReadonlyMap<string, string>, defaults: Readonly
     timestampType: text("message.timestamp.type") === "LogAppendTime" ? "append" : "create",
     timestampBeforeMaxMs: numberOf("message.timestamp.before.max.ms"),
     timestampAfterMaxMs: numberOf("message.timestamp.after.max.ms"),
+    isHeaderTrusted: text(RECORD_VALIDATION_CONFIG.name) === "false",
     compressionType,
     compressionLevel: levelOf(compressionType, numberOf),
     retentionMs: numberOf("retention.ms"),
@@ -373,11 +388,7 @@ export const TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [
   noElection("unclean.leader.election.enable", "boolean", "false", { brokerName: "unclean.leader.election.enable" })
 ]
 
-/**
- * A config that only Meridian has. A topic reports it only if it is set, because tools copy the reported configs to
- * Kafka.
- */
-export const DELETE_GRACE_CONFIG: TopicConfig = {
+const DELETE_GRACE_CONFIG: TopicConfig = {
   name: "meridian.delete.grace.ms",
   type: "long",
   defaultValue: DAY_MS,
@@ -386,6 +397,22 @@ export const DELETE_GRACE_CONFIG: TopicConfig = {
   doc: "How long a deleted topic can be restored."
 }
 
+const RECORD_VALIDATION_CONFIG: TopicConfig = {
+  name: "meridian.record.validation.enable",
+  type: "boolean",
+  defaultValue: "true",
+  formatLevel: 5,
+  doc:
+    "Whether the records of produced batches are decompressed and validated. If false, only the size, CRC and header " +
+    "of a batch are checked, and a faulty producer can store records that consumers cannot read."
+}
+
+/**
+ * The configs that only Meridian has. A topic reports one only if it is set, because tools copy the reported configs to
+ * Kafka.
+ */
+export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [DELETE_GRACE_CONFIG, RECORD_VALIDATION_CONFIG]
+
 export const topicConfigByName: ReadonlyMap<string, TopicConfig> = new Map(
-  [...TOPIC_CONFIGS, DELETE_GRACE_CONFIG].map((config) => [config.name, config])
+  [...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].map((config) => [config.name, config])
 )

@@ -14,6 +14,8 @@
  *   the epoch -1.
  * - The uncompressed size must be at most `uncompressedBytesMax`. The error is MESSAGE_TOO_LARGE, after which the Java
  *   client splits the batch.
+ *
+ * A topic may opt out of the checks of records (`isHeaderTrusted`). The checks of the size, CRC and header always apply.
  */
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -41,6 +43,8 @@ export interface BatchRules {
    */
   readonly nowMsLeast: number
   readonly nowMsMost: number
+  /** True if `meridian.record.validation.enable` is false. See `acceptByHeader`. */
+  readonly isHeaderTrusted?: boolean
   readonly compressionType: "producer" | CodecName
   /** The level for recompression with gzip or zstd. */
   readonly compressionLevel?: number | undefined
@@ -97,7 +101,9 @@ export const validateProduced = (records: Buffer | null, rules: BatchRules): Bat
   try {
     const batch = onlyBatch(records, rules)
     if (!Buffer.isBuffer(batch)) return batch
-    return checkEnvelope(batch, rules) ?? checkHeader(batch) ?? checkRecords(batch, rules)
+    return (
+      checkEnvelope(batch, rules) ?? checkHeader(batch) ?? acceptByHeader(batch, rules) ?? checkRecords(batch, rules)
+    )
   } catch (cause) {
     if (!(cause instanceof RecordError)) throw cause
     const refusal = refused(codeOf(cause), cause.message)
@@ -201,6 +207,22 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
   return undefined
 }
 
+/**
+ * Accepts a batch without reading its records, if the topic allows that. Returns undefined if the topic needs the
+ * records or the header is unusual, so that `checkRecords` corrects or rejects the batch as in any other topic.
+ */
+const acceptByHeader = (batch: Buffer, rules: BatchRules): BatchCheck | undefined => {
+  if (rules.isHeaderTrusted !== true || rules.isCompacted || hasOtherCodec(batch, rules)) return undefined
+  // Without this limit, each tiny batch could claim 2^31 offsets, and a producer could use up a partition's offsets.
+  if (batchHeader.recordCount(batch, 0) > batch.length) return undefined
+  const firstMs = batchHeader.baseTimestamp(batch, 0)
+  const maxMs = batchHeader.maxTimestamp(batch, 0)
+  // Some clients leave maxTimestamp at -1 or 0. Retention and lookups by time need the real value.
+  const isSet = batchHeader.timestampType(batch, 0) === "create" && maxMs > 0 && maxMs >= firstMs
+  const isInRange = isTimestampInRange(firstMs, rules) && isTimestampInRange(maxMs, rules)
+  return isSet && isInRange ? accepted(batch, maxMs, rules) : undefined
+}
+
 const checkRecords = (batch: Buffer, rules: BatchRules): BatchCheck => {
   const isAppendTimeWrong = isAppendTimeRefused(batch, rules)
   const errors: Array<RecordRefusal> = []
@@ -284,6 +306,10 @@ const accepted = (batch: Buffer, maxTimestampMs: number, rules: BatchRules): Bat
     isRecompressed
   }
 }
+
+/** Whether the topic's `compression.type` requires another codec than the batch has. */
+const hasOtherCodec = (batch: Buffer, { compressionType }: BatchRules): boolean =>
+  compressionType !== "producer" && CODEC_BY_NAME[compressionType] !== batchHeader.codec(batch, 0)
 
 /** Returns the batch itself, or a copy in the topic's codec. It reuses the records that the cursor has decompressed. */
 const recompressed = (batch: Buffer, rules: BatchRules): Buffer => {

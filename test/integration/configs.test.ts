@@ -6,15 +6,20 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
+import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { CODEC_ZSTD } from "#core/records/codec-id.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "../build-batch.ts"
 import { steppedClock } from "../stepped-clock.ts"
-import { type PromisedClient, withRegions } from "./promised-client.ts"
+import { untilStepped } from "../until.ts"
+import { startCluster } from "./cluster.ts"
+import { connected, type PromisedClient, withRegions } from "./promised-client.ts"
 
 const TOPIC = 2
 const BROKER = 4
@@ -50,6 +55,42 @@ const valueOf = async (client: PromisedClient, topic: string, name: string): Pro
   const resources = [{ resourceType: TOPIC, resourceName: topic, configurationKeys: [name] }]
   return (await client.request(DescribeConfigs, 4, { resources })).results[0]!.configs[0]?.value
 }
+
+it.effect("a topic can opt out of the validation of records from format level 5 on", () =>
+  Effect.gen(function* () {
+    yield* steppedClock
+    const { agents } = yield* startCluster({ settings: { "format.upgrade.delay.ms": 1_000 } })
+    const client = yield* connected(agents[0]!.port)
+    const name = "meridian.record.validation.enable"
+    const optOut = () => change(client, { type: TOPIC, name: "t" }, [SET, name, "false"])
+    const undecodable = batchOf(100)
+    undecodable.writeInt16BE(CODEC_ZSTD, batchHeader.AT_ATTRIBUTES)
+    batchHeader.writeCrc(undecodable, 0)
+
+    yield* Effect.promise(async () => {
+      await client.createTopic("t")
+      assert.strictEqual(await optOut(), errorCodes.INVALID_CONFIG)
+      const configs = [{ name, value: "false" }]
+      const topics = [{ name: "u", numPartitions: 1, replicationFactor: -1, assignments: [], configs }]
+      const created = await client.request(CreateTopics, 7, { topics })
+      assert.include(created.topics[0]!.errorMessage, `${name} needs format level 5`)
+      assert.isUndefined(await valueOf(client, "t", name))
+      assert.strictEqual((await client.produce("t", undecodable)).errorCode, errorCodes.UNKNOWN_SERVER_ERROR)
+    })
+    yield* untilStepped(
+      "format level 5",
+      Effect.sync(() => agents[0]!.log.state.formatLevel >= 5)
+    )
+    yield* Effect.promise(async () => {
+      assert.strictEqual(await optOut(), errorCodes.NONE)
+      assert.strictEqual(await valueOf(client, "t", name), "false")
+      assert.strictEqual((await client.produce("t", undecodable)).errorCode, errorCodes.NONE)
+      assert.strictEqual((await client.fetch("t")).records?.length, undecodable.length)
+      assert.strictEqual((await client.listOffset("t", 0)).errorCode, errorCodes.KAFKA_STORAGE_ERROR)
+      assert.strictEqual((await client.produce("t", batchOf(100))).baseOffset, 1)
+    })
+  })
+)
 
 describe("configs that are changed while agents run", () => {
   it.live("hold for the next record on every agent: sizes and keys", () =>

@@ -120,6 +120,7 @@ const check = (
     timestampAfterMaxMs: config.timestampAfterMaxMs,
     nowMsLeast: Math.min(...checks.clocksMs),
     nowMsMost: Math.max(...checks.clocksMs),
+    isHeaderTrusted: config.isHeaderTrusted,
     compressionType: config.compressionType,
     compressionLevel: config.compressionLevel,
     uncompressedBytesMax: Math.max(1, Math.min(limits.batchBytesUncompressedMax, checks.bytesLeft)),

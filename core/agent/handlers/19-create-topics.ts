@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { type CreateTopic } from "#core/log/format/command.ts"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
-import { topicConfigsProblem } from "#core/config/topic-config.ts"
+import { topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
 import { CLUSTER_METADATA } from "#core/model/internal-topics.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { limits } from "#core/model/limits.ts"
@@ -94,7 +94,9 @@ const configProblem = (services: AgentServices, { configs }: RequestedTopic): Ou
   const problem =
     nulls.length > 0
       ? `Null value not supported for topic configs: ${nulls.join(",")}`
-      : (topicConfigsProblem(requested, effectiveBrokerConfigs(dynamicConfigsOf(services))) ?? sizeProblem(requested))
+      : (topicConfigsProblem(requested, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
+        topicConfigLevelProblem(requested, services.log.state.formatLevel) ??
+        sizeProblem(requested))
   return problem === undefined ? undefined : refusal(errorCodes.INVALID_CONFIG, problem)
 }
 

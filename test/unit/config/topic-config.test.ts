@@ -101,6 +101,7 @@ describe("effective topic config", () => {
       timestampType: "create",
       timestampBeforeMaxMs: Number.MAX_SAFE_INTEGER,
       timestampAfterMaxMs: 3_600_000,
+      isHeaderTrusted: false,
       compressionType: "producer",
       compressionLevel: undefined,
       retentionMs: 604_800_000,

@@ -268,3 +268,56 @@ describe("produced batches that are accepted", () => {
     assert.isAbove(acceptedCount, rounds / 200, "damage that nothing can notice (in keys, values) must be accepted")
   })
 })
+
+describe("a topic that trusts batch headers", () => {
+  const trusting = { ...rules, isHeaderTrusted: true }
+  /** Returns a batch with a correct CRC whose records cannot be decompressed, so it is accepted only by its header. */
+  const undecodable = (change: (batch: Buffer) => unknown = () => {}): Buffer => {
+    const records = [NOW_MS - 5, NOW_MS].map((timestampMs) => ({ key: null, value: null, timestampMs }))
+    const batch = buildBatch({ records, codec: CODEC_GZIP }).fill(0, batchHeader.BATCH_HEADER_BYTES)
+    change(batch)
+    batchHeader.writeCrc(batch, 0)
+    return batch
+  }
+  const withInt64 = (at: number, value: number) => undecodable((batch) => batchHeader.writeInt64(batch, value, at))
+  const withAttribute = (bit: number) =>
+    undecodable((batch) => batch.writeInt16BE(CODEC_GZIP | bit, batchHeader.AT_ATTRIBUTES))
+
+  it.each<Partial<BatchRules>>([{}, { compressionType: "gzip" }, { timestampType: "append" }])(
+    "accepts a batch without reading its records, with the rules %o",
+    (other) => {
+      const expected = { ok: true, offsetCount: 2, maxTimestampMs: NOW_MS, uncompressedBytes: 0, batch: undecodable() }
+      assert.deepInclude(validateProduced(undecodable(), { ...trusting, ...other }), expected)
+    }
+  )
+
+  it("still checks the CRC, the size and the header", () => {
+    const refusals = [
+      refusal(undecodable().fill(1, batchHeader.BATCH_HEADER_BYTES), trusting),
+      refusal(undecodable(), { ...trusting, maxBytes: 61 }),
+      refusal(withAttribute(batchHeader.CONTROL_BIT), trusting)
+    ]
+    assert.deepEqual(
+      refusals.map(({ errorCode }) => errorCode),
+      [errorCodes.CORRUPT_MESSAGE, errorCodes.MESSAGE_TOO_LARGE, errorCodes.INVALID_RECORD]
+    )
+  })
+
+  const unset = undecodable((batch) => batch.fill(0xff, batchHeader.AT_BASE_TIMESTAMP, batchHeader.AT_PRODUCER_ID))
+  const crowded = undecodable((batch) => {
+    batch.writeInt32BE(batch.length, batchHeader.AT_LAST_OFFSET_DELTA)
+    batch.writeInt32BE(batch.length + 1, batchHeader.AT_RECORD_COUNT)
+  })
+  it.each<[string, Buffer, Partial<BatchRules>]>([
+    ["the topic is compacted", undecodable(), { isCompacted: true }],
+    ["the topic needs another codec", undecodable(), { compressionType: "zstd" }],
+    ["the first timestamp is too old", undecodable(), { timestampBeforeMaxMs: 4 }],
+    ["the largest timestamp is too new", withInt64(batchHeader.AT_MAX_TIMESTAMP, NOW_MS + 3_600_001), {}],
+    ["the largest timestamp is below the first", withInt64(batchHeader.AT_MAX_TIMESTAMP, NOW_MS - 6), {}],
+    ["the timestamps are not set", unset, {}],
+    ["the batch has the LogAppendTime flag", withAttribute(batchHeader.LOG_APPEND_TIME_BIT), {}],
+    ["the batch states more records than it has bytes", crowded, {}]
+  ])("reads the records if %s", (_, batch, other) => {
+    assert.match(refusal(batch, { ...trusting, ...other }).message, /^cannot decompress/)
+  })
+})
