@@ -2,6 +2,8 @@
 export const produceLimits = {
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
+  /** How long after a response a segment may wait for the producers' next requests (group-flush.ts). */
+  groupFlushMs: 3,
   /**
    * The maximum number of (producer, partition) pairs for which the agent tracks a batch that failed to commit and has
    * not been retried yet.

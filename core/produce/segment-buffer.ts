@@ -4,9 +4,7 @@
  * - Batches are added without copying. A segment closes when it is full, or when the flush policy allows a write. An
  *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
  *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/decisions/0006).
- *   If the interval is 0, the agent writes as soon as the previous segment is durable.
- * - Sealing copies the batches into one leased buffer, which all PUTs share. The request frames are released then, so
- *   a slow bucket never keeps them in use.
+ *   If the interval is 0, a segment waits only for the requests that are about to arrive (group-flush.ts).
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
  * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment that was not written to a quorum of
@@ -23,6 +21,7 @@ import { limits } from "#core/model/limits.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type QuorumNotReached, SegmentStore } from "#core/ports/segment-store.ts"
 import { keyOf, LostBatches, type ProducedBatch } from "./lost-batches.ts"
+import { GroupFlush } from "./group-flush.ts"
 import { PutBudget } from "./put-budget.ts"
 import { type SealedSegment, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
@@ -118,6 +117,9 @@ interface BufferState {
   readonly notEmpty: Latch.Latch
   /** A latch that is open while a segment is full, because a full segment does not wait for the flush interval. */
   readonly full: Latch.Latch
+  readonly group: GroupFlush
+  /** A latch that opens when the open segment is full, or has all the requests that `group` expects. */
+  readonly grouped: Latch.Latch
   /** A latch that is open while another segment may be written. */
   readonly slotFree: Latch.Latch
   inFlight: number
@@ -147,6 +149,8 @@ const make = Effect.fnUntraced(function* (options: SegmentBufferOptions) {
     scope: yield* Effect.scope,
     notEmpty: yield* Latch.make(false),
     full: yield* Latch.make(false),
+    group: new GroupFlush(),
+    grouped: yield* Latch.make(false),
     slotFree: yield* Latch.make(true),
     inFlight: 0,
     failureLog: new LogLimiter({ pauseMs: limits.segmentFailureLogMs, keysMax: 1 }),
@@ -189,11 +193,12 @@ const append = (state: BufferState, batches: ReadonlyArray<SegmentBatch>, onReso
     bufferPool.retain(batch.batch)
     state.current.retained.push(batch.batch)
   }
-  if (pending.unresolved === 0) onResolved(pending.outcomes)
-  if (state.current.builder.isEmpty && state.closedEarly.length === 0) return
+  if (pending.unresolved === 0) return onResolved(pending.outcomes)
+  state.group.requestArrived()
   if (state.closedEarly.length > 0 || state.current.builder.byteLength >= state.options.segmentBytes) {
     state.full.openUnsafe()
   }
+  if (state.group.isComplete || state.full.isOpen()) state.grouped.openUnsafe()
   state.notEmpty.openUnsafe()
 }
 
@@ -237,6 +242,7 @@ const flushForever = Effect.fnUntraced(function* (state: BufferState) {
     const budgetWaitMs = budget.waitMs(nowMs)
     const waitMs = Math.max(intervalLeftMs, budgetWaitMs)
     if (waitMs > 0) yield* Effect.raceFirst(Effect.sleep(waitMs), full.await)
+    else if (options.flushIntervalMs === 0) yield* awaitGroup(state, nowMs)
     if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) state.metrics.counters.putBudgetWaits++
     // Requests that arrive in the same turn of the event loop join the same segment.
     yield* Effect.yieldNow
@@ -247,10 +253,17 @@ const flushForever = Effect.fnUntraced(function* (state: BufferState) {
     state.inFlight++
     if (state.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
     const segment = take(state)
+    state.group.segmentClosed()
     state.unconfirmed.add(segment)
-    yield* Effect.forkIn(flushInOrder(state, segment, order), state.scope)
+    yield* Effect.forkIn(flushInOrder(state, segment, order), state.scope, { startImmediately: true })
   }
 })
+
+const awaitGroup = ({ group, grouped, full }: BufferState, nowMs: number): Effect.Effect<void> => {
+  const waitMs = full.isOpen() ? 0 : group.waitMs(nowMs)
+  grouped.closeUnsafe()
+  return waitMs > 0 ? Effect.raceFirst(Effect.sleep(waitMs), grouped.await) : Effect.void
+}
 
 /**
  * Flushes a segment. If the segment fails before its turn to commit, its producers get the error immediately, but it
@@ -313,7 +326,7 @@ const flush = Effect.fnUntraced(function* (state: BufferState, segment: OpenSegm
   })
   const result = yield* state.tracing.span({ name: "flush segment", attributes }, flushing)
   yield* logRefusal(state, segment, { result: result.runs[0]?.[0]?.result, segmentId, createdAtMs })
-  resolve(segment.waiting, (ticket) => {
+  resolve(state, segment, (ticket) => {
     const slot = sealed.slotOf(ticket)
     return trackStale(state, segment.waiting[ticket]!.batch, result.runs[slot.run]![slot.batch]!)
   })
@@ -372,7 +385,7 @@ const failed = Effect.fnUntraced(function* (state: BufferState, segment: OpenSeg
     const batches = segment.waiting.length
     yield* logEvent("produce.segment_not_committed", { error: error.message, batches, ...others })
   }
-  resolve(segment.waiting, () => error)
+  resolve(state, segment, () => error)
 })
 
 /**
@@ -446,11 +459,13 @@ const producersOf = ({ waiting }: OpenSegment): Set<string> => {
   return producers
 }
 
-const resolve = (waiting: ReadonlyArray<Waiting>, outcomeOf: (ticket: number) => BatchOutcome): void => {
+const resolve = (state: BufferState, { waiting }: OpenSegment, outcomeOf: (ticket: number) => BatchOutcome): void => {
   for (let ticket = 0; ticket < waiting.length; ticket++) {
     const { pending, index } = waiting[ticket]!
     pending.outcomes[index] = outcomeOf(ticket)
     pending.unresolved--
-    if (pending.unresolved === 0) pending.onResolved(pending.outcomes)
+    if (pending.unresolved > 0) continue
+    state.group.requestAnswered(monotonicMsOf(state.clock))
+    pending.onResolved(pending.outcomes)
   }
 }

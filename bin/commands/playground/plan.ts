@@ -134,7 +134,7 @@ ${PLAYGROUND_REGIONS.map((region) => {
 metadata:
   url: ${JSON.stringify(metadataUrl)}
 settings:
-  # Writes to a directory cost nothing, so a busy agent writes the next segment as soon as the previous one is durable.
+  # Writes to a directory cost nothing, so an agent writes each segment within milliseconds.
   flush.interval.ms: 0
   segments.in.flight: 2
   # num.partitions: 3

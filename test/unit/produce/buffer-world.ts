@@ -2,6 +2,7 @@
 import { Deferred, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { type BatchOutcome, SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type CommitSegment } from "#core/log/format/command.ts"
@@ -112,9 +113,12 @@ export const setUp = (options: SetUp) =>
       return outcome
     }
     /** Lets everything run that can run without time passing. */
-    const settle = Effect.repeat(TestClock.adjust(0), { times: 10 })
+    const settleNow = Effect.repeat(TestClock.adjust(0), { times: 10 })
+    /** Without a flush interval, this also lets a segment's wait for further requests end. */
+    const groupMs = options.flushIntervalMs === 0 ? produceLimits.groupFlushMs : 0
+    const settle = Effect.all([settleNow, TestClock.adjust(groupMs), settleNow])
     const written = (index: number) => Deferred.succeed(writes[index]!.done, { ackedBuckets: ["a", "b"] })
-    return { append, refuse: buffer.refuse, writes, kept, commits, settle, written }
+    return { append, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
   })
 
 export const quorumNotReached = ({ segmentId }: Write): QuorumNotReached =>
