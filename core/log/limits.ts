@@ -154,6 +154,12 @@ export const logLimits = {
   /** How many unacknowledged log updates may be in flight to one agent. */
   updatesInFlight: 4,
   /**
+   * The rate of log updates to another region above which the sequencer combines entries, and the number of updates
+   * that may exceed this rate in a burst. An entry waits for at most one interval of the rate, which is 10 ms.
+   */
+  remoteUpdatesPerSecond: 100,
+  remoteUpdatesBurst: 32,
+  /**
    * The sequencer sends rows directly to this many agents of its own region. If there are more, it sends them to one
    * agent in each group of this size, which relays them.
    */

@@ -125,6 +125,7 @@ export class LogPeers extends Context.Service<
      */
     readonly isFenced: () => boolean
     readonly ping: (member: LogMember) => Effect.Effect<Pong, LogPeerError>
+    /** Fails if the agent has not acknowledged the update within `limits.updateTimeoutMs`. */
     readonly sendUpdate: (member: LogMember, update: LogUpdate) => Effect.Effect<void, LogPeerError>
     readonly delegate: (member: LogMember, request: TaskRequest) => Effect.Effect<TaskReply, LogPeerError>
   }

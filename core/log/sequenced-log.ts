@@ -53,6 +53,8 @@ import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
 
 /** The stream on which another agent's commands arrive. */
 export interface IncomingStream {
+  /** The region of the agent that sends the commands. */
+  readonly region: string
   /** True once a command has been refused. All later commands on the stream must then be refused too. */
   isRefused: boolean
   /** The number of commands from this stream that are waiting for their result. */
@@ -354,7 +356,7 @@ const makeLogServer = (parts: Parts, tasks: TaskServer): LogServer["Service"] =>
 })
 
 const submitFromOutside = (
-  { sequencer, tail }: Parts,
+  { sequencer, tail, broadcaster }: Parts,
   submitted: { readonly command: Uint8Array; readonly epoch: number },
   stream: IncomingStream
 ): Effect.Effect<SubmitReply> =>
@@ -378,7 +380,8 @@ const submitFromOutside = (
       stream.waiting -= 1
       forget?.()
       const reply = replyOf(command, outcome)
-      if (reply.kind !== "result") stream.isRefused = true
+      if (reply.kind === "result") broadcaster.expedite(stream.region)
+      else stream.isRefused = true
       respond(reply)
     }
     stream.waiting += 1

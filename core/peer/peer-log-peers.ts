@@ -114,7 +114,8 @@ export const makeLogHandlers = (
   }
 }
 
-const makeIncomingStream = ({ state, onClose }: PeerConnectionContext): IncomingStream => ({
+const makeIncomingStream = ({ peer, state, onClose }: PeerConnectionContext): IncomingStream => ({
+  region: peer.region,
   get isRefused() {
     return state.submitsRefused
   },

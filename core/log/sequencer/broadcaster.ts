@@ -5,13 +5,17 @@
  * sequencer's own region, rows go directly to each agent, because a commit waits until its agent has applied the row.
  * If that region has many agents, they are divided into groups with one relay each, which spares the sequencer's thread.
  *
+ * An update costs both agents more CPU time than the entry in it. Above `logLimits.remoteUpdatesPerSecond`, the rows for
+ * another region are therefore combined in fewer updates. They are sent at once if an agent in that region is waiting
+ * for the result of a command, or if they start an epoch.
+ *
  * Updates only reduce latency, because an agent that misses rows reads them from the database. The sequencer therefore
  * never waits for a slow agent. Each agent has a limit on in-flight messages and queued rows, and rows beyond that
  * limit are dropped. After an update to an agent fails, the sequencer sends nothing to that agent for a while, and
  * another agent in its region or group becomes the relay.
  */
 import { type Clock, Effect } from "effect"
-import { limits } from "#core/model/limits.ts"
+import { TokenBucket } from "#core/model/token-bucket.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -32,6 +36,9 @@ interface Outbox {
   respondedAtMs: number
   /** After a failure, nothing is sent until this time. */
   pausedUntilMs: number
+  /** The rate of updates to an agent in another region. */
+  readonly rate: TokenBucket
+  isFlushScheduled: boolean
 }
 
 export class Broadcaster {
@@ -63,7 +70,12 @@ export class Broadcaster {
 
   /** Sends a heartbeat. It goes to each agent directly, so that a failed relay cannot make the sequencer look dead. */
   heartbeat(update: Omit<Update, "rows">): void {
-    for (const member of this.others()) this.send(member, { ...update, rows: [] }, [])
+    for (const member of this.others()) this.flush(this.enqueue(member, { ...update, rows: [] }, []))
+  }
+
+  /** Sends the rows that are queued for the region at once, because one of its agents is waiting for them. */
+  expedite(region: string): void {
+    for (const outbox of this.outboxes.values()) if (outbox.member.region === region) this.flush(outbox)
   }
 
   /** Returns whether the agent has acknowledged an update recently. The sequencer sends updates continuously. */
@@ -74,7 +86,9 @@ export class Broadcaster {
 
   /** Relays an update to the agents in its `relayTo` list. */
   relay(update: LogUpdate): void {
-    for (const member of this.others()) if (update.relayTo.includes(member.nodeId)) this.send(member, update, [])
+    for (const member of this.others()) {
+      if (update.relayTo.includes(member.nodeId)) this.flush(this.enqueue(member, update, []))
+    }
   }
 
   private sendThroughOne(group: ReadonlyArray<LogMember>, update: Update): void {
@@ -85,13 +99,17 @@ export class Broadcaster {
     }
     const first = group.find(isHealthy) ?? group[0]!
     const others = group.filter((member) => member !== first).map(({ nodeId }) => nodeId)
-    this.send(first, update, others)
+    const outbox = this.enqueue(first, update, others)
+    const mayWait = first.region !== this.peers.self.region && !update.rows.some(({ isKept }) => isKept)
+    const waitMs = mayWait ? outbox.rate.waitMs(1, nowMs) : 0
+    if (waitMs === 0) this.flush(outbox)
+    else this.scheduleFlush(outbox, waitMs)
   }
 
-  private send(member: LogMember, update: Update, relayTo: ReadonlyArray<number>): void {
+  private enqueue(member: LogMember, update: Update, relayTo: ReadonlyArray<number>): Outbox {
     const outbox = this.getOrCreateOutbox(member)
     const nowMs = monotonicMsOf(this.clock)
-    if (outbox.pausedUntilMs > nowMs) return
+    if (outbox.pausedUntilMs > nowMs) return outbox
     for (const row of update.rows) {
       outbox.rows.push(row)
       outbox.rowBytes += row.entry.length
@@ -101,7 +119,17 @@ export class Broadcaster {
     outbox.update = { ...update, rows: [] }
     // A heartbeat has an empty `relayTo` list, which must not overwrite the `relayTo` list of the queued rows.
     if (update.rows.length > 0 || outbox.rows.length === 0) outbox.relayTo = relayTo
-    this.flush(outbox)
+    return outbox
+  }
+
+  private scheduleFlush(outbox: Outbox, waitMs: number): void {
+    if (outbox.isFlushScheduled) return
+    outbox.isFlushScheduled = true
+    const flush = Effect.sync(() => {
+      outbox.isFlushScheduled = false
+      this.flush(outbox)
+    })
+    this.run(Effect.delay(flush, waitMs))
   }
 
   private flush(outbox: Outbox): void {
@@ -110,22 +138,24 @@ export class Broadcaster {
     dropRows(outbox)
     outbox.update = undefined
     outbox.inFlight += 1
-    const sent = this.peers.sendUpdate(member, { ...update, rows, relayTo }).pipe(
-      Effect.timeoutOption(limits.updateTimeoutMs),
-      Effect.match({ onFailure: () => false, onSuccess: (response) => response._tag === "Some" }),
-      Effect.map((isTaken) => {
-        const nowMs = monotonicMsOf(this.clock)
-        outbox.inFlight -= 1
-        if (isTaken) outbox.respondedAtMs = nowMs
-        else {
-          outbox.pausedUntilMs = nowMs + logLimits.updateRetryMs
-          dropRows(outbox)
-          outbox.update = undefined
-        }
-        this.flush(outbox)
-      })
-    )
-    this.run(sent)
+    const nowMs = monotonicMsOf(this.clock)
+    // The balance never becomes negative, so urgent updates do not lengthen the wait of later rows.
+    outbox.rate.take(Math.min(1, outbox.rate.available(nowMs)), nowMs)
+    const sent = this.peers.sendUpdate(member, { ...update, rows, relayTo })
+    this.run(Effect.match(sent, { onFailure: () => this.failed(outbox), onSuccess: () => this.acknowledged(outbox) }))
+  }
+
+  private acknowledged(outbox: Outbox): void {
+    outbox.inFlight -= 1
+    outbox.respondedAtMs = monotonicMsOf(this.clock)
+    this.flush(outbox)
+  }
+
+  private failed(outbox: Outbox): void {
+    outbox.inFlight -= 1
+    outbox.pausedUntilMs = monotonicMsOf(this.clock) + logLimits.updateRetryMs
+    outbox.update = undefined
+    dropRows(outbox)
   }
 
   private getOrCreateOutbox(member: LogMember): Outbox {
@@ -139,7 +169,9 @@ export class Broadcaster {
       relayTo: [],
       inFlight: 0,
       respondedAtMs: Number.NEGATIVE_INFINITY,
-      pausedUntilMs: 0
+      pausedUntilMs: 0,
+      rate: new TokenBucket(logLimits.remoteUpdatesPerSecond, logLimits.remoteUpdatesBurst),
+      isFlushScheduled: false
     }
     this.outboxes.set(member.session, outbox)
     return outbox

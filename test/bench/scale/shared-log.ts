@@ -152,7 +152,7 @@ export class SharedLog {
       this.pending.delete(pending)
       world.after(oneWayMs, undefined, () => pending.onReply(reply))
     }
-    const stream = { isRefused: false, waiting: 0, onClose: () => () => {} }
+    const stream = { region: agent.region, isRefused: false, waiting: 0, onClose: () => () => {} }
     const submitted = acting.server.submit({ command: bytes, epoch: 0 }, stream)
     counters.logPeerBytes += bytes.length
     world.after(oneWayMs, undefined, () => {

@@ -1,7 +1,9 @@
 // Goal: rows reach every agent through few messages from the sequencer, and a relay forgets agents that have left.
 // Method: a broadcaster whose list of members and whose messages the test holds.
 import { assert, describe, it } from "@effect/vitest"
-import { Clock, Effect } from "effect"
+import { Clock, Effect, FiberSet } from "effect"
+import { TestClock } from "effect/testing"
+import { logLimits } from "#core/log/limits.ts"
 import { Broadcaster } from "#core/log/sequencer/broadcaster.ts"
 import { type LogMember, LogPeerError, type LogPeers, type LogUpdate } from "#core/log/log-peers.ts"
 import { idOf, rowAfter, stateWithTopic } from "./log-builders.ts"
@@ -89,6 +91,67 @@ describe("the sequencer's broadcaster in a region with many agents", () => {
       const broadcast = yield* broadcasterAmong(9, 1)
       assert.deepEqual(broadcast()[0], [1, 3, 5, 7, 9])
       assert.deepEqual(broadcast()[0], [3, 1, 5, 7, 9])
+    })
+  )
+})
+
+describe("the sequencer's broadcaster at a high rate of entries", () => {
+  const ROW = rowAfter(stateWithTopic(), [])
+  const INTERVAL_MS = 1_000 / logLimits.remoteUpdatesPerSecond
+
+  /** The burst is already used up. `sent` lists the recipient's region and the number of rows for each update. */
+  const setUp = Effect.gen(function* () {
+    const members = ["home", "home", "east", "west"].map((region, nodeId) => ({ ...memberOf(nodeId), region }))
+    const sent: Array<string> = []
+    const sendUpdate: LogPeers["Service"]["sendUpdate"] = ({ region }, { rows }) =>
+      Effect.sync(() => void sent.push(`${region} ${rows.length}`))
+    const peers = { self: members[0], members: () => members, sendUpdate } as unknown as LogPeers["Service"]
+    const run = yield* FiberSet.makeRuntime<never, void>()
+    const broadcaster = new Broadcaster({ peers, clock: yield* Clock.Clock, run: (effect) => void run(effect) })
+    const broadcast = (isKept = false) => broadcaster.broadcast({ epoch: 1, tailSeq: 1, rows: [{ ...ROW, isKept }] })
+    for (let count = 0; count < logLimits.remoteUpdatesBurst; count++) broadcast()
+    assert.lengthOf(sent.splice(0), 3 * logLimits.remoteUpdatesBurst)
+    return { broadcaster, broadcast, sent }
+  })
+
+  it.effect("combines the rows for other regions, and does not delay those for its own region", () =>
+    Effect.gen(function* () {
+      const { broadcast, sent } = yield* setUp
+      for (let round = 0; round < 2; round++) {
+        broadcast()
+        broadcast()
+        yield* TestClock.adjust(INTERVAL_MS - 1)
+        assert.deepEqual(sent.splice(0), ["home 1", "home 1"])
+        yield* TestClock.adjust(1)
+        assert.sameMembers(sent.splice(0), ["east 2", "west 2"])
+      }
+    })
+  )
+
+  it.effect("sends rows at once to a region that waits for them, without a longer wait for later rows", () =>
+    Effect.gen(function* () {
+      const { broadcaster, broadcast, sent } = yield* setUp
+      for (let count = 0; count < 3; count++) {
+        broadcast()
+        broadcaster.expedite("east")
+        assert.deepEqual(sent.splice(0), ["home 1", "east 1"])
+      }
+      yield* TestClock.adjust(INTERVAL_MS)
+      assert.deepEqual(sent.splice(0), ["west 3"])
+      broadcast()
+      assert.deepEqual(sent, ["home 1", "east 1"])
+    })
+  )
+
+  it.effect("sends the queued rows with a row that starts an epoch, and with a heartbeat", () =>
+    Effect.gen(function* () {
+      const { broadcaster, broadcast, sent } = yield* setUp
+      broadcast()
+      broadcast(true)
+      assert.deepEqual(sent.splice(0), ["home 1", "home 1", "east 2", "west 2"])
+      broadcast()
+      broadcaster.heartbeat({ epoch: 1, tailSeq: 1 })
+      assert.deepEqual(sent, ["home 1", "home 0", "east 1", "west 1"])
     })
   )
 })

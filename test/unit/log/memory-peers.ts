@@ -6,6 +6,7 @@
  */
 import { Effect, Latch } from "effect"
 import { type LogMember, LogPeerError, type LogPeers, type SubmitStream } from "#core/log/log-peers.ts"
+import { limits } from "#core/model/limits.ts"
 import { type IncomingStream, type LogServer } from "#core/log/sequenced-log.ts"
 
 type LogServerService = LogServer["Service"]
@@ -76,7 +77,12 @@ export class MemoryPeers {
       ping: (other) => this.through(place, other, (server) => Effect.sync(server.ping)),
       delegate: (other, request) => this.through(place, other, (server) => server.perform(request)),
       sendUpdate: (other, update) =>
-        this.through(place, other, (server) => Effect.sync(() => void server.update(update)))
+        this.through(place, other, (server) => Effect.sync(() => void server.update(update))).pipe(
+          Effect.timeoutOrElse({
+            duration: limits.updateTimeoutMs,
+            orElse: () => Effect.fail(new LogPeerError({ reason: "Unreachable", member: other.name, cause: "timeout" }))
+          })
+        )
     }
     return {
       peers,
@@ -149,6 +155,7 @@ export class MemoryPeers {
     place.streams.add(end)
     from.streams.add(end)
     const incoming: IncomingStream = {
+      region: from.member.region,
       isRefused: false,
       waiting: 0,
       onClose: (listener) => {

@@ -229,6 +229,7 @@ describe("the stream of another agent", () => {
   const streamOf = () => {
     const listeners = new Set<() => void>()
     const stream: IncomingStream = {
+      region: "west",
       isRefused: false,
       waiting: 0,
       onClose: (listener) => {
