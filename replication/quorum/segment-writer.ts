@@ -40,7 +40,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { mayTry } from "#regions/health.ts"
 import { type PutOutcome, notePut, outcomeOfFailure } from "./put-health.ts"
 import { type BucketSet, type BucketState, type QuorumCounters } from "./bucket-state.ts"
-import { extraPutMs, within } from "./timeouts.ts"
+import { extraPutMs } from "./timeouts.ts"
 import { putCopy } from "./copy-put.ts"
 import { type ReportMissing } from "./missing-copies.ts"
 
@@ -203,7 +203,13 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     const { bucket, counters } = copy.state
     // The copy may outlive the caller's reference, and retries read the chunks again.
     const release = bufferPool.hold(work.chunks)
-    const put = within(bucket, work.key, "put", limits.putStuckMs, putCopy({ store: bucket.store, ...work, counters }))
+    const put = putCopy({
+      store: bucket.store,
+      key: work.key,
+      chunks: work.chunks,
+      byteLength: work.byteLength,
+      counters
+    })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
     // This is an observer and not a finalizer, because an observer is called even if the scope is already closed and
@@ -216,10 +222,17 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     if (hasWriteFailed(copy)) fiber.interruptUnsafe()
   }
   if (!hasPendingCopies(work) || work.deadline !== undefined) return
-  const deadline = Effect.sleep(timeoutMs(writer, work)).pipe(
-    Effect.andThen(Effect.sync(() => passDeadline(writer, work, clock)))
-  )
-  work.deadline = yield* Effect.forkIn(deadline, writer.scope)
+  work.deadline = yield* Effect.forkIn(watchDeadlines(writer, work, clock), writer.scope, { startImmediately: true })
+})
+
+/** Handles the deadline of the write, and later interrupts its stuck PUTs. One timer serves all copies. */
+const watchDeadlines = Effect.fnUntraced(function* (writer: Writer, work: Write, clock: Clock.Clock) {
+  const deadlineMs = timeoutMs(writer, work)
+  yield* Effect.sleep(deadlineMs)
+  passDeadline(writer, work, clock)
+  if (!hasUnfinishedPuts(work)) return
+  yield* Effect.sleep(limits.putStuckMs - deadlineMs)
+  for (const copy of work.copies) copy.fiber?.interruptUnsafe()
 })
 
 /**
@@ -242,7 +255,7 @@ const endCopy = (writer: Writer, copy: Copy, exit: Exit.Exit<void, ObjectStoreEr
     state.counters.putAcks++
     state.counters.putLateAcks++
   }
-  if (!hasPendingCopies(copy.write)) copy.write.deadline?.interruptUnsafe()
+  if (!hasPendingCopies(copy.write) && !hasUnfinishedPuts(copy.write)) copy.write.deadline?.interruptUnsafe()
 }
 
 const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void => {
@@ -394,6 +407,10 @@ const reportMissing = (writer: Writer, copy: Copy): void => {
 
 const hasPendingCopies = (work: Write): boolean =>
   work.copies.some((copy) => copy.status === "running" || copy.status === "waiting")
+
+/** A copy that has passed its deadline is no longer pending, but its PUT may still be unfinished. */
+const hasUnfinishedPuts = (work: Write): boolean =>
+  work.copies.some(({ fiber }) => fiber !== undefined && fiber.pollUnsafe() === undefined)
 
 const domainsOf = (work: Write, ...statuses: ReadonlyArray<Copy["status"]>): Set<string> =>
   new Set(work.copies.filter((copy) => statuses.includes(copy.status)).map((copy) => copy.domain))
