@@ -95,6 +95,11 @@ export const objectStoreLimits = {
    * the parent directory.
    */
   directoryLinkAttemptsMax: 5,
+  /**
+   * The size of one write to a file. The kernel clears new pages before it copies to them, and a piece of this size is
+   * still in the CPU's cache for the copy.
+   */
+  directoryWriteBytes: 256 * 1_024,
   /** The number of consecutive writes without progress (EAGAIN) after which a put fails. */
   directoryIdleWritesMax: 100,
   /** The maximum number of directories per bucket that are remembered as synced to disk. */

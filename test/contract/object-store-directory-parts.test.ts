@@ -59,6 +59,16 @@ describe("writing all bytes", () => {
     )
   }
 
+  it("writes a large body in pieces of a fixed size, across the boundaries of its chunks", async () => {
+    const { directoryWriteBytes } = objectStoreLimits
+    const chunks = [10, 2 * directoryWriteBytes - 10, 7].map((size, index) => Buffer.alloc(size, index + 1))
+    const sizes: Array<number> = []
+    const writer = partialWriter((offered) => (sizes.push(offered), offered))
+    await writeAll(3, chunks, writer.writeOnce)
+    assert.deepStrictEqual(sizes, [directoryWriteBytes, directoryWriteBytes, 7])
+    assert.isTrue(Buffer.concat(chunks).equals(writer.bytes()))
+  })
+
   it.effect("does not call at all for nothing", () =>
     Effect.gen(function* () {
       let calls = 0

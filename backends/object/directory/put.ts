@@ -7,7 +7,7 @@
  * its name, and the name is on disk before the put completes. To replace an object, the put renames the temporary file
  * over the object instead, so the name always refers to one complete body.
  *
- * Without fsync, a put makes five system calls: open, write, link, close and unlink. These calls block, and run on one
+ * Without fsync, a small put makes five system calls: open, write, link, close and unlink. These calls block, and run on one
  * of the bucket's own threads (worker.ts), because dispatching each call to libuv's threads costs three times as much
  * CPU as the call itself.
  */
@@ -81,7 +81,7 @@ export const writeAll = async (
   let bytesLeft = bytesOf(left)
   let idleWrites = 0
   while (bytesLeft > 0) {
-    const bytesWritten = await writeSome(descriptor, left, writeOnce)
+    const bytesWritten = await writeSome(descriptor, firstOf(left, objectStoreLimits.directoryWriteBytes), writeOnce)
     if (bytesWritten < 0 || bytesWritten > bytesLeft) {
       throw new DirectoryFault(
         "Unavailable",
@@ -140,6 +140,16 @@ const writeSome = async (
     if (errnoOf(error) === "EAGAIN") return 0
     throw error
   }
+}
+
+/** Returns the first bytes of the chunks, or all chunks if they are shorter. */
+const firstOf = (chunks: ReadonlyArray<Uint8Array>, bytes: number): ReadonlyArray<Uint8Array> => {
+  let left = bytes
+  for (const [index, chunk] of chunks.entries()) {
+    if (chunk.length >= left) return [...chunks.slice(0, index), chunk.subarray(0, left)]
+    left -= chunk.length
+  }
+  return chunks
 }
 
 const withoutFirst = (chunks: ReadonlyArray<Uint8Array>, bytes: number): Array<Uint8Array> => {
