@@ -23,6 +23,16 @@ interface Group {
   aliveCount: number
   /** After a loss, no thread starts until the next check, so that a thread that cannot start costs little. */
   isPaused: boolean
+  /** The busy time of the threads that have stopped. */
+  pastBusyMs: number
+  lostCount: number
+}
+
+/** The totals include threads that have stopped, so they never decrease. */
+export interface ThreadUsage {
+  readonly threadCount: number
+  readonly busyMs: number
+  readonly lostCount: number
 }
 
 export class ThreadPool {
@@ -55,6 +65,12 @@ export class ThreadPool {
     return canWait ? (started ?? best) : best
   }
 
+  usageOf(priority: WorkPriority): ThreadUsage {
+    const { threads, pastBusyMs, lostCount } = this.#groups[priority]
+    const busyMs = threads.reduce((sum, thread) => sum + thread.busyMs, pastBusyMs)
+    return { threadCount: threads.length, busyMs, lostCount }
+  }
+
   /** The owner of the pool must call this every `threadLimits.checkMs`. */
   check(): void {
     for (const group of Object.values(this.#groups)) group.isPaused = false
@@ -74,6 +90,7 @@ export class ThreadPool {
     if (this.#isClosed || group.isPaused || isFull || hasStuckThreads) return undefined
     const lose = (why: string): void => {
       group.isPaused = true
+      group.lostCount++
       onLoss(priority, why)
     }
     try {
@@ -82,6 +99,7 @@ export class ThreadPool {
         priority,
         onStop: (loss) => {
           group.threads.splice(group.threads.indexOf(thread), 1)
+          group.pastBusyMs += thread.busyMs
           if (loss !== undefined) lose(loss)
         },
         onExit: () => group.aliveCount--
@@ -96,7 +114,7 @@ export class ThreadPool {
   }
 }
 
-const makeGroup = (): Group => ({ threads: [], aliveCount: 0, isPaused: false })
+const makeGroup = (): Group => ({ threads: [], aliveCount: 0, isPaused: false, pastBusyMs: 0, lostCount: 0 })
 
 const isLessLoaded = (thread: WorkerThread, other: WorkerThread, service: string): boolean =>
   (thread.channelCount(service) - other.channelCount(service) || thread.channelCount() - other.channelCount()) < 0

@@ -59,6 +59,7 @@ export class WorkerThread {
   #nextId = 0
   #silentChecks = 0
   #idleChecks = 0
+  #busyMs = 0
 
   /** Throws if the operating system cannot create another thread. */
   constructor({ program, priority, onStop, onExit }: ThreadOptions) {
@@ -90,7 +91,8 @@ export class WorkerThread {
 
   /** The time that the thread has spent working, as opposed to waiting for events. */
   get busyMs(): number {
-    return this.#worker.performance.eventLoopUtilization().active
+    // A thread that has exited reports 0.
+    return (this.#busyMs = Math.max(this.#busyMs, this.#worker.performance.eventLoopUtilization().active))
   }
 
   /** Returns the number of open channels of one service, or of all services. */

@@ -52,7 +52,7 @@ import { ControlPlane } from "./control-plane.ts"
 import { databaseReport } from "./database-report.ts"
 import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
-import { configureBufferPool, threadsLayer } from "./threads.ts"
+import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 
 /** The parts of the process that survive a restart of the agent. */
@@ -85,7 +85,7 @@ export const runAgent = (plan: AgentPlan, process: AgentProcess): Effect.Effect<
     const tokens = yield* watchBearerTokens(plan.topology.settings)
     const credentials = yield* watchCredentials(plan.topology.security)
     process.http.tokens = credentials.httpTokens
-    configureBufferPool(plan.topology.settings)
+    yield* configureBufferPool(plan.topology.settings)
     return yield* agent({ ...plan, ...process, certificate, tokens, credentials })
   }).pipe(Effect.scoped, Effect.provide(threadsLayer(plan.topology.settings)))
 
@@ -126,6 +126,8 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     yield* observeCost(region, topology.buckets, buckets)
     yield* Telemetry.observeProcess
     yield* Telemetry.trackProcessLimits(topology.settings.memoryBytes)
+    yield* observeThreads(topology.settings)
+    yield* observeBufferPool
     yield* trackLimit("database_connections", opened.connectionUsage)
     for (const each of [options.certificate, options.tokens, options.credentials]) yield* each?.observe ?? Effect.void
     http.running({ notReady, degraded, status: (yield* ControlPlane).clusterStatus })

@@ -19,7 +19,7 @@
  * - A missing `release` is a bug, but loses no memory: the lease ends when the garbage collector finds no view of it.
  * - The pool never shrinks, because V8 neither counts shared memory nor frees it while any thread has a reference.
  */
-import { assert } from "./assert.ts"
+import { AssertionFailed } from "./assert.ts"
 import { KiB, MiB } from "./byte-units.ts"
 import { FreeExtents } from "./extents.ts"
 
@@ -41,7 +41,15 @@ interface Lease {
   readonly slab: Slab
   readonly start: number
   readonly size: number
+  /** The stack of the call of `lease`, if a watcher reports leaks. */
+  readonly origin: string | undefined
   references: number
+}
+
+/** In the test mode, a watcher learns of each bug, even if a caller catches the exception and retries. */
+export interface PoolWatcher {
+  readonly onUseAfterRelease: (error: Error) => void
+  readonly onLeak?: (origin: string | undefined) => void
 }
 
 export class BufferPool {
@@ -52,6 +60,7 @@ export class BufferPool {
    * release then fails a checksum or a parser.
    */
   isPoisoning = false
+  watcher: PoolWatcher | undefined
   readonly counters = {
     leasedBytes: 0,
     /** The number of ordinary buffers that were returned because the pool was full. */
@@ -63,6 +72,7 @@ export class BufferPool {
   readonly #leases = new WeakMap<ArrayBufferLike, Lease>()
   readonly #leaks = new FinalizationRegistry<Lease>((lease) => {
     this.counters.leaks++
+    this.watcher?.onLeak?.(lease.origin)
     this.#end(lease)
   })
 
@@ -113,10 +123,17 @@ export class BufferPool {
     return this.#leaseOf(view)?.size ?? view.buffer.byteLength
   }
 
+  /** Throws in the test mode if the view has been released. Checksums and copies call this, because all records pass them. */
+  checkNotReleased(view: Uint8Array): void {
+    if (this.isPoisoning) this.#leaseOf(view)
+  }
+
   #leaseOf({ buffer }: Uint8Array): Lease | undefined {
     const lease = this.#leases.get(buffer)
-    assert(lease?.references !== 0, "a leased buffer was used after its last release")
-    return lease
+    if (lease?.references !== 0) return lease
+    const error = new AssertionFailed("a leased buffer was used after its last release")
+    this.watcher?.onUseAfterRelease(error)
+    throw error
   }
 
   #allocate(size: number): Lease | undefined {
@@ -125,7 +142,7 @@ export class BufferPool {
       const start = slab.free.take(size)
       if (start === undefined) continue
       slab.touchedBytes = Math.max(slab.touchedBytes, start + size)
-      return { slab, start, size, references: 1 }
+      return { slab, start, size, origin: this.watcher?.onLeak && new Error().stack, references: 1 }
     }
     return undefined
   }

@@ -5,6 +5,7 @@
  * `TypedArray.set` copy one byte at a time, which is six times slower. `Buffer.fill` always calls memcpy.
  */
 import { assert } from "./assert.ts"
+import { bufferPool } from "./buffer-pool.ts"
 
 /** Below this size, the call of `fill` costs more than it saves. */
 const FILL_BYTES_MIN = 512
@@ -13,6 +14,8 @@ const FILL_BYTES_MIN = 512
 export const copyInto = (target: Buffer, at: number, source: Uint8Array): number => {
   const end = at + source.length
   assert(end <= target.length, "the target must have room for the source")
+  bufferPool.checkNotReleased(source)
+  bufferPool.checkNotReleased(target)
   if (source.length < FILL_BYTES_MIN) target.set(source, at)
   else target.fill(source, at, end)
   return end

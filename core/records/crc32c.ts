@@ -4,6 +4,7 @@
  * A native module computes it for long inputs. For short inputs the native call costs more than it saves, so they use
  * slicing-by-8 in JavaScript. If the module is missing, all inputs use the JavaScript version.
  */
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { loadNativeModule } from "./native-module.ts"
 
 interface NativeCrc {
@@ -20,8 +21,12 @@ const native = loadNativeModule<NativeCrc>("@node-rs/crc32")
  * Returns the CRC as an unsigned number. `seed` is the CRC of the preceding bytes, so crc32c(b, crc32c(a)) is the CRC
  * of a + b.
  */
-export const crc32c = (bytes: Uint8Array, seed = 0): number =>
-  native !== undefined && bytes.length >= NATIVE_BYTES_MIN ? native.crc32c(bytes, seed) : crc32cSliced(bytes, seed)
+export const crc32c = (bytes: Uint8Array, seed = 0): number => {
+  bufferPool.checkNotReleased(bytes)
+  return native !== undefined && bytes.length >= NATIVE_BYTES_MIN
+    ? native.crc32c(bytes, seed)
+    : crc32cSliced(bytes, seed)
+}
 
 /** The JavaScript implementation. It processes eight bytes per step, and then the rest one by one. */
 export const crc32cSliced = (bytes: Uint8Array, seed = 0): number => {

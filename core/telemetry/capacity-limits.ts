@@ -28,7 +28,7 @@ const MORE_MEMORY = "give the agents more memory, or add agents"
 const TABLE = {
   sequencer_thread: {
     scope: "cluster",
-    title: "the sequencer's thread",
+    title: "the sequencer's main thread",
     isAveraged: true,
     value: "one core",
     effect: "All commits slow down",
@@ -36,11 +36,19 @@ const TABLE = {
   },
   agent_thread: {
     scope: "agent",
-    title: "an agent's thread",
+    title: "an agent's main thread",
     isAveraged: true,
     value: "one core",
     effect: "The agent's requests slow down",
-    fix: "add agents with the same roles to the region, unless the agent is only the sequencer"
+    fix: "add agents with the same roles to the region, unless the agent is only the sequencer. More cores help only if worker.threads is 0"
+  },
+  worker_threads: {
+    scope: "agent",
+    title: "an agent's worker threads",
+    isAveraged: true,
+    value: "`worker.threads` cores. Threads for merging and compaction do not count",
+    effect: "The agent's requests slow down",
+    fix: "give the agents more cores (and raise worker.threads if it is set), or add agents"
   },
   memory: {
     scope: "agent",

@@ -70,6 +70,15 @@ groups:
           summary: "The event loop of agent {{ $labels.agent }} is delayed by {{ $value | humanizeDuration }}"
           description: The agent does not get enough CPU time. Add agents to the region, and remove any CPU limit.
 
+      - alert: MeridianWorkerThreadsLost
+        expr: sum by (job, region, agent) (increase(meridian_worker_threads_lost_total[30m])) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "Worker threads of agent {{ $labels.agent }} crash or hang repeatedly"
+          description: >-
+            No records are lost, but each loss disconnects some clients. The log event agent.worker_thread_lost gives the reason.
+            Check the agent's limits on CPU time and processes. The setting worker.threads=0 runs the agent without worker threads.
+
       - alert: MeridianLimitNear
         expr: max by (job, region, limit) (meridian_limit_usage_ratio) >= 0.8
         for: 15m

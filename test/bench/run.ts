@@ -96,6 +96,8 @@ async function main(): Promise<number> {
     console.error(`no benchmark ${unknown.join(", ")}\n${usage}`)
     return 2
   }
+  // The system tests set this test mode, which would distort every figure.
+  delete process.env["MERIDIAN_POISON_BUFFERS"]
   const chosen = benchmarks.filter(({ name }) => names.length === 0 || names.includes(name))
   console.log(`${cpus()[0]?.model ?? "unknown processor"}, ${availableParallelism()} cores, Node ${process.version}`)
   const noKafka = chosen.some(({ needsKafka }) => needsKafka) ? await kafkaMissing() : undefined

@@ -63,6 +63,15 @@ const cases: readonly AlertCase[] = [
     firing: { 14: [], 16: [warning("MeridianLimitNear", 'region="east",limit="agent_thread"')] }
   },
   {
+    name: "worker threads that are lost repeatedly cause a warning, and a single loss does not",
+    series: {
+      [`meridian_worker_threads_lost_total{${east},priority="foreground"}`]: "0x4 1x4 2x50",
+      [`meridian_worker_threads_lost_total{${east},priority="background"}`]: "0x14 1x45",
+      [`meridian_worker_threads_lost_total{${west},priority="foreground"}`]: "0x4 1x55"
+    },
+    firing: { 12: [], 17: [warning("MeridianWorkerThreadsLost", 'region="east",agent="e1"')], 50: [] }
+  },
+  {
     name: "a drain that was forgotten is told",
     series: agent(east, "0x800", "1x800"),
     firing: { 700: [], 730: [warning("MeridianRegionDrained", 'region="east"')] }

@@ -11,13 +11,14 @@
  * Exit code 1 when a test failed, 2 for wrong options or no test. Whatever happens, nothing that was started lives on.
  */
 import { randomInt } from "node:crypto"
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../file-times.ts"
 import { killAll } from "../peers/child-process.ts"
 import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
+import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
 import { azureStore, gcsStore } from "./cloud-stores.ts"
 import { confluentKafka, franzGo, javaConsole, kafkajs, platformatic } from "./clients.ts"
 import { agentWaits } from "./database-agents.ts"
@@ -261,6 +262,8 @@ async function main(): Promise<number> {
   }
   if (options.isCi) console.log(`${chosen.length} of ${tests.length} tests; all of them: npm run test:system`)
   else drawSeed()
+  // Agents inherit this variable. They then overwrite released buffers, and crash if they use one.
+  process.env["MERIDIAN_POISON_BUFFERS"] = "1"
   const base = mkdtempSync(join(tmpdir(), "meridian-system-"))
   const count: Count = { passed: 0, failed: 0, skipped: 0 }
   for (const [index, test] of chosen.entries()) {
@@ -304,10 +307,13 @@ async function runOne(test: SystemTest, dir: string, options: Options, count: Co
   const took = (): string => `${((performance.now() - startedAtMs) / 1000).toFixed(1)} s`
   try {
     await within(test.deadlineMs, `the test took longer than ${test.deadlineMs / 1000} s`, test.run(context))
-    count.passed++
-    console.log(`PASS ${test.name} (${took()})`)
     if (test.runsTestFiles !== true) recordTime(`test/system: ${test.name}`, performance.now() - startedAtMs)
-    await endAll(clusters, ends)
+    const passed = `PASS ${test.name} (${took()})`
+    descriptions.length = 0
+    await endAll(clusters.splice(0), ends.splice(0))
+    for (const leak of checkBufferUse(dir)) context.say(leak)
+    count.passed++
+    console.log(passed)
     if (!options.keep) rmSync(dir, { recursive: true, force: true })
   } catch (error) {
     count.failed++
@@ -337,11 +343,8 @@ async function endAll(clusters: readonly Promise<Cluster>[], ends: ReadonlyArray
 
 /** The last lines of every log of a failed test; the folder itself stays. */
 function showLogs(dir: string): void {
-  for (const name of readdirSync(dir, { recursive: true, encoding: "utf8" })) {
-    const file = join(dir, name)
-    // Not the data of Apache Kafka, which are called .log too.
-    if (!name.endsWith(".log") || /\d{20}\.log$/.test(name)) continue
-    if (!statSync(file).isFile() || statSync(file).size === 0) continue
+  for (const file of logFilesIn(dir)) {
+    if (statSync(file).size === 0) continue
     console.log(`  ${file}`)
     const lines = readFileSync(file, "utf8").trimEnd().split("\n").slice(-logLinesShown)
     for (const line of lines) console.log(`    ${line.slice(0, 300)}`)

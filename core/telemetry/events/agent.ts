@@ -14,6 +14,7 @@ export const AGENT_EVENTS = {
   "agent.worker_thread_lost": warning(
     "a worker thread crashed or hung: its connections are closed, its other work is retried, and it is replaced"
   ),
+  "agent.buffer_leaked": info("a leased buffer was never released (only MERIDIAN_POISON_BUFFERS=1 reports this bug)"),
   "agent.heap_limit_low": warning("V8's heap limit is too low for the log state that this agent's memory allows"),
   "agent.advertised_address_unspecified": warning(
     "the advertised address is a wildcard address: clients and agents on other machines cannot connect to it"

@@ -1,11 +1,12 @@
 /** Checks the reference counts of leases, and compares the allocator with a model of its pages. */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { assert, it } from "vitest"
-import { BufferPool, isShared } from "#core/model/buffer-pool.ts"
+import { assert, it, onTestFinished, vi } from "vitest"
+import { BufferPool, bufferPool, isShared } from "#core/model/buffer-pool.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { copyChunks, copyInto } from "#core/model/copy-bytes.ts"
 import { FreeExtents } from "#core/model/extents.ts"
+import { crc32c } from "#core/records/crc32c.ts"
 import { seededRandom } from "../../contract/seeded-random.ts"
 import { testSeed } from "../../random-runs.ts"
 import { until } from "../../until.ts"
@@ -31,6 +32,18 @@ it("rejects a released buffer even after its memory has been leased again, and p
   pool.lease(3)
   assert.throws(() => pool.retain(released.subarray(1)), /after its last release/)
   assert.throws(() => pool.release(released), /after its last release/)
+})
+
+it("reports a checksum or a copy of released bytes to the watcher", () => {
+  const onUseAfterRelease = vi.fn()
+  bufferPool.watcher = { onUseAfterRelease }
+  onTestFinished(() => void (bufferPool.watcher = undefined))
+  const released = bufferPool.lease(3)
+  bufferPool.release(released)
+  assert.throws(() => crc32c(released), /after its last release/)
+  assert.throws(() => copyChunks([released]), /after its last release/)
+  assert.throws(() => copyInto(released, 0, Buffer.of(1)), /after its last release/)
+  assert.lengthOf(onUseAfterRelease.mock.calls, 3)
 })
 
 it("returns ordinary buffers for small sizes and when it is full, and grows if its limit is raised", () => {

@@ -77,7 +77,13 @@ it("fails the jobs of a crashed thread, releases their buffers, and replaces the
   const { pool, run, started, check, losses } = makePool()
   await started()
   const input = leaseGate()
+  const { busyMs } = await until("the thread reports its busy time", () => {
+    const usage = pool.usageOf("foreground")
+    return usage.busyMs > 0 && usage
+  })
   const lost = await Effect.runPromise(Effect.flip(run(jobs.crash, input)))
+  assert.include(pool.usageOf("foreground"), { threadCount: 0, lostCount: 1 })
+  assert.isAtLeast(pool.usageOf("foreground").busyMs, busyMs)
   assert.equal(lost.message, "a worker thread was lost: it exited with code 7")
   assert.deepEqual(losses, ["it exited with code 7"])
   bufferPool.release(input)

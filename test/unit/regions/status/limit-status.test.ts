@@ -16,7 +16,7 @@ describe("the nearest limit", () => {
   it("has the highest usage on any agent, and comes with its fix", () => {
     const status = statusOf({ a: { ...IDLE, groups: 0.5, agent_thread: 0.3 }, b: { agent_thread: 0.874 } })
     assert.deepStrictEqual(limitTexts(status), [
-      "an agent's thread, 87 % used on b",
+      "an agent's main thread, 87 % used on b",
       `fix: ${CAPACITY_LIMITS.agent_thread.fix}`
     ])
     assert.include(status.all[1], { name: "groups", usage: 0.5, agent: null })
