@@ -73,7 +73,7 @@ export const restoreBuffers = <Value>(value: Value): Value =>
   mapBuffers(value, (view) => Buffer.from(view.buffer, view.byteOffset, view.length))
 
 /** Replaces the buffers in arrays and plain objects. It copies only the containers whose contents change. */
-const mapBuffers = <Value>(value: Value, map: (view: Uint8Array) => Uint8Array): Value => {
+export const mapBuffers = <Value>(value: Value, map: (view: Uint8Array) => Uint8Array): Value => {
   if (typeof value !== "object" || value === null) return value
   if (value instanceof Uint8Array) return map(value) as Value
   if (Array.isArray(value)) {

@@ -219,7 +219,13 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     killsWorkers: scenario.killsWorkers === true,
     schedule: [
       ...drawSchedule(random, ground, { mix: scenario.mix, count: random.whole(...scenario.faults), activeMs }),
-      ...exchangeOf(streamOf(seed, `exchange/${name}`), scenario)
+      ...exchangeOf(streamOf(seed, `exchange/${name}`), scenario),
+      // Every scenario that kills agents also loses worker threads.
+      ...drawSchedule(streamOf(seed, "plan/workers"), ground, {
+        mix: { "worker-fault": 1 },
+        count: scenario.mix.kill === undefined ? 0 : 2,
+        activeMs
+      })
     ]
   }
 }

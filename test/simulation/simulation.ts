@@ -17,6 +17,7 @@ import { Freed } from "./checkers/freed.ts"
 import { Healing } from "./checkers/healed.ts"
 import { isOfSource } from "./checkers/copied.ts"
 import { isDirect, KeptOffsets } from "./checkers/kept-offsets.ts"
+import { Leases } from "./checkers/leases.ts"
 import { Listed } from "./checkers/listed.ts"
 import { Reads } from "./checkers/reads.ts"
 import { type PartitionTruth, Truth } from "./checkers/truth.ts"
@@ -118,7 +119,7 @@ export const run = (options: RunOptions): RunResult => {
   const turnBack = changeLimits(plan.knobs)
   try {
     const simulation = new Simulation(options, plan)
-    simulation.run()
+    simulation.leases.watch(() => simulation.run())
     return simulation.result(options)
   } finally {
     turnBack()
@@ -143,6 +144,7 @@ class Simulation {
   readonly ages: Ages
   readonly healing: Healing
   readonly scrubbing: Scrubbing
+  readonly leases: Leases
   readonly listed: Listed
   readonly evacuated: Evacuated
   readonly available: Available
@@ -159,6 +161,7 @@ class Simulation {
     const { seed } = options
     this.plan = plan
     this.world = new World(options)
+    this.leases = new Leases(this.world)
     this.#random = streamOf(seed, "clients")
     this.cluster = new Cluster(this.world, {
       agentsPerRegion: plan.agentsPerRegion,

@@ -69,6 +69,7 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined) readWithoutEvacuated(simulation)
   if (world.failure === undefined) checkListedAtEnd(simulation, world.seed % LEFT_ALONE_EVERY === 0)
   if (world.failure === undefined) checkIdle(simulation)
+  if (world.failure === undefined) simulation.leases.checkAtEnd(cluster)
 }
 
 /** The buckets that were given up are switched off for good. */

@@ -15,8 +15,10 @@ import { EPOCH_MS, type World } from "../engine/world.ts"
 import { type SimNetwork } from "../network/network.ts"
 import { type SimBucket } from "../outside/bucket.ts"
 import { type SimDatabase } from "../outside/database.ts"
+import { RandomFaults } from "../outside/random-faults.ts"
 import { type BucketPlan, topologyOf } from "./bucket-plan.ts"
 import { runAgent, type RunningAgent, type ScrubPace } from "./agent.ts"
+import { type WorkerFault, workersOf } from "./workers.ts"
 
 /** A supervisor's pause before it starts an agent again. */
 const RESTART_MS = 200
@@ -48,6 +50,7 @@ export class AgentHost implements Place {
   /** Of the present process, once it serves clients. */
   running: RunningAgent | undefined = undefined
   generation = 0
+  readonly workerFaults = new RandomFaults<WorkerFault>()
   /** What its topology file says of buckets, from its next start on. */
   plan: BucketPlan
   /** Faults that hold it down: it is started again when there are none. */
@@ -103,6 +106,7 @@ export class AgentHost implements Place {
         {
           process,
           network: network.layerOf(process),
+          workers: workersOf(process, this.workerFaults),
           store: database.storeOf(process),
           buckets: buckets
             .filter((bucket) => declared.includes(bucket.truth.bucket))

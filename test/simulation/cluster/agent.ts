@@ -16,6 +16,7 @@ import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Network } from "#core/ports/network.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { Workers } from "#core/ports/workers.ts"
 import { Membership } from "#regions/membership.ts"
 import { PeerRollout } from "#regions/topology/peer-rollout.ts"
 import { RestartTurns } from "#regions/topology/restart-turns.ts"
@@ -40,6 +41,7 @@ export const PEER_PORT = 9192
 export interface AgentParts {
   readonly process: Process
   readonly network: Layer.Layer<Network | Connector>
+  readonly workers: Workers
   readonly store: MetadataStore["Service"]
   readonly buckets: ReadonlyArray<Bucket>
   readonly topology: ReturnType<typeof topologyOf>
@@ -161,6 +163,7 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
       const outside = Layer.mergeAll(
         Layer.succeed(MetadataStore, parts.store),
         Layer.succeed(Entropy, parts.process.entropy),
+        Layer.succeed(Workers, parts.workers),
         gauges.layer,
         parts.network
       )

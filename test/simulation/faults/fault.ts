@@ -2,6 +2,7 @@
  * Faults as data [pure]: what may go wrong, for how long. A schedule is a list of them; it is a function of the seed, and the
  * trace shows it.
  */
+import { type WorkerFault } from "../cluster/workers.ts"
 import { type BucketFault } from "../outside/bucket.ts"
 import { type DatabaseFault } from "../outside/database.ts"
 import { type Group } from "../network/links.ts"
@@ -16,6 +17,8 @@ export type Fault =
   | { readonly kind: "stop"; readonly agent: string }
   /** SIGSTOP, and SIGCONT at the end. */
   | { readonly kind: "freeze"; readonly agent: string }
+  /** In every agent, this share of the jobs loses its worker thread. */
+  | { readonly kind: "worker-fault"; readonly fault: WorkerFault; readonly chance: number }
   /** Nothing gets from one group to the other; `both` ways or one. Where it heals, connections may turn out to be broken. */
   | {
       readonly kind: "cut"

@@ -84,6 +84,14 @@ export const DRAWS = {
     fault: { kind: "freeze", agent: agentOf(random, ground) },
     durationMs: random.magnitude(50, 25_000)
   }),
+  "worker-fault": (random) => ({
+    fault: {
+      kind: "worker-fault",
+      fault: random.pick(["crash", "hang"] as const),
+      chance: random.magnitude(0.02, 0.5)
+    },
+    durationMs: random.magnitude(500, 15_000)
+  }),
   cut: (random, ground) => {
     const [from, to] = random.chance(0.8) ? groupsOf(random, ground) : ownClientsOf(random, ground)
     const ways = random.chance(0.6) ? "both" : "one"

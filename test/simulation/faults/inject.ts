@@ -4,6 +4,7 @@
  * Each fault ends by itself after its duration, or with all others by `healAll`; ending it twice does nothing.
  */
 import { type Cluster } from "../cluster/cluster.ts"
+import { type WorkerFault } from "../cluster/workers.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
 import { type Place } from "../engine/process.ts"
 import { type Group } from "../network/links.ts"
@@ -92,6 +93,8 @@ export class Injector {
         return this.#cluster.agentNamed(fault.agent).stop()
       case "freeze":
         return this.#cluster.agentNamed(fault.agent).freeze()
+      case "worker-fault":
+        return this.#loseWorkers(fault.fault, fault.chance)
       case "source-kill":
         return this.#others.source!.kill(fault.broker, fault.manner)
       case "source-freeze":
@@ -158,6 +161,13 @@ export class Injector {
         return this.#cluster.bucketNamed(fault.bucket).exchange(fault.by)
       case "region-dark":
         return this.#darken(fault.region)
+    }
+  }
+
+  #loseWorkers(kind: WorkerFault, chance: number): () => void {
+    const ends = this.#cluster.agents.map(({ workerFaults }) => workerFaults.add({ kind, chance }))
+    return () => {
+      for (const end of ends) end()
     }
   }
 

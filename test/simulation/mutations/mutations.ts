@@ -8,6 +8,7 @@ import { FLUSH_MUTATIONS } from "./flush-mutations.ts"
 import { LIST_MUTATIONS } from "./list-mutations.ts"
 import { LOG_START_MUTATIONS } from "./log-start-mutations.ts"
 import { MIRROR_MUTATIONS } from "./mirror-mutations.ts"
+import { BUFFER_MUTATIONS } from "./buffer-mutations.ts"
 import { type Mutation } from "./mutation.ts"
 import { OPERATOR_MUTATIONS } from "./operator-mutations.ts"
 import { MOVE_MUTATIONS } from "./tiering-mutations.ts"
@@ -140,19 +141,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "buckets",
     caughtBy: ["fenced"]
-  },
-  {
-    name: "memory-used-again-too-early",
-    doc: "a request's memory is leased again before the open segment has copied its batches",
-    edits: [
-      {
-        file: SEGMENT_BUFFER,
-        find: "    bufferPool.retain(batch.batch)\n    state.current.retained.push(batch.batch)\n",
-        replace: ""
-      }
-    ],
-    scenario: "buckets",
-    caughtBy: ["written-once", "content"]
   },
   {
     name: "out-of-range-from-memory",
@@ -425,6 +413,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["paged"]
   },
   ...SEQUENCE_MUTATIONS,
+  ...BUFFER_MUTATIONS,
   ...CLOCK_MUTATIONS,
   ...COMPACTION_MUTATIONS,
   ...GROUP_MUTATIONS,

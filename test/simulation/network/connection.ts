@@ -9,6 +9,8 @@
  * Bytes are copied when the kernel takes them, and not before: who changes them too early sends nonsense, as with a real
  * kernel.
  */
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
 import { type AcceptedTransport, type ByteSink, type Transport } from "#core/ports/network.ts"
 import { type Place, type Process } from "../engine/process.ts"
 import { type Links } from "./links.ts"
@@ -21,6 +23,7 @@ export interface Unsent {
   readonly chunks: ReadonlyArray<Uint8Array>
   readonly bytes: number
   readonly taken: () => void
+  readonly release: () => void
 }
 
 type Arrival = Buffer | "end" | "reset"
@@ -97,8 +100,8 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
       world.task(this.process, taken)
       return "more"
     }
-    const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
-    this.#unsent.push({ chunks, bytes, taken })
+    const bytes = bytesOf(chunks)
+    this.#unsent.push({ chunks, bytes, taken, release: bufferPool.hold(chunks) })
     this.#unsentBytes += bytes
     this.#send()
     if (this.#unsent.length === 0) return "more"
@@ -158,7 +161,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
   }
 
   #forget(): void {
-    this.#unsent = []
+    for (const { release } of this.#unsent.splice(0)) release()
     this.#unsentBytes = 0
     this.#arrived = []
   }
@@ -168,10 +171,11 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
   #send(): void {
     const { world } = this.process
     while (this.#unsent.length > 0 && this.#underWayBytes < WINDOW_BYTES) {
-      const { chunks, bytes, taken } = this.#unsent.shift()!
+      const { chunks, bytes, taken, release } = this.#unsent.shift()!
       this.#unsentBytes -= bytes
       this.#underWayBytes += bytes
-      this.#put(Buffer.concat(chunks, bytes))
+      this.#put(copyChunks(chunks, (length) => Buffer.allocUnsafe(length)))
+      release()
       world.task(this.process, taken)
     }
     if (this.#unsent.length > 0 || !this.#wasFull) return
@@ -259,7 +263,8 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
 
   #readIntoSink(sink: ByteSink, chunk: Buffer): void {
     for (let at = 0; at < chunk.length && this.state === "open";) {
-      const bytes = chunk.copy(sink.nextBuffer(), 0, at)
+      const target = sink.nextBuffer()
+      const bytes = copyInto(target, 0, chunk.subarray(at, at + target.length))
       at += bytes
       sink.received(bytes)
     }

@@ -2,13 +2,23 @@
  * A simulated bucket: one truth (backends/object/memory.ts), and for each process a way to it that takes its time and fails.
  *
  * A put reads its chunks only when the upload is complete: who changes them too early spoils the object. What was sent goes on
- * whatever becomes of the caller; an interrupted put is done with the bytes of that moment, or not at all. Reads may come
- * back damaged; the truth never is. Another bucket may come to answer under the name, for a while or for good.
+ * whatever becomes of the caller. An interrupted put may read its leased chunks later, and a failed or interrupted get may
+ * write to its target later. Reads may come back damaged; the truth never is. Another bucket may come to answer under the name, for a while or for good.
  */
 import { Effect, Exit } from "effect"
+import { targetOf } from "#backends/object/bytes.ts"
 import { make as makeMemoryStore } from "#backends/object/memory.ts"
+import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import {
+  type ByteRange,
+  type ObjectBody,
+  type ObjectBytes,
+  type ObjectStore,
+  ObjectStoreError
+} from "#core/ports/object-store.ts"
+import { crc32c } from "#core/records/crc32c.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { type Place, type Process } from "../engine/process.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
@@ -51,6 +61,10 @@ const PUT_MS_MAX = 60
 const GET_MS_MIN = 4
 const GET_MS_MAX = 30
 const BYTES_PER_MS = 50_000
+/** The store uses the caller's buffers for this long after the caller has stopped waiting. */
+const LINGER_MS = [1, 2_000] as const
+/** In this share of the gets, the store ignores the caller's target. */
+const OWN_BUFFER_SHARE = 0.1
 
 /** Sees what takes effect, at the moment when it does. */
 export interface BucketWatcher {
@@ -217,10 +231,9 @@ export class SimBucket implements Place {
       bucket,
       // Some are of one kind, some of the other: the bytes of puts that hang are held for a minute, or not.
       interruptFrees: this.#interruptFrees,
-      put: (key, chunks) => this.#put(process, { key, chunks, isReplacing: false }),
-      replace: (key, chunks) => this.#put(process, { key, chunks, isReplacing: true }),
-      get: (key, range) =>
-        this.#call({ process, operation: "get", key, execute: () => run(this.truth.get(key, range)) }),
+      put: (key, chunks) => Effect.suspend(() => this.#put(process, { key, chunks, isReplacing: false })),
+      replace: (key, chunks) => Effect.suspend(() => this.#put(process, { key, chunks, isReplacing: true })),
+      get: (key, range, into) => Effect.suspend(() => this.#get(process, { key, range, into })),
       head: (key) => this.#call({ process, operation: "head", key, execute: () => run(this.truth.head(key)) }),
       list: (options) =>
         this.#call({ process, operation: "list", key: options.prefix, execute: () => run(this.truth.list(options)) }),
@@ -241,16 +254,43 @@ export class SimBucket implements Place {
     return exit
   }
 
+  #get(
+    process: Process,
+    get: { readonly key: string; readonly range: ByteRange | undefined; readonly into: Buffer | undefined }
+  ): Effect.Effect<ObjectBytes, ObjectStoreError> {
+    const { key, range, into } = get
+    const execute = () => Effect.runSyncExit(this.truth.get(key, range))
+    const call = this.#call({ process, operation: "get", key, execute })
+    if (into === undefined || this.#random.chance(OWN_BUFFER_SHARE)) return call
+    const intoTarget = Effect.map(call, (read) => {
+      const bytes = targetOf(into, read.bytes.length)
+      copyInto(bytes, 0, read.bytes)
+      return { ...read, bytes }
+    })
+    return holding([into], intoTarget, (exit, release) => {
+      if (Exit.isSuccess(exit)) return release()
+      this.#linger(() => {
+        into.fill(0)
+        release()
+      })
+    })
+  }
+
+  #linger(then: () => void): void {
+    this.#world.after(this.#random.magnitude(...LINGER_MS), undefined, then)
+  }
+
   #put(
     process: Process,
-    put: { readonly key: string; readonly chunks: ReadonlyArray<Uint8Array>; readonly isReplacing: boolean }
+    put: { readonly key: string; readonly chunks: ObjectBody; readonly isReplacing: boolean }
   ): Effect.Effect<void, ObjectStoreError> {
     const { key, chunks, isReplacing } = put
-    const upload: { body: Buffer | undefined; isLost: boolean } = { body: undefined, isLost: false }
-    const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
+    const upload: { chunks: ReadonlyArray<Uint8Array>; isLost: boolean } = { chunks, isLost: false }
     const execute = (): Exit.Exit<void, ObjectStoreError> => {
       if (upload.isLost) return Exit.void
-      const body = upload.body ?? Buffer.concat(chunks, bytes)
+      const body = copyChunks(upload.chunks)
+      if (chunks.crc32c !== undefined && chunks.crc32c !== crc32c(body))
+        this.#world.fail("contract", `${process.name} puts an object that does not have the stated CRC`, { key })
       const replaced = isReplacing ? this.stored(key) : undefined
       const exit = Effect.runSyncExit(isReplacing ? this.truth.replace(key, [body]) : this.truth.put(key, [body]))
       const outcome = Exit.isSuccess(exit) ? "stored" : "existed"
@@ -259,12 +299,17 @@ export class SimBucket implements Place {
       this.watcher.put({ name: this.name, key, body, outcome, replaced, writer: process })
       return exit
     }
-    return Effect.onInterrupt(this.#call({ process, operation: "put", key, execute, bytes }), () =>
-      Effect.sync(() => {
-        if (this.#random.chance(0.5)) upload.isLost = true
-        else upload.body = Buffer.concat(chunks, bytes)
+    const call = this.#call({ process, operation: "put", key, execute, bytes: bytesOf(chunks) })
+    return holding(chunks, call, (exit, release) => {
+      if (!Exit.hasInterrupts(exit)) return release()
+      upload.isLost = this.#random.chance(0.5)
+      // From now on, the caller may modify its ordinary buffers.
+      upload.chunks = chunks.map((chunk) => (isShared(chunk) ? chunk : copyChunks([chunk])))
+      this.#linger(() => {
+        upload.chunks = [copyChunks(upload.chunks)]
+        release()
       })
-    )
+    })
   }
 
   #call<A>(request: {
@@ -345,6 +390,18 @@ export class SimBucket implements Place {
     return Exit.fail(new ObjectStoreError({ reason, outcome, operation, bucket, key, cause: "simulated" }))
   }
 }
+
+/** Retains the buffers when the call starts. After the call has ended, `onExit` decides when to release them. */
+const holding = <A>(
+  buffers: ReadonlyArray<Uint8Array>,
+  call: Effect.Effect<A, ObjectStoreError>,
+  onExit: (exit: Exit.Exit<A, ObjectStoreError>, release: () => void) => void
+): Effect.Effect<A, ObjectStoreError> =>
+  Effect.acquireUseRelease(
+    Effect.sync(() => bufferPool.hold(buffers)),
+    () => call,
+    (release, exit) => Effect.sync(() => onExit(exit, release))
+  )
 
 const AWAY = { refuse: "refused", hang: "hang-before" } as const
 

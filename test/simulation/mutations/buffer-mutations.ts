@@ -1,0 +1,32 @@
+/** Mutations of the code that leases buffers or runs jobs on worker threads. */
+import { type Mutation } from "./mutation.ts"
+
+export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
+  {
+    name: "memory-used-again-too-early",
+    doc: "a request's memory is leased again before the open segment has copied its batches",
+    edits: [
+      {
+        file: "core/produce/segment-buffer.ts",
+        find: "    bufferPool.retain(batch.batch)\n    state.current.retained.push(batch.batch)\n",
+        replace: ""
+      }
+    ],
+    scenario: "buckets",
+    caughtBy: ["leases"]
+  },
+  {
+    name: "response-released-too-early",
+    doc: "a fetch releases its records before its response has been written",
+    edits: [{ file: "core/fetch/fetch-plan.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
+    scenario: "calm",
+    caughtBy: ["leases"]
+  },
+  {
+    name: "block-never-released",
+    doc: "the cache does not release the blocks that it evicts",
+    edits: [{ file: "core/fetch/block-cache.ts", find: "    bufferPool.release(held.block.bytes)\n", replace: "" }],
+    scenario: "calm",
+    caughtBy: ["leases"]
+  }
+]
