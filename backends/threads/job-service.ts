@@ -12,7 +12,7 @@ export interface JobRequest {
 }
 
 /** The thread sends one result for the request, and one for each step. */
-export type JobResult = { readonly output: unknown } | { readonly defect: string }
+export type JobResult = { readonly output: unknown; readonly busyMs: number } | { readonly defect: string }
 
 export const makeJobService =
   (jobs: ReadonlyArray<AnyJob>): ThreadService<JobRequest, unknown, JobResult> =>
@@ -29,7 +29,8 @@ export const makeJobService =
 /** A defect in a job fails only that job, because the thread also serves other clients. */
 const attempt = (compute: () => unknown): JobResult => {
   try {
-    return { output: compute() }
+    const startedMs = performance.now()
+    return { output: compute(), busyMs: performance.now() - startedMs }
   } catch (error) {
     return { defect: error instanceof Error ? (error.stack ?? error.message) : String(error) }
   }

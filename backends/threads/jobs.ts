@@ -14,12 +14,12 @@ export const makeWorkers = (pool: ThreadPool): Workers => {
     pool.pick(JOB_SERVICE, priority, { canWait: priority === "background" })
 
   return {
-    run: <Input, Output>(job: Job<Input, Output>, input: Input) =>
+    run: <Input, Output>(job: Job<Input, Output>, input: Input, onBusy?: (ms: number) => void) =>
       Effect.withFiber<Output, WorkerLost>((fiber) => {
         const isPortable = job.targetsOf?.(input).every(isShared) ?? true
         const thread = isPortable ? pick(fiber.getRef(WorkPriority)) : undefined
         if (thread === undefined) return inlineWorkers.run(job, input)
-        return new JobChannel(thread, { name: job.name, input }).first as Effect.Effect<Output, WorkerLost>
+        return new JobChannel(thread, { name: job.name, input }, onBusy).first as Effect.Effect<Output, WorkerLost>
       }),
     start: Effect.fnUntraced(function* <Setup, Input, Output>(job: StatefulJob<Setup, Input, Output>, setup: Setup) {
       const priority = yield* WorkPriority
@@ -48,9 +48,11 @@ class JobChannel {
   readonly first: Effect.Effect<unknown, WorkerLost>
   readonly #channel: Channel<unknown>
   readonly #calls: Array<Call> = []
+  readonly #onBusy: ((ms: number) => void) | undefined
   #lost: WorkerLost | undefined
 
-  constructor(thread: WorkerThread, body: JobRequest) {
+  constructor(thread: WorkerThread, body: JobRequest, onBusy?: (ms: number) => void) {
+    this.#onBusy = onBusy
     this.#channel = thread.open<unknown, JobResult>(
       { service: JOB_SERVICE, body },
       { onMessage: (result) => this.#complete(result), onEnd: (loss) => this.#failAll(loss) }
@@ -75,6 +77,7 @@ class JobChannel {
   #complete(message: JobResult): void {
     const { result, release } = this.#calls.shift()!
     release()
+    if ("output" in message) this.#onBusy?.(message.busyMs)
     Deferred.doneUnsafe(
       result,
       "output" in message ? Effect.succeed(message.output) : Effect.die(new Error(message.defect))

@@ -6,10 +6,11 @@ import { EXCHANGE_SERVICE, makeExchangeService } from "#backends/object/http/exc
 import { JOB_SERVICE, makeJobService } from "#backends/threads/job-service.ts"
 import { serveThread } from "#backends/threads/serve.ts"
 import type { AnyJob } from "#core/model/job.ts"
+import { validateBatches } from "#core/produce/validation-job.ts"
 import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
 import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
-const JOBS: ReadonlyArray<AnyJob> = [copyRunsJob, cleanerJob, digestJob]
+const JOBS: ReadonlyArray<AnyJob> = [validateBatches, copyRunsJob, cleanerJob, digestJob]
 
 serveThread({
   [CONNECTION_SERVICE]: makeConnectionService(),

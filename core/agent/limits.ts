@@ -5,16 +5,6 @@ export const agentLimits = {
   /** How long a request waits for a new cluster to raise its format level, and how often it checks. */
   formatLevelWaitMs: 12_000,
   formatLevelCheckMs: 50,
-  /**
-   * The maximum total uncompressed size of one request's batches. They are validated in one turn of the event loop, at
-   * about 10 ms per 10 MiB.
-   */
-  requestBytesUncompressedMax: 512 * MiB,
-  /**
-   * The maximum number of bytes of one request that are recompressed for topics that set their own codec. Recompressing
-   * this amount takes at most a quarter of a second. The remaining batches keep the producer's codec.
-   */
-  requestBytesRecompressedMax: 8 * MiB,
   /** The number of running or queued requests at which a connection's socket is paused. */
   requestsInFlightPerConnection: 64,
   /** The longest that a fetch waits, even if the client requests more. */

@@ -2,8 +2,8 @@
  * Applies the quotas in the log to the requests of this agent.
  *
  * The quotas measure bytes of produce requests, bytes of fetch responses, and the time from the start of a request
- * until it first waits. A response that exceeds a quota is still sent, because its bytes have already been read. The
- * client is throttled afterwards.
+ * until it first waits, plus the time that worker threads spend on it. A response that exceeds a quota is still sent,
+ * because its bytes have already been read. The client is throttled afterwards.
  */
 import { type Clock, Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
@@ -68,6 +68,7 @@ class Counted implements CountedRequest {
    */
   readonly #startedMs: number | undefined
   #workedMs: number | undefined
+  #threadMs = 0
 
   constructor(
     quotas: ClientQuotas,
@@ -84,6 +85,10 @@ class Counted implements CountedRequest {
     if (this.#startedMs !== undefined) this.#workedMs ??= this.#nowMs() - this.#startedMs
   }
 
+  readonly countWork = (ms: number): void => {
+    this.#threadMs += ms
+  }
+
   complete(responseBytes: number): number {
     const { api, requestBytes, client } = this.#request
     const nowMs = this.#nowMs()
@@ -95,6 +100,6 @@ class Counted implements CountedRequest {
           : 0
     if (this.#startedMs === undefined) return ofBytes
     this.#workedMs ??= nowMs - this.#startedMs
-    return Math.max(ofBytes, this.#quotas.use("request", client, this.#workedMs, nowMs))
+    return Math.max(ofBytes, this.#quotas.use("request", client, this.#workedMs + this.#threadMs, nowMs))
   }
 }

@@ -26,7 +26,7 @@ interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "
   readonly brokerName?: string
 }
 
-interface TopicSettings {
+export interface TopicSettings {
   readonly maxMessageBytes: number
   readonly isCompacted: boolean
   /** Whether old records are deleted, by age and size. */

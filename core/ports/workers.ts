@@ -18,7 +18,12 @@ import type { Job, StatefulJob } from "#core/model/job.ts"
 export class WorkerLost extends Schema.TaggedError<WorkerLost>()("WorkerLost", { message: Schema.String }) {}
 
 export interface Workers {
-  readonly run: <Input, Output>(job: Job<Input, Output>, input: Input) => Effect.Effect<Output, WorkerLost>
+  /** If the job runs on another thread, `onBusy` receives the time that it took there. */
+  readonly run: <Input, Output>(
+    job: Job<Input, Output>,
+    input: Input,
+    onBusy?: (ms: number) => void
+  ) => Effect.Effect<Output, WorkerLost>
   /** Starts a stateful job, which ends with the scope. Returns the function that runs one step. */
   readonly start: <Setup, Input, Output>(
     job: StatefulJob<Setup, Input, Output>,

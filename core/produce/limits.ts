@@ -1,5 +1,24 @@
 /** Limits for the produce path. */
+import { KiB, MiB } from "#core/model/byte-units.ts"
+
 export const produceLimits = {
+  /** The maximum total uncompressed size of one request's batches. Validating this amount takes about a second. */
+  requestBytesUncompressedMax: 512 * MiB,
+  /**
+   * The maximum number of bytes of one request that are recompressed for topics that set their own codec. Recompressing
+   * this amount takes at most a quarter of a second. The remaining batches keep the producer's codec.
+   */
+  requestBytesRecompressedMax: 8 * MiB,
+  /**
+   * The work of validation is measured in bytes of uncompressed batches, of which 1 MiB takes about 0.4 ms. A byte of a
+   * compressed batch counts this many times.
+   */
+  compressedWorkFactor: 16,
+  /** A batch or a request with less work than this is validated faster than it is sent to a thread. */
+  offloadedBatchWorkMin: 16 * KiB,
+  offloadedRequestWorkMin: 1 * MiB,
+  /** A request is split into jobs of about this much work, so that several threads can share it. */
+  validationJobWork: 8 * MiB,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
   /** How long after a response a segment may wait for the producers' next requests (group-flush.ts). */

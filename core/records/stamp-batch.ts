@@ -6,6 +6,8 @@
  */
 import { assertCount } from "#core/model/assert.ts"
 import * as batchHeader from "./batch-header.ts"
+import { combineCrc32c } from "./crc32c-combine.ts"
+import { crc32c } from "./crc32c.ts"
 
 interface BatchStamp {
   readonly baseOffset: number
@@ -22,8 +24,8 @@ export const stampBatch = (bytes: Buffer, at: number, stamp: BatchStamp): void =
 }
 
 /**
- * Sets the timestamp type and maxTimestamp, and updates the CRC if they changed. The caller must check the old CRC
- * first, or the new CRC would hide corruption.
+ * Sets the timestamp type and maxTimestamp. The new CRC is derived from the old one without reading the records, so a
+ * corrupt batch stays recognizable.
  */
 export const setTimestamps = (
   bytes: Buffer,
@@ -35,7 +37,12 @@ export const setTimestamps = (
   const bit = timestampType === "append" ? batchHeader.LOG_APPEND_TIME_BIT : 0
   const after = (before & ~batchHeader.LOG_APPEND_TIME_BIT) | bit
   if (after === before && batchHeader.maxTimestamp(bytes, at) === maxTimestampMs) return
+  const changed = bytes.subarray(at + batchHeader.AT_ATTRIBUTES, at + batchHeader.AT_PRODUCER_ID)
+  const crcBefore = crc32c(changed)
   bytes.writeInt16BE(after, at + batchHeader.AT_ATTRIBUTES)
   batchHeader.writeInt64(bytes, maxTimestampMs, at + batchHeader.AT_MAX_TIMESTAMP)
-  batchHeader.writeCrc(bytes, at)
+  // A CRC is linear, so the difference between the two headers carries over to the whole batch.
+  const restBytes = batchHeader.batchBytes(bytes, at) - batchHeader.AT_PRODUCER_ID
+  const crc = combineCrc32c(crcBefore ^ crc32c(changed), batchHeader.crc(bytes, at), restBytes)
+  bytes.writeUInt32BE(crc, at + batchHeader.AT_CRC)
 }

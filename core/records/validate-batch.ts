@@ -2,9 +2,9 @@
  * Validates a produced batch in the same order as Kafka, and with its error codes [pure].
  * test/goldens/records/broker-verdicts.json has the responses of a real broker.
  *
- * An accepted batch keeps the client's own bytes, except in the cases where Kafka rewrites them too. A wrong
- * maxTimestamp or timestamp type is corrected in place, and a topic with its own compression.type gets a recompressed
- * copy. Records beyond `recompressedBytesMax` keep their codec, which consumers can read too.
+ * An accepted batch keeps the client's own bytes, except in the cases where Kafka rewrites them too. A topic with its
+ * own compression.type gets a recompressed copy. Records beyond `recompressedBytesMax` keep their codec, which
+ * consumers can read too. The caller must correct a wrong maxTimestamp or timestamp type (`setTimestamps`).
  *
  * These checks are stricter than Kafka's, because stored batches must stay readable and countable:
  * - Offset deltas must be 0, 1, 2 … Kafka accepts any deltas in an uncompressed batch, and returns
@@ -25,7 +25,6 @@ import { compress } from "./compression.ts"
 import { recordLimits } from "./limits.ts"
 import { RecordCursor } from "./record-cursor.ts"
 import { RecordError } from "./record-error.ts"
-import { setTimestamps } from "./stamp-batch.ts"
 
 export interface BatchRules {
   /** The version of the Produce request. */
@@ -53,7 +52,7 @@ export interface BatchRules {
   readonly recompressedBytesMax: number
 }
 
-interface BatchAccepted {
+export interface BatchAccepted {
   readonly ok: true
   readonly offsetCount: number
   /** -1 if no record has a timestamp. In a LogAppendTime topic, the commit time replaces it. */
@@ -95,7 +94,7 @@ const BYTES_UP_TO_MAGIC = 17
 const NO_TIMESTAMP = -1
 const TIMESTAMP_REFUSED = "one or more records have an invalid timestamp"
 
-/** Validates a partition's records. It modifies `records` in place only if it accepts them. No input makes it throw. */
+/** Validates a partition's records. It never modifies them, and no input makes it throw. */
 export const validateProduced = (records: Buffer | null, rules: BatchRules): BatchCheck => {
   if (records === null || records.length === 0) return refused(errorCodes.INVALID_RECORD, "there is no record batch")
   try {
@@ -252,7 +251,6 @@ const checkRecords = (batch: Buffer, rules: BatchRules): BatchCheck => {
       ? refused(errorCodes.INVALID_TIMESTAMP, TIMESTAMP_REFUSED, errors)
       : refused(errorCodes.INVALID_RECORD, `${errorCount} records are refused: ${errors[0]!.message}`, errors)
   }
-  if (rules.timestampType === "create") setTimestamps(batch, 0, "create", maxTimestampMs)
   return accepted(batch, maxTimestampMs, rules)
 }
 

@@ -77,8 +77,10 @@ export interface Quotas {
 
 /** A request that counts against quotas. */
 export interface CountedRequest {
-  /** Called when the request first waits or completes. Only the time up to this call counts as processing time. */
+  /** Called when the request first waits or completes. The time up to this call counts as processing time. */
   readonly onWaiting: () => void
+  /** Adds processing time on another thread. */
+  readonly countWork: (ms: number) => void
   /** Records the response, and returns the throttle time. 0 means that the client is not throttled. */
   readonly complete: (responseBytes: number) => number
 }
@@ -117,10 +119,12 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
     const { apiKey, apiVersion, clientId } = header
     const { api, handle } = served.get(apiKey)!
     const { listener, peer, principal } = connection
-    const context: RequestContext = { apiVersion, clientId, listener, peer, principal, ...handles }
     const startedMs = monotonicMsOf(clock)
     // Requests before authentication are not counted, so that they cannot use up the quota of another client.
-    const counted = handles.login?.isPending === true ? undefined : quotas?.begin(api, context, frame.length)
+    const counted =
+      handles.login?.isPending === true ? undefined : quotas?.begin(api, { principal, clientId }, frame.length)
+    const countWork = counted?.countWork
+    const context: RequestContext = { apiVersion, clientId, listener, peer, principal, countWork, ...handles }
     if (counted !== undefined) handles.onWaiting = counted.onWaiting
     return Effect.map(handle(body as never, context), (reply): ResponseFrame | Hangup => {
       counters.requests++

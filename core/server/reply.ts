@@ -10,6 +10,8 @@ export interface RequestContext extends RequestHandles {
   readonly peer: string
   /** The client's authenticated principal when the request arrived (core/security/principal.ts). */
   readonly principal: string
+  /** Counts time that worker threads spent on the request against its quota. It is undefined if there are no quotas. */
+  readonly countWork?: ((ms: number) => void) | undefined
 }
 
 export type Reply<Body> =

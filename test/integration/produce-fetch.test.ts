@@ -8,7 +8,7 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { buildBatch } from "../build-batch.ts"
 import { CODEC_GZIP } from "#core/records/codec-id.ts"
@@ -387,7 +387,7 @@ describe("produce checks", () => {
             })
           )
           const codes = answer.responses[0]!.partitionResponses.map(({ errorCode }) => errorCode)
-          const kept = Math.floor(agentLimits.requestBytesUncompressedMax / (60 * 1024 * 1024))
+          const kept = Math.floor(produceLimits.requestBytesUncompressedMax / (60 * 1024 * 1024))
           assert.deepStrictEqual(
             codes,
             codes.map((_unused, index) => (index < kept ? errorCodes.NONE : errorCodes.MESSAGE_TOO_LARGE))

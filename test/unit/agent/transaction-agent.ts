@@ -54,6 +54,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
     log,
     coordinator,
     buffer,
+    clock: yield* Clock.Clock,
     settings: { ...defaultSettings, ...options.settings },
     refusals: new RefusalLog(yield* Clock.Clock),
     producerAdmission: new ProducerAdmission(state, () => 0),

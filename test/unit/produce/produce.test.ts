@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Clock, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { TopicTraffic } from "#core/agent/topic-traffic.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
@@ -13,7 +13,7 @@ import { produce } from "#core/agent/handlers/00-produce.ts"
 import { ProducerAdmission } from "#core/produce/producer-admission.ts"
 import { type ProducedBatch } from "#core/produce/lost-batches.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { produceLimits } from "#core/produce/limits.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -38,6 +38,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
     const services = {
       log: { state, databaseMs: () => databaseMs },
       cluster: { selfNodeId: 1, isAdvertised: () => isAdvertised },
+      clock: yield* Clock.Clock,
       metrics: { counters: {} },
       producerAdmission: new ProducerAdmission(state, () => 0),
       traffic: new TopicTraffic(1, () => true),
@@ -55,7 +56,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
       takeBudget: () => () => {},
       order: { isFirst: true, leave: () => {} }
     } as unknown as RequestContext
-    const partitionData = batches.map((records, index) => ({ index, records }))
+    const partitionData = batches.map((records, index) => ({ index, records: records.subarray() }))
     const request = { acks: -1, topicData: [{ name: "small", topicId: UUID_ZERO, partitionData }] }
     const answer = yield* produce.make(services)(request as never, context)
     const { responses } = answer as ResponseInput<typeof Produce>
@@ -85,7 +86,7 @@ describe("a topic with a compression of its own", () => {
       const { codecs, errors } = yield* send(batches)
       assert.isTrue(errors.every((errorCode) => errorCode === errorCodes.NONE))
       const compressed = codecs.filter((each) => each === CODEC_ZSTD).length
-      assert.strictEqual(compressed, Math.floor(agentLimits.requestBytesRecompressedMax / 1_000_100))
+      assert.strictEqual(compressed, Math.floor(produceLimits.requestBytesRecompressedMax / 1_000_100))
       assert.deepEqual(codecs.slice(-2), [CODEC_NONE, CODEC_GZIP])
     })
   )
@@ -96,7 +97,7 @@ describe("a topic with a compression of its own", () => {
       const batch = buildBatch({ records: [{ key: null, value: randomBytes(configLimits.batchBytesMax - 80) }] })
       assert.isAtMost(batch.length, configLimits.batchBytesMax)
       const { errors } = yield* send(Array.from({ length: 12 }, () => batch))
-      const refused = Math.floor(agentLimits.requestBytesRecompressedMax / (batch.length - BATCH_HEADER_BYTES))
+      const refused = Math.floor(produceLimits.requestBytesRecompressedMax / (batch.length - BATCH_HEADER_BYTES))
       assert.deepEqual(
         errors,
         errors.map((_, index) => (index < refused ? errorCodes.MESSAGE_TOO_LARGE : errorCodes.NONE))
@@ -123,7 +124,7 @@ describe("batches that are longer than their topic takes", () => {
   it.effect("leave their share to the other partitions of the request", () =>
     Effect.gen(function* () {
       const long = buildBatch({ records: [{ key: null, value: Buffer.alloc(configLimits.batchBytesMax) }] })
-      const count = agentLimits.requestBytesUncompressedMax / limits.batchBytesUncompressedMax
+      const count = produceLimits.requestBytesUncompressedMax / limits.batchBytesUncompressedMax
       const compressed = buildBatch({ codec: CODEC_ZSTD, records: [{ key: null, value: Buffer.alloc(1_000) }] })
       const { errors } = yield* send([...Array.from({ length: count }, () => long), compressed])
       assert.deepEqual(errors, [...Array.from({ length: count }, () => errorCodes.MESSAGE_TOO_LARGE), errorCodes.NONE])

@@ -5,6 +5,7 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
+import { setTimestamps } from "#core/records/stamp-batch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -82,9 +83,12 @@ describe("results of a real broker", () => {
       const result = validateProduced(records, rulesOf(batchResult))
       assert.strictEqual(result.ok ? 0 : result.errorCode, expected, result.ok ? "accepted" : result.message)
       if (other !== undefined) assert.notStrictEqual(batchResult.errorCode, expected, "no longer a difference")
-      if (result.ok) assertStoredAsBroker(result.batch, batchResult)
-      else {
-        assert.deepEqual(records, before, "refused bytes stay as they were")
+      assert.deepEqual(records, before, "validation does not modify its input")
+      if (result.ok) {
+        if (rulesOf(batchResult).timestampType === "create")
+          setTimestamps(result.batch, 0, "create", result.maxTimestampMs)
+        assertStoredAsBroker(result.batch, batchResult)
+      } else {
         assert.notStrictEqual(result.message, "")
         if (other === undefined && batchResult.recordErrors !== null) {
           const indexes = (errors: ReadonlyArray<{ readonly batchIndex: number }>) => errors.map((e) => e.batchIndex)

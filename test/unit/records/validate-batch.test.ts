@@ -186,9 +186,8 @@ describe("produced batches that are accepted", () => {
       batchHeader.writeInt64(batch, 5, batchHeader.AT_MAX_TIMESTAMP)
       batchHeader.writeCrc(batch, 0)
       const result = validateProduced(batch, rules)
-      assert.isTrue(result.ok)
-      assert.strictEqual(batchHeader.maxTimestamp(batch, 0), 1_700_000_000_005)
-      assert.strictEqual(batchHeader.computeCrc(batch, 0), batchHeader.crc(batch, 0))
+      assert.strictEqual(result.ok && result.maxTimestampMs, 1_700_000_000_005)
+      assert.strictEqual(batchHeader.maxTimestamp(batch, 0), 5, "validation does not modify its input")
     }
   })
 

@@ -54,7 +54,7 @@ describe("an answer that was encoded before", () => {
         served: [{ api: Metadata, overlaps: false, handle: () => Effect.succeed(new EncodedReply(kept)) }],
         counters: {} as RequestCounters,
         clock: yield* Clock.Clock,
-        quotas: { begin: () => ({ onWaiting: () => {}, complete: () => THROTTLE_MS }) }
+        quotas: { begin: () => ({ onWaiting: () => {}, countWork: () => {}, complete: () => THROTTLE_MS }) }
       })
       const request = encodeRequest({
         api: Metadata,

@@ -1,0 +1,222 @@
+/**
+ * Validating on worker threads changes neither the order of batches nor their verdicts. The tests run the Produce
+ * handler with a `Workers` port whose jobs complete or fail when the test says so.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Clock, Deferred, Effect, Fiber } from "effect"
+import { onTestFinished } from "vitest"
+import { type AgentServices } from "#core/agent/handler.ts"
+import { produce } from "#core/agent/handlers/00-produce.ts"
+import { TopicTraffic } from "#core/agent/topic-traffic.ts"
+import { KiB, MiB } from "#core/model/byte-units.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { inlineWorkers, WorkerLost, Workers } from "#core/ports/workers.ts"
+import { produceLimits } from "#core/produce/limits.ts"
+import { ProducerAdmission } from "#core/produce/producer-admission.ts"
+import { type Produce } from "#core/protocol/api/00-produce.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type ResponseInput } from "#core/protocol/schema.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { CODEC_GZIP, CODEC_NONE, CODEC_ZSTD } from "#core/records/codec-id.ts"
+import { crc32c } from "#core/records/crc32c.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { ProduceOrder } from "#core/server/produce-order.ts"
+import { type RequestContext } from "#core/server/reply.ts"
+import { buildBatch } from "../../build-batch.ts"
+import { createTopicOf, NOW_MS, settle, stateWithTopic } from "../log/log-builders.ts"
+
+const { NONE, MESSAGE_TOO_LARGE } = errorCodes
+
+const batchOf = (valueBytes: number, codec = CODEC_GZIP): Buffer =>
+  buildBatch({ codec, records: [{ key: null, value: Buffer.alloc(valueBytes), timestampMs: NOW_MS }] })
+
+/** By default, every batch becomes a job of its own. */
+const changeLimits = (change: Partial<Record<keyof typeof produceLimits, number>> = {}): void => {
+  const before = { ...produceLimits }
+  Object.assign(produceLimits, { offloadedBatchWorkMin: 1, offloadedRequestWorkMin: 1, validationJobWork: 1 }, change)
+  onTestFinished(() => void Object.assign(produceLimits, before))
+}
+
+const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []) {
+  const state = stateWithTopic()
+  settle(state, [{ ...createTopicOf("events", 2, 8), configs }])
+  const agent = { isAdvertised: true, threadMs: 0 }
+  const appended: Array<SegmentBatch> = []
+  const services = {
+    log: { state, databaseMs: () => NOW_MS },
+    clock: yield* Clock.Clock,
+    cluster: { selfNodeId: 1, isAdvertised: () => agent.isAdvertised },
+    metrics: { counters: {} },
+    producerAdmission: new ProducerAdmission(state, () => 0),
+    traffic: new TopicTraffic(1, () => true),
+    buffer: {
+      append: (batches: ReadonlyArray<SegmentBatch>, onResolved: (outcomes: unknown) => void) => {
+        appended.push(...batches)
+        onResolved(batches.map(() => ({ result: "accepted", baseOffset: 0, appendTimeMs: -1 })))
+      },
+      refuse: () => {}
+    }
+  } as unknown as AgentServices
+  const jobs: Array<Deferred.Deferred<void, WorkerLost>> = []
+  const workers: Workers = {
+    ...inlineWorkers,
+    run: Effect.fnUntraced(function* (job, input, onBusy) {
+      const output = job.run(input)
+      jobs.push(yield* Deferred.make<void, WorkerLost>())
+      yield* Deferred.await(jobs.at(-1)!)
+      onBusy?.(1)
+      return output
+    })
+  }
+  let order: ProduceOrder | undefined
+  /** Starts a request with one batch for each partition, and returns its error codes or its reason to hang up. */
+  const send = (batches: ReadonlyArray<Buffer>, acks = -1) => {
+    order = new ProduceOrder(order)
+    const countWork = (ms: number) => (agent.threadMs += ms)
+    const context = { apiVersion: 9, order, countWork, park: () => {}, takeBudget: () => () => {} }
+    const partitionData = batches.map((records, index) => ({ index, records }))
+    const request = { acks, transactionalId: null, topicData: [{ name: "events", topicId: UUID_ZERO, partitionData }] }
+    return produce
+      .make(services)(request, context as unknown as RequestContext)
+      .pipe(
+        Effect.map(
+          (reply) =>
+            (reply as ResponseInput<typeof Produce>).responses?.[0]!.partitionResponses.map(
+              ({ errorCode }) => errorCode
+            ) ?? reply
+        ),
+        Effect.provideService(Workers, workers),
+        Effect.forkChild({ startImmediately: true })
+      )
+  }
+  const complete = (index: number) => Effect.andThen(Deferred.succeed(jobs[index]!, undefined), Effect.yieldNow)
+  const lose = (index: number) =>
+    Effect.andThen(Deferred.fail(jobs[index]!, new WorkerLost({ message: "it crashed" })), Effect.yieldNow)
+  const finish = <A>(fiber: Fiber.Fiber<A>) =>
+    Effect.andThen(Effect.forEach([...jobs.keys()], complete), Fiber.join(fiber))
+  return { state, agent, appended, jobs, send, complete, lose, finish }
+})
+
+describe("a produce request", () => {
+  it.effect("uses no thread if it is light or has acks=0, and several threads if it is large", () =>
+    Effect.gen(function* () {
+      const { send, jobs, appended } = yield* setUp()
+      const large = Array.from({ length: 8 }, () => batchOf(MiB - KiB, CODEC_NONE))
+      yield* send([batchOf(KiB), batchOf(64 * KiB, CODEC_NONE)])
+      yield* send(large, 0)
+      assert.deepStrictEqual([jobs.length, appended.length], [0, 10])
+      changeLimits({ ...produceLimits, validationJobWork: 3 * MiB })
+      yield* send(large)
+      assert.strictEqual(jobs.length, 2)
+    })
+  )
+
+  it.effect("is validated while earlier requests are, but its batches are appended after theirs", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, jobs, complete, appended, agent } = yield* setUp()
+      const batches = [batchOf(1), batchOf(2), batchOf(3)]
+      yield* send(batches.slice(0, 2))
+      yield* send(batches.slice(2))
+      assert.strictEqual(jobs.length, 3)
+      yield* complete(2)
+      yield* complete(1)
+      assert.isEmpty(appended)
+      yield* complete(0)
+      assert.deepStrictEqual(
+        appended.map(({ batch }) => batch),
+        batches
+      )
+      assert.strictEqual(agent.threadMs, 3)
+    })
+  )
+
+  it.effect("does not validate a batch again on the main thread", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, finish, appended } = yield* setUp()
+      const batch = batchOf(KiB, CODEC_NONE)
+      const crc = crc32c(batch)
+      const request = yield* send([batch])
+      batch[100] = 1
+      assert.deepStrictEqual(yield* finish(request), [NONE])
+      assert.strictEqual(appended[0]!.crc, crc, "the run's checksum exposes the later modification")
+    })
+  )
+
+  it.effect("runs a lost job again, and corrects a wrong timestamp only after the job", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, lose, finish, appended } = yield* setUp()
+      const batch = batchOf(1)
+      batchHeader.writeInt64(batch, -1, batchHeader.AT_MAX_TIMESTAMP)
+      batchHeader.writeCrc(batch, 0)
+      const request = yield* send([batch])
+      yield* lose(0)
+      assert.strictEqual(batchHeader.maxTimestamp(batch, 0), -1)
+      assert.deepStrictEqual(yield* finish(request), [NONE])
+      assert.deepStrictEqual([appended[0]!.batch, appended[0]!.crc], [batchOf(1), crc32c(batchOf(1))])
+    })
+  )
+
+  it.effect("closes the connection and appends nothing if a job is lost twice", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, lose, finish, appended } = yield* setUp()
+      const request = yield* send([batchOf(1), batchOf(2)])
+      yield* lose(0)
+      yield* lose(2)
+      assert.deepStrictEqual(yield* finish(request), { hangup: "its batches could not be validated: it crashed" })
+      assert.isEmpty(appended)
+    })
+  )
+
+  it.effect("is refused if the agent is fenced while the threads validate it", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, finish, agent } = yield* setUp()
+      const request = yield* send([batchOf(1)])
+      agent.isAdvertised = false
+      assert.deepStrictEqual(yield* finish(request), [errorCodes.NOT_LEADER_OR_FOLLOWER])
+    })
+  )
+
+  it.effect("follows the configs of a topic that is recreated while the threads validate it", () =>
+    Effect.gen(function* () {
+      changeLimits()
+      const { send, finish, state } = yield* setUp()
+      const request = yield* send([batchOf(1)])
+      settle(state, [{ kind: "delete-topic", topicId: state.topicByName("events")!.topicId }])
+      settle(state, [{ ...createTopicOf("events", 3, 1), configs: [["max.message.bytes", "10"]] }])
+      assert.deepStrictEqual(yield* finish(request), [MESSAGE_TOO_LARGE])
+    })
+  )
+})
+
+describe("the limits of a request that is split into jobs", () => {
+  it.effect.each([
+    { kibs: [70, 1, 1, 1], errors: [NONE, NONE, NONE, NONE] },
+    { kibs: [90, 15, 1, 1], errors: [NONE, MESSAGE_TOO_LARGE, MESSAGE_TOO_LARGE, MESSAGE_TOO_LARGE] },
+    { kibs: [99, 4, 4, 4], errors: [NONE, MESSAGE_TOO_LARGE, MESSAGE_TOO_LARGE, MESSAGE_TOO_LARGE] }
+  ])("apply to its uncompressed bytes in order: $kibs KiB", ({ kibs, errors }) =>
+    Effect.gen(function* () {
+      changeLimits({ requestBytesUncompressedMax: 100 * KiB })
+      const { send, finish } = yield* setUp()
+      assert.deepStrictEqual(yield* finish(yield* send(kibs.map((size) => batchOf(size * KiB)))), errors)
+    })
+  )
+
+  it.effect("apply to its recompressed bytes in order", () =>
+    Effect.gen(function* () {
+      changeLimits({ requestBytesRecompressedMax: 25 * KiB })
+      const { send, finish, appended, jobs } = yield* setUp([["compression.type", "zstd"]])
+      const codecs = [CODEC_GZIP, CODEC_ZSTD, CODEC_NONE, CODEC_GZIP]
+      yield* finish(yield* send(codecs.map((codec) => batchOf(10 * KiB, codec))))
+      assert.strictEqual(jobs.length, 2)
+      assert.deepStrictEqual(
+        appended.map(({ batch }) => batchHeader.codec(batch, 0)),
+        [CODEC_ZSTD, CODEC_ZSTD, CODEC_ZSTD, CODEC_GZIP]
+      )
+    })
+  )
+})
