@@ -1,5 +1,6 @@
 /** Makes accepted sockets, with or without TLS, read directly into buffers that their owner provides. */
 import * as net from "node:net"
+import { MessageChannel, type MessagePort, type Transferable } from "node:worker_threads"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyInto } from "#core/model/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink } from "#core/ports/network.ts"
@@ -103,6 +104,29 @@ export const reopen = (accepted: net.Socket, reads: SinkReads): net.Socket => {
   }
   // Resets and broken pipes are normal. Each of them is followed by "close".
   return socket.on("error", () => socket.destroy())
+}
+
+/**
+ * Moves a socket that has not read anything into a new port, from which another thread can receive it. The socket is not
+ * sent to that thread directly, because a failure would lose the messages of the thread's other channels.
+ *
+ * Returns undefined if this version of Node cannot transfer sockets, and the socket then remains usable. It also returns
+ * undefined if the process has no file descriptor left for the transfer, and the connection is then closed.
+ */
+export const postSocket = (socket: net.Socket): MessagePort | undefined => {
+  const handle = (socket as unknown as { _handle?: { readonly fd: number; close: () => void } | null })._handle
+  const { port1, port2 } = new MessageChannel()
+  try {
+    port1.postMessage(socket, [socket as unknown as Transferable])
+    if (handle === undefined || handle === null || handle.fd < 0) return port2
+    // Node could not duplicate the descriptor. It reports no error, and destroys the socket without closing its handle.
+    handle.close()
+    return undefined
+  } catch {
+    return undefined
+  } finally {
+    port1.close()
+  }
 }
 
 /**

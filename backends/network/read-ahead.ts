@@ -23,7 +23,7 @@ const EMPTY = Buffer.alloc(0)
 
 export interface ReadAheadOptions {
   readonly socket: Pick<AcceptedTransport, "pause" | "resume">
-  /** The copied bytes of all connections of the thread. */
+  /** The memory for the copies of all connections of the thread. */
   readonly total: { bytes: number }
   readonly report: (received: Received) => void
 }
@@ -88,14 +88,20 @@ export class ReadAhead implements ByteSink {
     const fitting = copyInto(this.#target, 0, chunk.subarray(0, this.#target.length))
     if (fitting > 0) this.#markFilled(fitting)
     const rest = chunk.subarray(fitting)
-    const neededBytes = this.#copiedBytes + rest.length
-    if (neededBytes > this.#copy.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.max(neededBytes, 2 * this.#copy.length))
-      this.#copy.copy(larger, 0, 0, this.#copiedBytes)
-      this.#copy = larger
-    }
+    if (this.#copiedBytes + rest.length > this.#copy.length) this.#grow(this.#copiedBytes + rest.length)
     this.#copiedBytes += rest.copy(this.#copy, this.#copiedBytes)
-    this.#options.total.bytes += rest.length
+  }
+
+  /** Also makes room for the rest of a small frame, unless the thread is short of memory. */
+  #grow(neededBytes: number): void {
+    const { total } = this.#options
+    const { missingBytes } = this.#frames
+    const hasRoom = total.bytes < readAheadLimits.threadBytesMax
+    const expectedBytes = hasRoom && missingBytes <= readAheadLimits.copiedFrameBytesMax ? missingBytes : 0
+    const larger = Buffer.allocUnsafeSlow(Math.max(neededBytes + expectedBytes, 2 * this.#copy.length))
+    this.#copy.copy(larger, 0, 0, this.#copiedBytes)
+    total.bytes += larger.length - this.#copy.length
+    this.#copy = larger
   }
 
   #markFilled(bytes: number): void {
@@ -107,7 +113,7 @@ export class ReadAhead implements ByteSink {
   #takeCopy(): Buffer<ArrayBuffer> | undefined {
     if (this.#copiedBytes === 0) return undefined
     const copy = this.#copy.subarray(0, this.#copiedBytes)
-    this.#options.total.bytes -= copy.length
+    this.#options.total.bytes -= this.#copy.length
     this.#copy = EMPTY
     this.#copiedBytes = 0
     return copy

@@ -8,14 +8,13 @@
  *   only after `resume`, so it still processes the requests that the client sent before it closed.
  */
 import type { Socket } from "node:net"
-import { MessageChannel, type MessagePort, type Transferable } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
 import { bytesOf, copyChunks } from "#core/model/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink, Handshake, ServerTls } from "#core/ports/network.ts"
 import type { ThreadPool } from "../threads/thread-pool.ts"
 import type { Channel, WorkerThread } from "../threads/worker-thread.ts"
-import { SinkReads } from "./accepted-socket.ts"
+import { postSocket, SinkReads } from "./accepted-socket.ts"
 import {
   CONNECTION_SERVICE,
   type ConnectionRequest,
@@ -57,22 +56,6 @@ export const withThreadHandshake = (
     pause: () => current.pause(),
     resume: () => current.resume(),
     destroy: () => current.destroy()
-  }
-}
-
-/**
- * Moves the socket into a new port, or returns undefined if this version of Node or this system cannot do that. The
- * socket is not sent directly, because a failure would then lose the messages of the thread's other channels.
- */
-const postSocket = (socket: Socket): MessagePort | undefined => {
-  const { port1, port2 } = new MessageChannel()
-  try {
-    port1.postMessage(socket, [socket as unknown as Transferable])
-    return port2
-  } catch {
-    return undefined
-  } finally {
-    port1.close()
   }
 }
 

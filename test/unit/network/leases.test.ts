@@ -14,6 +14,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type AcceptedTransport, Network } from "#core/ports/network.ts"
 import { TEST_AUTHORITY } from "../../certificates.ts"
 import { untilEffect } from "../../until.ts"
+import { watchLeases } from "../../watch-leases.ts"
 import { makePool } from "./test-pool.ts"
 
 const HOST = "127.0.0.1"
@@ -26,7 +27,7 @@ afterAll(() => pool.close())
 /** Returns both ends of a connection. The server reads into `frame` once the test has set it. */
 const connect = Effect.fnUntraced(
   function* (kind: string) {
-    const leasedBefore = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const state = {
       server: undefined as AcceptedTransport | undefined,
       frame: undefined as Buffer | undefined,
@@ -50,7 +51,6 @@ const connect = Effect.fnUntraced(
     const client = kind === "plaintext" ? net.connect(port, HOST) : tls.connect({ host: HOST, port, ca: IDENTITY.ca })
     client.on("error", () => {})
     yield* untilEffect("the server accepts the connection", () => state.server !== undefined)
-    const leasedBytes = (): number => bufferPool.counters.leasedBytes - leasedBefore
     const allReleased = untilEffect("all leases end", () => leasedBytes() === 0)
     return { client, server: state.server!, state, leasedBytes, allReleased }
   },
