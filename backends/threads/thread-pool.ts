@@ -51,7 +51,7 @@ export class ThreadPool {
   /**
    * Returns the responsive thread with the fewest channels of the service, or undefined if there is none. If that
    * thread is occupied, another one is started for later calls. A caller that `canWait` may get a thread that is still
-   * starting, which takes about 0.1 s.
+   * starting, which takes about 0.1 s. Such callers start several threads at once, because their work stays for long.
    */
   pick(service: string, priority: WorkPriority, { canWait = false } = {}): WorkerThread | undefined {
     const { threads } = this.#groups[priority]
@@ -60,7 +60,7 @@ export class ThreadPool {
       const isUsable = thread.isResponsive || (canWait && thread.isStarting)
       if (isUsable && (best === undefined || isLessLoaded(thread, best, service))) best = thread
     }
-    if (best?.channelCount(service) === 0 || threads.some((thread) => thread.isStarting)) return best
+    if (best?.channelCount(service) === 0 || (!canWait && threads.some((thread) => thread.isStarting))) return best
     const started = this.#start(priority)
     return canWait ? (started ?? best) : best
   }
