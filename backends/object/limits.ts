@@ -25,7 +25,7 @@ export const objectStoreLimits = {
    * A request body is written in slices of this size. Node encrypts each write into a new buffer, and the allocator
    * reuses the memory of small buffers, while the kernel must clear every page of a large one.
    */
-  httpSliceBytes: 256 * KiB,
+  httpSliceBytes: 512 * KiB,
   /**
    * A transfer or checksum moves to a worker thread only if it has at least `threadBytesMin` in leased buffers, and less
    * than `threadCopyBytesMax` in other buffers, which must be copied.
@@ -119,7 +119,7 @@ export const objectStoreLimits = {
    */
   cloudRequestMs: 10_000,
   cloudRequestBytesPerSecondMin: 1 * MiB,
-  /** Idle sockets are closed after this time, before the stores close them. */
+  /** Idle sockets to Google and Azure are closed after this time, before the stores close them. */
   cloudSocketIdleMs: 30_000,
   /** The maximum size of a response that is not an object, such as a page of a list or an error. */
   cloudResponseBytesMax: 8 * MiB,

@@ -6,6 +6,7 @@
 import { randomBytes } from "node:crypto"
 import { afterAll, assert, describe, it, onTestFinished, vi } from "@effect/vitest"
 import { Effect, Fiber, type Scope } from "effect"
+import { HttpConnections } from "#backends/object/http/connections.ts"
 import { EXCHANGE_SERVICE } from "#backends/object/http/exchange-service.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { JOB_SERVICE } from "#backends/threads/job-service.ts"
@@ -16,15 +17,18 @@ import { WorkerThread } from "#backends/threads/worker-thread.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
+import { limits } from "#core/model/limits.ts"
 import type { ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { WorkPriority } from "#core/ports/workers.ts"
 import { crc32c } from "#core/records/crc32c.ts"
+import { useManualTimers } from "../manual-timers.ts"
+import { startHttpProxy } from "../peers/object-stores/http-proxy.ts"
 import * as s3 from "../unit/object/s3/fake-store.ts"
 import { untilEffect } from "../until.ts"
 import { watchLeases } from "../watch-leases.ts"
-import { asked, CLOUDS } from "./object-store-clouds.ts"
+import { asked, CLOUDS, gcsFake } from "./object-store-clouds.ts"
 import { assertReason } from "./object-store-expectations.ts"
-import { objectStoreContract } from "./object-store.contract.ts"
+import { objectTransferContract } from "./object-store.contract.ts"
 
 type Operation = "put" | "get"
 
@@ -96,9 +100,8 @@ const leasing = (
       )
   return {
     ...store,
-    // The body of the test for oversized objects is too large to copy.
-    put: (key, chunks) => (chunks.length > 100 ? store.put : write(store.put))(key, chunks),
-    replace: (key, chunks) => (chunks.length > 100 ? store.replace : write(store.replace))(key, chunks),
+    put: write(store.put),
+    replace: write(store.replace),
     get: (key, range) =>
       withLease(BYTES.length, (into) =>
         Effect.map(provide(store.get(key, range, into)), (result) => ({ ...result, bytes: copyChunks([result.bytes]) }))
@@ -152,9 +155,8 @@ const runJob = (thread: WorkerThread, name: string, input: unknown): void =>
   void thread.open({ service: JOB_SERVICE, body: { name, input } }, { onMessage: () => {}, onEnd: () => {} })
 
 for (const [name, open] of Object.entries(ADAPTERS)) {
-  objectStoreContract({
+  objectTransferContract({
     name: `${name} on threads`,
-    nestedKeys: "allowed",
     conflictsWhenRacing: name === "s3",
     make: Effect.map(open, ({ store }) => {
       moveEverythingToThreads()
@@ -256,6 +258,61 @@ describe("the choice of a thread", () => {
       assert.equal(new Set(threadsUsedFor(EXCHANGE_SERVICE)).size, 1)
       yield* startHung("get")
       assert.equal(new Set(threadsUsedFor(EXCHANGE_SERVICE)).size, 2)
+    })
+  )
+})
+
+describe("the connections of a bucket", () => {
+  it.effect("are limited on all threads together", () =>
+    Effect.gen(function* () {
+      const { store, plainStore, hang, requestCount, threadsUsedFor } = yield* setUp(ADAPTERS["gcs"]!)
+      for (let count = 0; count <= limits.storeSocketsMax; count++) hang("get")
+      const start = (call: Effect.Effect<unknown, ObjectStoreError>) =>
+        Effect.forkChild(call, { startImmediately: true })
+      const onMainThread = yield* Effect.forEach(Array.from({ length: limits.storeSocketsMax - 1 }), () =>
+        start(plainStore.get("k"))
+      )
+      for (let count = 0; count < 2; count++) yield* start(store.get("k"))
+      yield* untilEffect("every socket has a request", () => requestCount("get") >= limits.storeSocketsMax)
+      assert.lengthOf(threadsUsedFor(EXCHANGE_SERVICE), 1)
+      yield* Fiber.interrupt(onMainThread[0]!)
+      assert.lengthOf(threadsUsedFor(EXCHANGE_SERVICE), 2)
+    })
+  )
+
+  it.effect("time out on the main thread's clock while their thread is stalled", () =>
+    Effect.gen(function* () {
+      useManualTimers()
+      const { pool, startHung, heldBytes, allReleased } = yield* setUp(ADAPTERS["gcs"]!)
+      const fiber = yield* startHung("put")
+      const gate = Buffer.from(new SharedArrayBuffer(1))
+      runJob(pool.threads[0]!, "block", gate)
+      vi.advanceTimersByTime(2 * objectStoreLimits.cloudRequestMs)
+      assertReason(yield* Fiber.join(fiber), "TimedOut", "indefinite")
+      assert.isAtLeast(heldBytes(), BYTES.length)
+      Atomics.store(gate, 0, 1)
+      yield* allReleased
+    })
+  )
+
+  it.effect("use the bucket's proxy on a thread too", () =>
+    Effect.gen(function* () {
+      const proxy = yield* Effect.acquireRelease(
+        Effect.promise(() => startHttpProxy("me:right")),
+        ({ stop }) => Effect.promise(stop)
+      )
+      const connections = new HttpConnections({
+        endpoint: new URL((yield* gcsFake).url),
+        proxy: { http_proxy: proxy.url }
+      })
+      const { pool, threadsUsedFor } = yield* setUp(ADAPTERS["gcs"]!)
+      const call = { signal: new AbortController().signal, threads: pool, priority: "background" } as const
+      yield* withLease(MiB, (into) =>
+        Effect.promise(() =>
+          connections.send({ method: "GET", path: "/", headers: {}, into, responseBytesMax: MiB }, call)
+        )
+      )
+      assert.deepEqual([proxy.seen.length, threadsUsedFor(EXCHANGE_SERVICE).length], [1, 1])
     })
   )
 })

@@ -28,6 +28,16 @@ export const objectStoreContract = (contract: ObjectStoreContract): void => {
   })
 }
 
+/** The part of the contract that moves the bytes of objects, for adapters that have more than one way to do so. */
+export const objectTransferContract = ({ name, make, conflictsWhenRacing = false }: ObjectStoreContract): void => {
+  describe(`object transfer contract: ${name}`, () => {
+    putIfAbsent(make, conflictsWhenRacing)
+    replacing(make, false)
+    reading(make)
+    interrupting(make)
+  })
+}
+
 type Make = ObjectStoreContract["make"]
 
 const absence = (make: Make, absent: ReadonlyArray<string>): void => {

@@ -15,6 +15,7 @@ import { type Socket } from "node:net"
 import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
 import { targetOf } from "#backends/object/bytes.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
+import { BodyDiversion } from "./body-diversion.ts"
 import type { SocketPool } from "./socket-pool.ts"
 
 export interface ExchangeRequest {
@@ -82,6 +83,7 @@ export class Exchange implements RunningExchange {
   readonly #request: ExchangeRequest
   readonly #onEvent: (event: ExchangeEvent) => void
   #sending: http.ClientRequest | undefined
+  #diversion: BodyDiversion | undefined
   #connectTimer: NodeJS.Timeout | undefined
   #isEnded = false
 
@@ -104,7 +106,7 @@ export class Exchange implements RunningExchange {
   }
 
   #start({ agent, options: { protocol, hostname, port, connectMs } }: SocketPool): void {
-    const { method, path, body } = this.#request
+    const { method, path, body, into, responseBytesMax } = this.#request
     const headers =
       body === undefined ? this.#request.headers : { ...this.#request.headers, "content-length": bytesOf(body) }
     const sending = (protocol === "https:" ? https : http).request({ agent, hostname, port, method, path, headers })
@@ -113,9 +115,21 @@ export class Exchange implements RunningExchange {
       const fail = (): void => this.#fail("connect-timeout", `no connection within ${connectMs} ms`)
       this.#connectTimer = setTimeout(fail, connectMs)
     }
-    sending.on("socket", (socket) => this.#awaitConnection(socket))
-    sending.on("error", (error) => this.#failWith(error))
-    sending.on("response", (response) => this.#receive(response))
+    sending.on("socket", (socket) => {
+      this.#awaitConnection(socket)
+      const room = into?.subarray(0, responseBytesMax)
+      this.#diversion =
+        room && new BodyDiversion(socket, room, (bytes) => this.#onEvent({ kind: "announcement", bytes }))
+    })
+    sending.on("error", (error) => {
+      if (this.#diversion?.isIncomplete === true) this.#failTruncated(this.#diversion.receivedBytes!, error)
+      else this.#failWith(error)
+    })
+    sending.on("response", (response) => {
+      const divertedBytes = this.#diversion?.receivedBytes
+      if (divertedBytes === undefined) this.#receive(response)
+      else this.#completeDiverted(response, divertedBytes)
+    })
     this.#write(sending, slicesOf(body ?? []), 0)
   }
 
@@ -169,9 +183,21 @@ export class Exchange implements RunningExchange {
     })
     response.on("error", (error) => {
       if (response.complete) this.#failWith(error)
-      else this.#fail("truncated", `the response ended after ${at} bytes: ${error.message}`, codeOf(error))
+      else this.#failTruncated(at, error)
     })
     if (announced !== undefined && announced > 0) this.#onEvent({ kind: "announcement", bytes: announced })
+  }
+
+  /** The body is already in `into`, and the parser has seen a response without a body. */
+  #completeDiverted(response: http.IncomingMessage, bytes: number): void {
+    const headers = { ...response.headers, "content-length": String(bytes) }
+    response.on("end", () => this.#end({ kind: "response", status: response.statusCode ?? 0, headers, body: bytes }))
+    response.on("error", (error) => this.#failWith(error))
+    response.resume()
+  }
+
+  #failTruncated(bytes: number, error: Error): void {
+    this.#fail("truncated", `the response ended after ${bytes} bytes: ${error.message}`, codeOf(error))
   }
 
   #failWith(error: unknown): void {

@@ -7,6 +7,8 @@
  * - `Expect: 100-continue` is off, because it costs each put a round trip and makes the SDK open another connection.
  * - Over TLS, the body is not signed (UNSIGNED-PAYLOAD, as in other AWS SDKs). TLS and the CRC-32C protect it, and its
  *   SHA-256 would cost more than the rest of the put.
+ * - `cacheMiddleware` is off. The SDK ignores it for requests with an abort signal, and concurrent requests would share
+ *   their signing state.
  * - Requests are sent over our own connections (request-handler.ts).
  */
 import { CreateSessionCommand, S3Client, type S3ClientConfig } from "@aws-sdk/client-s3"
@@ -75,6 +77,7 @@ export const connect = (options: S3ClientOptions): S3Connection => {
       ? {}
       : { s3ExpressIdentityProvider: { getS3ExpressIdentity: async () => await session.credentials() } })
   })
+  removeUnusedMiddleware(client)
   addHeaders(client, access.requesterPays !== false)
   return { client, session }
 }
@@ -106,6 +109,26 @@ interface AwsKeys {
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly sessionToken?: string
+}
+
+/** Saves a sixth of the SDK's work for each request, all of which runs on the main thread. */
+const removeUnusedMiddleware = ({ middlewareStack }: S3Client): void => {
+  for (const name of [
+    "logger",
+    "recursionDetection",
+    "addExpectContinue",
+    "regionRedirectEndpoint",
+    "regionRedirect"
+  ]) {
+    middlewareStack.remove(`${name}Middleware`)
+  }
+  // The SDK positions its signer relative to the retry middleware, so an empty middleware must take that one's place.
+  middlewareStack.add((next) => next, {
+    name: "retryMiddleware",
+    step: "finalizeRequest",
+    priority: "high",
+    override: true
+  })
 }
 
 /** Adds headers before a request is signed: for response checksums, for the signature of a body, and for Requester Pays. */

@@ -3,11 +3,12 @@
  * it, stopped before it sends; names resolve to this machine.
  */
 import dns from "node:dns"
-import { type Agent } from "node:https"
-import { CreateSessionCommand, GetObjectCommand } from "@aws-sdk/client-s3"
+import net from "node:net"
+import { CreateSessionCommand, GetObjectCommand, type S3Client } from "@aws-sdk/client-s3"
 import { assert, describe, it, onTestFinished, vi } from "vitest"
 import { connect, failureOf } from "#backends/object/s3/client.ts"
 import { parseStoreUrl } from "#regions/topology/store-url.ts"
+import { until } from "../../../until.ts"
 
 const clientOf = (url: string) => {
   const location = parseStoreUrl(url)
@@ -23,6 +24,12 @@ const clientOf = (url: string) => {
   onTestFinished(() => client.destroy())
   return { client, location }
 }
+
+/** Sends a request with an abort signal, as the adapter does, and returns its failure. */
+const get = (client: S3Client) =>
+  client
+    .send(new GetObjectCommand({ Bucket: "logs", Key: "a" }), { abortSignal: new AbortController().signal })
+    .catch(failureOf)
 
 const hostOf = async (url: string): Promise<string> => {
   const { client, location } = clientOf(url)
@@ -57,13 +64,22 @@ describe("a bucket with dual-stack=true", () => {
   })
 
   it("asks for IPv6 first, and waits for it beyond a SYN that is sent again", async () => {
-    const { client } = clientOf("s3://logs?region=eu-west-1&dual-stack=true")
-    const handler = client.config.requestHandler as unknown as { configProvider: Promise<{ httpsAgent: Agent }> }
-    const { options } = (await handler.configProvider).httpsAgent
+    const location = { bucket: "logs", region: "eu-west-1", endpoint: undefined, pathStyle: false, isExpress: false }
+    const { client } = connect({
+      ...location,
+      dualStack: true,
+      credentials: { accessKeyId: "id", secretAccessKey: "a" }
+    })
+    // The lookup never completes, so no packet is sent.
     const lookup = vi.spyOn(dns, "lookup").mockImplementation(() => {})
-    onTestFinished(() => lookup.mockRestore())
-    options.lookup!("logs", { all: true }, () => {})
-    assert.deepStrictEqual<unknown>(lookup.mock.calls[0]![1], { all: true, order: "ipv6first" })
+    const connects = vi.spyOn(net.Socket.prototype, "connect")
+    onTestFinished(() => void vi.restoreAllMocks())
+    const sent = get(client)
+    await until("the name is looked up", () => lookup.mock.calls.length > 0)
+    client.destroy()
+    assert.deepInclude(await sent, { code: "ConnectionClosed", phase: "connect" })
+    assert.deepInclude(lookup.mock.calls[0]![1], { all: true, order: "ipv6first" })
+    const options = connects.mock.calls[0]![0] as unknown as net.TcpNetConnectOpts
     assert.isAbove(options.autoSelectFamilyAttemptTimeout!, 1_300)
   })
 
@@ -74,7 +90,7 @@ describe("a bucket with dual-stack=true", () => {
       void setImmediate(done, null, addresses)
     const lookup = vi.spyOn(dns, "lookup").mockImplementation(answer as never)
     onTestFinished(() => lookup.mockRestore())
-    const failure = await client.send(new GetObjectCommand({ Bucket: "logs", Key: "a" })).catch(failureOf)
+    const failure = await get(client)
     assert.deepInclude(failure, { code: "ECONNREFUSED", phase: "connect", message: "connect ECONNREFUSED 127.0.0.1:1" })
   })
 })
