@@ -5,7 +5,7 @@ import { memoryOfProcess } from "#core/config/memory-budgets.ts"
 import { MEMORY_SETTINGS } from "#core/config/memory-settings.ts"
 import { type Problem, problemText } from "#core/config/problem.ts"
 import { overridesOf, type SettingOverride } from "#core/config/setting-sources.ts"
-import { defaultThreadsOf, THREAD_SETTINGS } from "#core/config/thread-settings.ts"
+import { THREAD_SETTINGS, threadsOfCores } from "#core/config/thread-settings.ts"
 import { type CommandFailed, invalid } from "./command-failed.ts"
 
 /** Each item of `flags` has the form `NAME=VALUE`. The error lists all problems at once. */
@@ -37,7 +37,7 @@ const detectMemory = (): SettingOverride => ({
 /** Node takes the CPU affinity and the CPU quota of the cgroup into account. */
 const detectThreads = (): SettingOverride => ({
   name: THREAD_SETTINGS.workerThreads.name,
-  value: defaultThreadsOf(availableParallelism(), Math.min(process.constrainedMemory() || Infinity, totalmem())),
+  value: threadsOfCores(availableParallelism()),
   source: "detected"
 })
 

@@ -5,12 +5,13 @@
  *     1 GiB     48 MiB     32 MiB    32 MiB    64 MiB
  *     4 GiB     192 MiB    128 MiB   512 MiB   512 MiB
  *
- * Budgets for data in flight grow in proportion to the memory, but only up to 8 GiB, because one thread cannot keep
+ * Budgets for data in flight grow in proportion to the memory, but only up to 8 GiB, because one agent cannot keep
  * more data in flight. The cache and the rewrites each get an eighth of the memory from 2 GiB.
  */
 import { GiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { configLimits } from "./limits.ts"
+import { threadBytesOf } from "./thread-settings.ts"
 
 /** The memory of the smallest supported agent. An agent with less memory has the same budgets. */
 export const BASE_MEMORY_BYTES = GiB
@@ -54,7 +55,8 @@ export const budgetsOf = (memoryBytes: number, explicit: Partial<MemoryBudgets> 
 }
 
 /** Returns the memory that an agent needs, apart from its log state, if all of its budgets are used up at once. */
-export const peakBytesOf = (budgets: MemoryBudgets): number => configLimits.fixedMemoryBytes + recordBytesOf(budgets)
+export const peakBytesOf = (settings: MemoryBudgets & { readonly workerThreads: number }): number =>
+  configLimits.fixedMemoryBytes + threadBytesOf(settings.workerThreads) + recordBytesOf(settings)
 
 /** Returns the memory for records if all budgets are used up at once. It is also the size of the buffer pool. */
 export const recordBytesOf = (budgets: MemoryBudgets): number =>

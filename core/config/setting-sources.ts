@@ -1,6 +1,6 @@
 /**
  * Combines the three sources of settings [pure]. A flag overrides the environment, and the environment overrides the
- * topology file. All three override the memory that the process has detected.
+ * topology file. All three override the memory and cores that the process has detected.
  *
  * Every value is validated, even an overridden one, because it applies as soon as the override is removed. A problem
  * names the setting as it is spelled in its source.
@@ -10,6 +10,7 @@ import { kafkaConfigHint } from "./kafka-config-hint.ts"
 import { type Problem } from "./problem.ts"
 import { parseSetting } from "./setting.ts"
 import { defaultSettings, nearestSetting, parseSettings, settingByName, type Settings } from "./settings.ts"
+import { THREAD_SETTINGS, threadsOfMemory } from "./thread-settings.ts"
 
 export type SettingSource = "detected" | "topology" | "environment" | "flag"
 
@@ -84,12 +85,18 @@ export const layeredSettings = (
   // The settings must be valid without the detected memory, so that all agents and commands accept the same topologies.
   const undetected = parse([...written, ...chosen])
   const result = undetected.ok ? parse(all) : undetected
-  if (result.ok) return { settings: result.settings, settingSources }
+  if (result.ok) return { settings: fitThreads(result.settings, settingSources), settingSources }
   for (const { path: name, message } of result.problems) {
     problems.push({ path: pathOf(name, settingSources.get(name) ?? "topology"), message })
   }
   return { settings: defaultSettings, settingSources }
 }
+
+/** Limits a detected number of threads by the memory, which any of the sources may have set. */
+const fitThreads = (settings: Settings, sources: ReadonlyMap<string, SettingSource>): Settings =>
+  sources.get(THREAD_SETTINGS.workerThreads.name) === "detected"
+    ? { ...settings, workerThreads: Math.min(settings.workerThreads, threadsOfMemory(settings.memoryBytes)) }
+    : settings
 
 const parseNamed = (name: string, value: unknown, shown?: (name: string) => string) => {
   const setting = settingByName.get(name)

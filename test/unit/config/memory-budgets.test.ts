@@ -11,12 +11,31 @@ import {
 import { layeredSettings } from "#core/config/setting-sources.ts"
 import { defaultSettings, parseSettings, SETTINGS } from "#core/config/settings.ts"
 import { GiB, MiB } from "#core/model/byte-units.ts"
+import { threadsOfCores } from "#core/config/thread-settings.ts"
 import { sharedSettings } from "#regions/status/setting-problems.ts"
 
 const SIZES = [0.25, 1, 1.1, 1.5, 2, 3, 4, 8, 16, 64, 4_096].map((gib) => Math.floor(gib * GiB))
 
 const settingsOf = (memoryBytes: number, others = {}) =>
   parseSettings({ "memory.bytes": memoryBytes, ...others }).settings
+
+const settingsWithCores = (cores: number, written: Record<string, number>) => {
+  const overrides = [{ name: "worker.threads", value: threadsOfCores(cores), source: "detected" }]
+  return layeredSettings({ written, overrides }, "local", []).settings
+}
+
+it.each([
+  [1, 64, undefined, 0],
+  [2, 1, undefined, 2],
+  [8, 1, undefined, 2],
+  [8, 4, undefined, 5],
+  [8, 16, undefined, 8],
+  [64, 64, undefined, 16],
+  [2, 1, 9, 9]
+])("with %i cores, %i GiB and worker.threads=%s, an agent has %i threads", (cores, gib, threads, expected) => {
+  const written = { "memory.bytes": gib * GiB, ...(threads === undefined ? {} : { "worker.threads": threads }) }
+  assert.strictEqual(settingsWithCores(cores, written).workerThreads, expected)
+})
 
 describe("the memory of a process", () => {
   it.each([
@@ -75,7 +94,10 @@ describe("the budgets", () => {
     for (const memoryBytes of SIZES.filter((size) => size >= GiB)) {
       // The fixed memory includes the page cache of the smallest agent.
       const morePages = indexPageCacheBytesOf(memoryBytes) - indexPageCacheBytesOf(GiB)
-      assert.isAtMost(peakBytesOf(settingsOf(memoryBytes)) + logStateBytesOf(memoryBytes) + morePages, memoryBytes)
+      assert.isAtMost(
+        peakBytesOf(settingsWithCores(64, { "memory.bytes": memoryBytes })) + logStateBytesOf(memoryBytes) + morePages,
+        memoryBytes
+      )
     }
   })
 
