@@ -34,7 +34,7 @@ export interface Report {
   readonly otherPutBytes: number
 }
 
-const main = Effect.fnUntraced(function* (dir: string, region: string, ownSettings: object) {
+const main = Effect.fnUntraced(function* (dir: string, region: string) {
   changeLimits({ formatNewLogDelayMs: 1, rewriteCheckMs: 200, mergePeriodDelays: 1e14 })
   const faults = new FaultPlan()
   const buckets = yield* Effect.forEach(REGIONS, (name) =>
@@ -49,8 +49,7 @@ const main = Effect.fnUntraced(function* (dir: string, region: string, ownSettin
   const settings = settingsOf({
     "merge.delay.ms": 1,
     "bucket.get.timeout.ms": 60_000,
-    "log.poll.interval.ms": 500,
-    ...ownSettings
+    "log.poll.interval.ms": 500
   })
   const agent = yield* startAgent({ name: region, region, settings, metadata, stores: buckets, isRewriting: true })
   const { log, port } = agent
@@ -92,7 +91,7 @@ const main = Effect.fnUntraced(function* (dir: string, region: string, ownSettin
 if (import.meta.main) {
   process.once("disconnect", () => process.exit(1))
   await Effect.runPromise(
-    Effect.scoped(main(process.argv[2]!, process.argv[3]!, JSON.parse(process.argv[4]!) as object)).pipe(
+    Effect.scoped(main(process.argv[2]!, process.argv[3]!)).pipe(
       Effect.provideService(References.MinimumLogLevel, "Error")
     )
   )

@@ -1,13 +1,13 @@
 /**
- * Merging: what it costs, and what it gives. Three regions with an agent each (merge-agent.ts). A
- * consumer catches up before and after, and a producer goes on meanwhile. Each request to a bucket takes 30 ms more.
+ * Measures what merging costs (merge-cost.ts), and what it gains. `--case` selects `catch-up` or the cases of the cost.
  *
- * The first region is measured. The others would have machines of their own, so they get the processor only when nobody wants it.
+ * For `catch-up`, three regions each have one agent (merge-agent.ts), and each request to a bucket takes 30 ms more. A
+ * consumer catches up in the first region before and after the merge. The other agents would have their own machines,
+ * so they run at the lowest priority.
  */
 import { fork } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import { setTimeout as sleep } from "node:timers/promises"
 import { Effect } from "effect"
 import { assert } from "#core/model/assert.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -15,29 +15,27 @@ import { ENVIRONMENT, NODE_FLAGS } from "../../bin/launcher/process-settings.mjs
 import { REGIONS } from "../integration/cluster.ts"
 import { connected } from "../integration/promised-client.ts"
 import { fetchOf } from "../integration/region-reads.ts"
-import { type BenchmarkOptions, type Figures, printTable, quantile, randomBatch, rounded } from "./benchmark.ts"
+import { type BenchmarkOptions, type Figures, printTable, randomBatch, rounded } from "./benchmark.ts"
 import { openFetchConnection } from "./fetch-connection.ts"
 import { BRIEF, type Order, type Report, TOPIC } from "./merge-agent.ts"
+import { COST_CASES, measureCosts } from "./merge-cost.ts"
 import { checkProduced, produceFrame, RawConnection } from "./raw-connection.ts"
 
 const MiB = 1024 * 1024
 /** Of the consumer before the merge, which is slow. */
 const BEFORE_MIB = 32
-const IDLE_PROBE_MS = 15_000
-const PROBE = "probe"
+const CATCH_UP = "catch-up"
 
 /** How the records were written. Each has 1 KiB. */
 interface Shape {
   readonly partitions: number
   readonly segmentRecords: number
-  readonly settings?: Readonly<Record<string, number>>
 }
 
 const SHAPES: Readonly<Record<string, Shape>> = {
   "64 KiB": { partitions: 1, segmentRecords: 64 },
   "64 KiB, 16 partitions": { partitions: 16, segmentRecords: 64 },
-  "4 MiB, 16 partitions": { partitions: 16, segmentRecords: 4_096 },
-  "the same, at 8 MiB/s": { partitions: 16, segmentRecords: 4_096, settings: { "rewrite.bytes.per.second": 8 * MiB } }
+  "4 MiB, 16 partitions": { partitions: 16, segmentRecords: 4_096 }
 }
 
 interface Agent {
@@ -46,11 +44,11 @@ interface Agent {
   readonly tell: (order: Order) => Promise<Report>
 }
 
-const startAgent = Effect.fnUntraced(function* (dir: string, region: string, { settings = {} }: Shape) {
+const startAgent = Effect.fnUntraced(function* (dir: string, region: string) {
   const program = join(import.meta.dirname, "merge-agent.ts")
   const execArgv = ["-n", region === REGIONS[0] ? "0" : "19", process.execPath, ...NODE_FLAGS]
   const options = { execPath: "nice", execArgv, env: { ...process.env, ...ENVIRONMENT } }
-  const child = fork(program, [dir, region, JSON.stringify(settings)], options)
+  const child = fork(program, [dir, region], options)
   const closed = new Promise((resolve) => void child.once("close", resolve))
   yield* Effect.addFinalizer(() => Effect.promise(() => (child.kill("SIGKILL"), closed)))
   const report = (): Promise<Report> =>
@@ -110,36 +108,15 @@ const catchUp = Effect.fnUntraced(function* (agent: Agent, partitions: number, b
   }
 })
 
-/** Single records, one after the other, until `during` ends. */
-const producingWhile = async (agent: Agent, during: () => Promise<unknown>) => {
-  const connection = await RawConnection.open(`127.0.0.1:${agent.port}`)
-  const frame = produceFrame(PROBE, [{ partition: 0, batch: randomBatch(1) }])
-  const timesMs: Array<number> = []
-  const before = await agent.tell("report")
-  const end = { isReached: false }
-  const ended = during().finally(() => (end.isReached = true))
-  while (!end.isReached) {
-    const startedMs = performance.now()
-    checkProduced(await connection.request(frame))
-    timesMs.push(performance.now() - startedMs)
-  }
-  await ended
-  const after = await agent.tell("report")
-  connection.close()
-  const [tookMs, processorMs] = [between(before, after, "atMs"), between(before, after, "processorMs")]
-  return { p50Ms: quantile(timesMs, 0.5), p99Ms: quantile(timesMs, 0.99), tookMs, processorMs }
-}
-
-const measure = Effect.fnUntraced(function* (dir: string, shape: Shape, mebibytes: number, idleMs: number) {
+const measure = Effect.fnUntraced(function* (dir: string, shape: Shape, mebibytes: number) {
   const { partitions, segmentRecords } = shape
-  const agents: ReadonlyArray<Agent> = yield* Effect.forEach(REGIONS, (region) => startAgent(dir, region, shape))
+  const agents: ReadonlyArray<Agent> = yield* Effect.forEach(REGIONS, (region) => startAgent(dir, region))
   const first = agents[0]!
   const tellAll = (order: Order) => Promise.all(agents.map(({ tell }) => tell(order)))
   const admin = yield* connected(first.port)
   const bytes = yield* Effect.promise(async () => {
     await tellAll("be ready")
     await admin.createTopic(TOPIC, { partitions, configs: BRIEF })
-    await admin.createTopic(PROBE, { configs: BRIEF })
     const segments = Math.ceil((mebibytes * 1_024) / segmentRecords / agents.length)
     const written = await Promise.all(agents.map((agent) => write(agent, shape, segments)))
     await first.tell("flush")
@@ -147,17 +124,15 @@ const measure = Effect.fnUntraced(function* (dir: string, shape: Shape, mebibyte
     return written.reduce((sum, some) => sum + some)
   })
   const before = yield* catchUp(first, partitions, Math.min(bytes, BEFORE_MIB * MiB))
-  const { idle, merging, from, to } = yield* Effect.promise(async () => ({
-    idle: await producingWhile(first, () => sleep(idleMs)),
-    from: await tellAll("report"),
-    merging: await producingWhile(first, () => first.tell("allow merging").then(() => first.tell("await merging"))),
-    to: await tellAll("report")
-  }))
+  const { from, to } = yield* Effect.promise(async () => {
+    const reports = await tellAll("report")
+    await first.tell("allow merging")
+    await first.tell("await merging")
+    return { from: reports, to: await tellAll("report") }
+  })
   const after = yield* catchUp(first, partitions, bytes)
   const moved = (region: number, figure: keyof Report): number => between(from[region]!, to[region]!, figure)
-  // What the first region writes to the others is the producer's.
-  const crossing = agents.map((_, at) => moved(at, "otherGetBytes") + (at === 0 ? 0 : moved(at, "otherPutBytes")))
-  const mergingMs = merging.processorMs - (idle.processorMs * merging.tookMs) / idle.tookMs
+  const crossing = agents.map((_, at) => moved(at, "otherGetBytes") + moved(at, "otherPutBytes"))
   return {
     "MiB/s before": before.mebibytesPerSecond,
     "MiB/s after": after.mebibytesPerSecond,
@@ -165,30 +140,39 @@ const measure = Effect.fnUntraced(function* (dir: string, shape: Shape, mebibyte
     "event loop busy after": after.loopBusy,
     "GETs per 4 MiB before": before.getsPer4MiB,
     "GETs per 4 MiB after": after.getsPer4MiB,
-    "merged, MiB/s": rounded(bytes / MiB / (merging.tookMs / 1_000), 0),
-    "processor, ms per MiB": rounded(mergingMs / (bytes / MiB)),
+    "merged, MiB/s": rounded(bytes / MiB / (moved(0, "atMs") / 1_000), 0),
     "written per byte": rounded(moved(1, "ownPutBytes") / bytes),
-    "between regions per byte": rounded(crossing.reduce((sum, some) => sum + some) / bytes, 4),
-    "produce p50, ms, idle": rounded(idle.p50Ms, 1),
-    "produce p50, ms, merging": rounded(merging.p50Ms, 1),
-    "produce p99, ms, idle": rounded(idle.p99Ms, 1),
-    "produce p99, ms, merging": rounded(merging.p99Ms, 1)
+    "between regions per byte": rounded(crossing.reduce((sum, some) => sum + some) / bytes, 4)
   }
 })
 
-export const run = async ({ dir, quick, oldMebibytes }: BenchmarkOptions): Promise<Figures> => {
+const measureCatchUp = async ({ dir, quick, oldMebibytes }: BenchmarkOptions): Promise<Record<string, Figures>> => {
   const mebibytes = oldMebibytes ?? (quick ? 24 : 384)
-  const figures: Record<string, Record<string, number>> = {}
+  const figures: Record<string, Figures> = {}
   for (const [name, shape] of Object.entries(SHAPES).slice(0, oldMebibytes === undefined ? undefined : 1)) {
     const own = mkdtempSync(join(dir, "buckets-"))
-    const measured = measure(own, shape, mebibytes, quick ? 1_000 : IDLE_PROBE_MS)
-    figures[name] = await Effect.runPromise(Effect.scoped(measured))
+    figures[name] = await Effect.runPromise(Effect.scoped(measure(own, shape, mebibytes)))
     rmSync(own, { recursive: true })
   }
+  return printColumns(`${mebibytes} MiB in segments of`, figures)
+}
+
+const printColumns = (title: string, figures: Record<string, Figures>): Record<string, Figures> => {
   const columns = Object.values(figures)
+  if (columns.length === 0) return figures
   printTable([
-    [`${mebibytes} MiB in segments of`, ...Object.keys(figures)],
-    ...Object.keys(columns[0]!).map((name) => [name, ...columns.map((column) => String(column[name]))])
+    [title, ...Object.keys(figures)],
+    ...Object.keys(columns[0]!).map((name) => [name, ...columns.map((column) => JSON.stringify(column[name]))])
   ])
   return figures
+}
+
+export const run = async (options: BenchmarkOptions): Promise<Figures> => {
+  const { cases = options.oldMebibytes === undefined && !options.quick ? [""] : [CATCH_UP] } = options
+  const isChosen = (name: string): boolean => cases.some((start) => name.startsWith(start))
+  const names = [CATCH_UP, ...COST_CASES.map(({ name }) => name)]
+  if (!names.some(isChosen)) console.log(`  the cases are ${names.join(", ")}`)
+  const gains = isChosen(CATCH_UP) ? await measureCatchUp(options) : {}
+  const costCases = COST_CASES.filter(({ name }) => isChosen(name))
+  return { ...gains, ...printColumns("cost of merging", await measureCosts(options, costCases)) }
 }

@@ -76,7 +76,7 @@ async function main(): Promise<number> {
     `  --old-mib N  \`reads\` and \`merge\` catch up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and do nothing else`,
     `  --backup-minutes N  \`recovery\` restores a backup of this age, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
-    "  --case NAME  `scale` and `produce-consume` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --case NAME  `scale`, `produce-consume` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
     `  names        ${known.join(", ")} (default: all)\n`,
     THROUGHPUT_USAGE
   ].join("\n")

@@ -21,7 +21,7 @@ export const THROUGHPUT_FLAGS = {
   profile: { type: "string" }
 } as const
 
-export const THROUGHPUT_USAGE = `flags of \`produce-consume\`:
+export const THROUGHPUT_USAGE = `flags of \`produce-consume\` (\`merge\` accepts --commit, --setting and --profile, and \`compaction\` all but --rounds and --profile):
   --kafka NODES         the Kafka clusters to compare with: none, 1, 3 or 1,3 (default: 1,3)
   --commit REV          also measures the build of this commit (repeatable)
   --setting NAME=VALUE  a setting for the agents of every build that has it (repeatable)

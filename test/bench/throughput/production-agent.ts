@@ -92,7 +92,7 @@ const topologyOf = (endpoint: string, port: number, tlsPort: number) => ({
 })
 
 /** Runs the build's own launcher as an installed package does, so that the agent gets that build's Node flags. */
-function launcherArguments({ root }: Build, args: readonly string[]): string[] {
+export function launcherArguments({ root }: Build, args: readonly string[]): string[] {
   const launcher = pathToFileURL(join(root, "bin", "launcher", "program.mjs")).href
   const script = `const { runProgram } = await import(${JSON.stringify(launcher)})
     process.exitCode = await runProgram(${JSON.stringify(root)}, ${JSON.stringify(args)})`
@@ -100,5 +100,5 @@ function launcherArguments({ root }: Build, args: readonly string[]): string[] {
 }
 
 /** Returns the launcher's child process, or the launcher itself if it has replaced itself with the agent. */
-const agentBelow = (pid: number): number =>
+export const agentBelow = (pid: number): number =>
   Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"), 10) || pid

@@ -22,7 +22,7 @@ const NODE_OPTIONS = "--perf-basic-prof --interpreted-frames-native-stack"
 /** Threads with these names are pools whose members all do the same work. */
 const POOLS = /^(V8Worker|libuv-worker)/
 
-export function profiledEnvironment({ profileDir }: Plan, side: string): Record<string, string> {
+export function profiledEnvironment({ profileDir }: Pick<Plan, "profileDir">, side: string): Record<string, string> {
   if (profileDir === undefined || side !== WORKING_TREE) return {}
   return { NODE_OPTIONS: `${process.env["NODE_OPTIONS"] ?? ""} ${NODE_OPTIONS}` }
 }

@@ -4,10 +4,10 @@ import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { makeWorkers } from "#backends/threads/jobs.ts"
 import { ThreadPool } from "#backends/threads/thread-pool.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
 import { inBackground, Workers } from "#core/ports/workers.ts"
 import { rewriteLimits } from "#replication/rewrite/limits.ts"
 import { untilEffect } from "../../until.ts"
+import { watchLeases } from "../../watch-leases.ts"
 import { PlannedRewrite, RELEASED_DIGESTS } from "./planned-rewrite.ts"
 
 const program = new URL("../../../bin/agent/worker.ts", import.meta.url)
@@ -18,7 +18,7 @@ it.effect.each([
   ["compact", 6]
 ] as const)("retries a %s plan on a new thread, and writes the bytes of released agents", ([kind, stopAt]) =>
   Effect.gen(function* () {
-    const { leasedBytes } = bufferPool.counters
+    const leasedBytes = watchLeases()
     const pool = new ThreadPool({ program, threadsMax: { foreground: 0, background: 1 }, onLoss: () => {} })
     yield* Effect.addFinalizer(() => Effect.sync(() => pool.close()))
     const real = makeWorkers(pool)
@@ -38,6 +38,6 @@ it.effect.each([
     yield* Effect.retry(Effect.andThen(TestClock.adjust(rewriteLimits.rewritePatienceMs), work), { times: 1 })
     assert.equal(rewrite.digest, RELEASED_DIGESTS[kind])
     assert.isAbove(pool.threads[0]!.busyMs, 0)
-    yield* untilEffect("all buffers are released", () => bufferPool.counters.leasedBytes <= leasedBytes)
+    yield* untilEffect("all buffers are released", () => leasedBytes() === 0)
   })
 )

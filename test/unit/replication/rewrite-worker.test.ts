@@ -12,6 +12,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { rewriteLimits } from "#replication/rewrite/limits.ts"
 import { withLimits } from "../../limits.ts"
+import { watchLeases } from "../../watch-leases.ts"
 import { PlannedRewrite, RELEASED_DIGESTS } from "./planned-rewrite.ts"
 
 /** Runs jobs inline, and replaces the call with the number `faultAt` by `fault`. */
@@ -43,8 +44,8 @@ const fakeWorkers = (faultAt = -1, fault: Effect.Effect<never, WorkerLost> = Eff
 
 /** Fails the test unless all buffers that it has leased are released at its end. */
 const expectNoLeak = Effect.suspend(() => {
-  const { leasedBytes } = bufferPool.counters
-  return Effect.addFinalizer(() => Effect.sync(() => assert.isAtMost(bufferPool.counters.leasedBytes, leasedBytes)))
+  const leasedBytes = watchLeases()
+  return Effect.addFinalizer(() => Effect.sync(() => assert.equal(leasedBytes(), 0)))
 })
 
 const countCalls = Effect.fnUntraced(function* (kind: "merge" | "compact") {

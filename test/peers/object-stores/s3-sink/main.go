@@ -1,10 +1,11 @@
 // An HTTPS server with the S3 operations that agents use, for benchmarks. It keeps objects in memory.
 //
-//	s3-sink PEM_FILE
+//	s3-sink PEM_FILE DELAY
 //
 // The file has the server's certificate and key. The server listens on loopback and prints its URL. Every bucket exists.
 // The server verifies the CRC-32C of each PUT, but unlike s3-fake.ts it checks no signatures and injects no faults,
 // because it must leave the machine's CPU to the agent. `GET /` returns the counters as JSON.
+// Each request to a bucket waits for DELAY, such as 30ms.
 package main
 
 import (
@@ -41,6 +42,7 @@ type object struct {
 
 type sink struct {
 	sync.Mutex
+	delay    time.Duration
 	buckets  map[string]map[string]*object
 	counters struct {
 		Puts     int64 `json:"puts"`
@@ -51,8 +53,12 @@ type sink struct {
 }
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: s3-sink PEM_FILE")
+	if len(os.Args) != 3 {
+		log.Fatal("usage: s3-sink PEM_FILE DELAY")
+	}
+	delay, err := time.ParseDuration(os.Args[2])
+	if err != nil {
+		log.Fatal(err)
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -62,12 +68,15 @@ func main() {
 	// Like S3, the server does not offer HTTP/2.
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
-	server := http.Server{Handler: &sink{buckets: map[string]map[string]*object{}}, Protocols: &protocols}
+	server := http.Server{Handler: &sink{delay: delay, buckets: map[string]map[string]*object{}}, Protocols: &protocols}
 	log.Fatal(server.ServeTLS(listener, os.Args[1], os.Args[1]))
 }
 
 func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	if bucket != "" {
+		time.Sleep(s.delay)
+	}
 	switch {
 	case r.Method == http.MethodGet && bucket == "":
 		s.Lock()

@@ -17,12 +17,20 @@ export interface S3Sink extends AsyncDisposable {
   readonly readCounters: () => Promise<SinkCounters>
 }
 
-export async function startS3Sink(dir: string, identity: Certificate & { readonly ca: string }): Promise<S3Sink> {
+/** The server delays each request to a bucket by `delayMs`. */
+export async function startS3Sink(
+  dir: string,
+  identity: Certificate & { readonly ca: string },
+  delayMs = 0
+): Promise<S3Sink> {
   const [pemFile, logFile] = [join(dir, "s3-sink.pem"), join(dir, "s3-sink.log")]
   writeFileSync(pemFile, `${identity.cert}\n${identity.key}`)
   let printed: string | undefined
   const onStdout = eachLine((line) => (printed = line))
-  const running = start(await buildGoProgram("s3-sink", import.meta.dirname), [pemFile], { logFile, onStdout })
+  const running = start(await buildGoProgram("s3-sink", import.meta.dirname), [pemFile, `${delayMs}ms`], {
+    logFile,
+    onStdout
+  })
   const endpoint = await until(`the S3 sink listens (see ${logFile})`, 10_000, () => printed)
   return {
     endpoint,
