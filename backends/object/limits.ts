@@ -71,7 +71,7 @@ export const objectStoreLimits = {
   directoryGetsRunning: 32,
   /**
    * The number of put threads of a directory bucket that uses fsync, where each put waits for the disk. Without fsync
-   * there is one put thread.
+   * there is one put thread. Background work always has one put thread of its own.
    */
   directoryPutThreadsSyncing: 4,
   /**

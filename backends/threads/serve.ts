@@ -2,10 +2,10 @@
  * The worker thread's side of the channels (messages.ts). An exception in a service crashes the thread, and the pool
  * replaces it. This file and all services must not import Effect.
  */
-import { getPriority, setPriority } from "node:os"
 import { parentPort, type Transferable, workerData } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
+import { lowerPriority } from "./background-priority.ts"
 import { threadLimits } from "./limits.ts"
 import { type FromThread, Outbox, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"
 
@@ -65,14 +65,4 @@ export const serveThread = (services: Readonly<Record<string, ThreadService<neve
     }
   })
   outbox.add({ kind: "alive" })
-}
-
-/** On Linux, niceness belongs to a thread. On other systems, this call would lower the priority of the whole process. */
-const lowerPriority = (): void => {
-  if (process.platform !== "linux") return
-  try {
-    setPriority(Math.min(19, getPriority() + threadLimits.backgroundNiceness))
-  } catch {
-    // A seccomp profile may forbid the call. The thread then competes with the others as an equal.
-  }
 }

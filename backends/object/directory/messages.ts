@@ -15,6 +15,7 @@ export interface ThreadOptions {
    * store was closed.
    */
   readonly abandoned: SharedArrayBuffer
+  readonly isBackground: boolean
 }
 
 export interface PutRequest {

@@ -10,6 +10,7 @@ import { type Scope, Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
+import { WorkPriority } from "#core/ports/workers.ts"
 import { type DirectoryBucket, type BucketOptions, openBucket, requireBucket } from "./bucket.ts"
 import { type DirectoryCall, ignoringErrors, rmdir, unlink } from "./call.ts"
 import { DirectoryFault, errnoOf, fixOf, isAbsence, outcomeOf, reasonOf } from "./error.ts"
@@ -27,7 +28,8 @@ export const make = (options: DirectoryStoreOptions): Effect.Effect<ObjectStore,
       ({ bucket, putThreads, getThreads }) =>
         Effect.sync(() => {
           bucket.isClosed = true
-          putThreads.close()
+          putThreads.foreground.close()
+          putThreads.background.close()
           getThreads.close()
         }),
       // Opening is interruptible, because a directory may hang. An interruption leaves nothing to release, because the
@@ -44,7 +46,8 @@ interface DirectoryStoreOptions extends BucketOptions {
 
 interface OpenStore {
   readonly bucket: DirectoryBucket
-  readonly putThreads: BucketThreads
+  /** A producer's put would otherwise wait in a thread's queue for the large objects of a merge or a repair. */
+  readonly putThreads: Readonly<Record<WorkPriority, BucketThreads>>
   readonly getThreads: BucketThreads
 }
 
@@ -53,15 +56,18 @@ const open = ({ workerUrl, ...options }: DirectoryStoreOptions): Effect.Effect<O
     try: async () => {
       const bucket = await openBucket(options)
       const place = { bucket, workerUrl: workerUrl ?? new URL("./worker.ts", import.meta.url) }
-      return {
-        bucket,
-        putThreads: new BucketThreads({
+      const makePutThreads = (isBackground: boolean): BucketThreads =>
+        new BucketThreads({
           ...place,
           work: "put",
+          isBackground,
           callsMax: objectStoreLimits.directoryPutsRunning,
-          threadsMax: bucket.fsync ? objectStoreLimits.directoryPutThreadsSyncing : 1,
+          threadsMax: bucket.fsync && !isBackground ? objectStoreLimits.directoryPutThreadsSyncing : 1,
           behindMs: 0
-        }),
+        })
+      return {
+        bucket,
+        putThreads: { foreground: makePutThreads(false), background: makePutThreads(true) },
         getThreads: new BucketThreads({
           ...place,
           work: "get",
@@ -77,13 +83,18 @@ const open = ({ workerUrl, ...options }: DirectoryStoreOptions): Effect.Effect<O
 
 const makeStore = ({ bucket, putThreads, getThreads }: OpenStore): ObjectStore => {
   const others = new Budget(directoryCallsRunning(process.env["UV_THREADPOOL_SIZE"]))
-  const puts = new Budget(objectStoreLimits.directoryPutsRunning)
+  const { directoryPutsRunning } = objectStoreLimits
+  const puts = { foreground: new Budget(directoryPutsRunning), background: new Budget(directoryPutsRunning) }
   const gets = new Budget(objectStoreLimits.directoryGetsRunning)
   const put = (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode) =>
-    runLimited<void>(
-      { bucket, limiter: puts, operation: "put", key, onGiveUp: (call) => putThreads.giveUp(call) },
-      (call) => putThreads.put({ key, chunks, mode }, call)
-    )
+    Effect.withFiber<void, ObjectStoreError>((fiber) => {
+      const priority = fiber.getRef(WorkPriority)
+      const threads = putThreads[priority]
+      return runLimited<void>(
+        { bucket, limiter: puts[priority], operation: "put", key, onGiveUp: (call) => threads.giveUp(call) },
+        (call) => threads.put({ key, chunks, mode }, call)
+      )
+    })
   return checkingRequests({
     bucket: bucket.bucket,
     put: (key, chunks) => put(key, chunks, "if-absent"),

@@ -34,6 +34,8 @@ export interface BucketThreadsOptions {
   readonly bucket: DirectoryBucket
   readonly workerUrl: URL
   readonly work: "put" | "get"
+  /** Background threads run at a lower priority. */
+  readonly isBackground?: boolean
   /** The maximum number of calls that the threads have received and not yet finished. */
   readonly callsMax: number
   readonly threadsMax: number
@@ -75,7 +77,8 @@ export class BucketThreads {
     this.#freeSlots = Array.from({ length: options.callsMax }, (_, slot) => slot)
     this.#threadOptions = {
       bucket: { bucket, directory, fsync, owner },
-      abandoned: this.#abandoned.buffer as SharedArrayBuffer
+      abandoned: this.#abandoned.buffer as SharedArrayBuffer,
+      isBackground: options.isBackground ?? false
     }
   }
 

@@ -6,6 +6,7 @@
  * thread can take over whenever it crashes. The thread must not load Effect, so types are imported with `import type`.
  */
 import { parentPort, workerData } from "node:worker_threads"
+import { lowerPriority } from "#backends/threads/background-priority.ts"
 import { assert } from "#core/model/assert.ts"
 import { ResponseBatcher } from "./response-batcher.ts"
 import type { DirectoryBucket } from "./bucket.ts"
@@ -17,6 +18,7 @@ import { putFile } from "./put.ts"
 assert(parentPort !== null, "this script must run in a worker thread")
 const port = parentPort
 const options = workerData as ThreadOptions
+if (options.isBackground) lowerPriority()
 const abandoned = new Int32Array(options.abandoned)
 const bucket: DirectoryBucket = { ...options.bucket, durableDirectories: new Set(), isClosed: false }
 const responses = new ResponseBatcher((held, transferred) => port.postMessage(held, transferred))
