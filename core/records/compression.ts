@@ -23,9 +23,6 @@ interface Lz4Frames {
   readonly compressFrameSync: (bytes: Buffer) => Buffer
 }
 
-const snappy = loadNativeModule<SnappyBlocks>("snappy")
-const lz4 = loadNativeModule<Lz4Frames>("lz4-napi")
-
 /**
  * Returns the input itself for `none`. `level` applies to gzip and zstd. Throws RecordError only for an unsupported
  * codec.
@@ -37,9 +34,9 @@ export const compress = (codec: number, bytes: Buffer, level?: number): Buffer =
     case CODEC_GZIP:
       return zlib.gzipSync(bytes, level === undefined ? {} : { level })
     case CODEC_SNAPPY:
-      return compressSnappy(available(snappy, "snappy"), bytes)
+      return compressSnappy(loadEncoder<SnappyBlocks>("snappy", "snappy"), bytes)
     case CODEC_LZ4:
-      return available(lz4, "lz4").compressFrameSync(bytes)
+      return loadEncoder<Lz4Frames>("lz4-napi", "lz4").compressFrameSync(bytes)
     case CODEC_ZSTD:
       return zlib.zstdCompressSync(
         bytes,
@@ -123,7 +120,9 @@ const decompressWith = (
   }
 }
 
-const available = <Module>(module: Module | undefined, codec: string): Module => {
+/** Encoders are loaded on first use, because most agents and threads never compress. */
+const loadEncoder = <Module>(name: string, codec: string): Module => {
+  const module = loadNativeModule<Module>(name)
   if (module === undefined) throw new RecordError("unsupported-codec", `${codec} is not available on this machine`)
   return module
 }

@@ -9,7 +9,7 @@ export type RecordErrorReason =
   | "malformed"
   /** The CRC-32C of a batch does not match its bytes. */
   | "checksum"
-  /** A codec id that Kafka does not know, or whose native module is missing. */
+  /** A codec id that Kafka does not know, or whose native encoder is missing. */
   | "unsupported-codec"
   /** The compressed bytes are invalid. */
   | "corrupt-compression"

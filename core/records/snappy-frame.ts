@@ -10,7 +10,8 @@
  *       1: a match of (n & 7) + 4 bytes, at the distance (n >> 3) * 256 + the next byte
  *       2, 3: a match of n + 1 bytes, at the distance in the next 2 or 4 bytes (LE)
  *
- * The native module only compresses. Its decoder is no faster than this one, and allocates a buffer for each block.
+ * The native module only compresses. Its decoder allocates a buffer for each block, and in an agent the page faults and
+ * garbage collections for those buffers cost more than the native code saves.
  */
 import { RecordError } from "./record-error.ts"
 import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"

@@ -3,7 +3,8 @@
  * would cost more than the copy.
  *
  * Both functions copy whole words, and may write up to `SLACK_BYTES` beyond the requested length. The next copy
- * overwrites those bytes. The caller must have checked the ranges.
+ * overwrites those bytes. The caller must have checked the ranges. V8's optimized code copies a 64-bit word without
+ * creating a BigInt.
  */
 import { SLACK_BYTES } from "./scratch-buffer.ts"
 
