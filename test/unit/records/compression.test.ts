@@ -139,7 +139,7 @@ describe("lz4 frames", () => {
     ["a block size id below 4", frame(0x60, 3, [])],
     ["a block larger than its frame allows", frame(0x60, 4, [[Buffer.alloc(65_537), true]])],
     ["a wrong header checksum", Buffer.from(frame(0x60, 4, []).map((byte, index) => (index === 6 ? byte ^ 1 : byte)))],
-    ["a match before its block", frame(0x60, 4, [[Buffer.from("1061020000" + "1061", "hex"), false]])],
+    ["a match before its block", frame(0x60, 4, [[Buffer.from("10610200" + "1061", "hex"), false]])],
     [
       "a match in the previous block",
       frame(0x60, 4, [
@@ -147,7 +147,7 @@ describe("lz4 frames", () => {
         [Buffer.from("106102001061", "hex"), false]
       ])
     ],
-    ["a match at distance 0", frame(0x60, 4, [[Buffer.from("1061000000" + "1061", "hex"), false]])],
+    ["a match at distance 0", frame(0x60, 4, [[Buffer.from("10610000" + "1061", "hex"), false]])],
     ["a block that ends with a match", frame(0x60, 4, [[Buffer.from("10610100", "hex"), false]])],
     ["a block that unfolds beyond its size", frame(0x60, 4, [[dense(300), false]])],
     ["a wrong block checksum", frame(0x70, 4, [[Buffer.from("106100000000", "hex"), true]])],
