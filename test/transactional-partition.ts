@@ -5,7 +5,8 @@
 import assert from "node:assert/strict"
 import { Context, Effect, Layer } from "effect"
 import { withAborted } from "#core/fetch/aborted-transactions.ts"
-import { planFetch, readPlan, type WantedPartition, wantedOf } from "#core/fetch/fetch-plan.ts"
+import { planFetch, type WantedPartition, wantedOf } from "#core/fetch/fetch-plan.ts"
+import { readPlan } from "#core/fetch/fetch-read.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
 import { acceptedBatches } from "#core/fetch/run-bytes.ts"
@@ -202,7 +203,13 @@ export class TransactionalPartition {
     const wanted = wantedOf(this.partition, { offset, bytesMax, isCommittedOnly: true })
     const planning = planFetch(pages, [wanted], () => new FetchResponseBudget(BUDGET_BYTES).take(bytesMax))
     const planned = Effect.isEffect(planning) ? yield* planning : planning
-    const runs = { ...lending((run) => this.readRun(run)), readAhead: () => Effect.void, noteServed: () => {} }
+    const runs = {
+      ...lending((run) => this.readRun(run)),
+      noteRead: () => false,
+      readAhead: () => Effect.void,
+      noteServed: () => {},
+      fetchSpanBytes: () => 0
+    }
     const read = yield* readPlan({ runs, pages, fetchBudget: new Budget(BUDGET_BYTES) } as never, planned, () => {})
     yield* between
     return (yield* withAborted(pages, read)).results.get(wanted)!

@@ -5,12 +5,13 @@ import { digestJob } from "#backends/object/http/digest-job.ts"
 import { EXCHANGE_SERVICE, makeExchangeService } from "#backends/object/http/exchange-service.ts"
 import { JOB_SERVICE, makeJobService } from "#backends/threads/job-service.ts"
 import { serveThread } from "#backends/threads/serve.ts"
+import { crcIndexJob } from "#core/fetch/crc-index.ts"
 import type { AnyJob } from "#core/model/job.ts"
 import { validateBatches } from "#core/produce/validation-job.ts"
 import { cleanerJob } from "#replication/compaction/cleaner-job.ts"
 import { copyRunsJob } from "#replication/rewrite/copy-runs-job.ts"
 
-const JOBS: ReadonlyArray<AnyJob> = [validateBatches, copyRunsJob, cleanerJob, digestJob]
+const JOBS: ReadonlyArray<AnyJob> = [validateBatches, copyRunsJob, cleanerJob, digestJob, crcIndexJob]
 
 serveThread({
   [CONNECTION_SERVICE]: makeConnectionService(),

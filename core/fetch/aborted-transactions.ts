@@ -12,7 +12,7 @@ import { type AbortIndex } from "#core/log/state/transaction-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type FetchRead, type PartitionRead } from "./fetch-plan.ts"
+import { type FetchRead, type PartitionRead } from "./fetch-read.ts"
 import { type IndexPages, type IndexPageUnreadable } from "./index-pages.ts"
 
 /** The aborted transactions of a partition at one moment, for records that are read from `offset` onwards. */

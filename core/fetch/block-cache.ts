@@ -100,6 +100,11 @@ export class BlockCache<Block extends Cacheable> {
     return this.#byKey.has(key)
   }
 
+  /** Returns the block, without marking it as used. */
+  peek(key: string): Block | undefined {
+    return this.#byKey.get(key)?.block
+  }
+
   /** Returns the block, and marks it as used. */
   use(key: string): Block | undefined {
     const held = this.#byKey.get(key)
@@ -108,6 +113,15 @@ export class BlockCache<Block extends Cacheable> {
     if (held.mayBeAwaited && this.#bytes.awaited + held.bytes <= this.awaitedBytesMax) held.kind = "awaited"
     this.#link(held)
     return held.block
+  }
+
+  /** Makes the block awaited, if awaited blocks have room for it. */
+  expect(key: string): void {
+    const held = this.#byKey.get(key)
+    if (held === undefined || held.kind === "awaited") return
+    this.#unlink(held)
+    if (this.#makeRoom("awaited", held.bytes)) held.kind = "awaited"
+    this.#link(held)
   }
 
   /**

@@ -9,14 +9,17 @@
  * tries another bucket. If no single copy has all needed runs intact, or a run in a cached block is corrupt, that run
  * is read alone.
  */
-import { Effect, Exit, type Scope } from "effect"
+import { Effect, Exit, Fiber, type Scope } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { type Workers } from "#core/ports/workers.ts"
 import { type Hold } from "#core/server/request.ts"
 import { type BlockKind } from "./block-cache.ts"
 import { type BlockAddress, blockKeyOf, type ByteRange, detach, handOver, type NeededRun } from "./blocks.ts"
 import { CachedBlock, isFromLog } from "./cached-block.ts"
+import { crcIndexJob } from "./crc-index.ts"
+import { fetchLimits } from "./limits.ts"
 import { type ReadCache } from "./read-cache.ts"
 import { type ReadCounters } from "./read-counters.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
@@ -32,6 +35,7 @@ export interface BucketReadsParts {
   readonly policy: ReadPolicy
   readonly limiter: ReadLimiter
   readonly counters: ReadCounters
+  readonly workers: Workers
   readonly scope: Scope.Scope
 }
 
@@ -58,6 +62,8 @@ export class BucketReads {
   readonly #parts: BucketReadsParts
   /** The reads of whole blocks that are in flight, by cache key. */
   readonly #reads = new Map<string, BlockRead>()
+  /** The job that computes a block's CRC index, which all readers of the block share. */
+  readonly #indexJobs = new WeakMap<CachedBlock, Fiber.Fiber<void>>()
 
   constructor(parts: BucketReadsParts) {
     this.#parts = parts
@@ -140,13 +146,36 @@ export class BucketReads {
   }
 
   #takeRuns(request: Request, whole: CachedBlock, runs: ReadonlyArray<NeededRun>): Effect.Effect<void> {
-    const corrupt: Array<NeededRun> = []
-    for (const run of runs) {
-      if (whole.verify(run)) request.loaded.set(run, whole)
-      else corrupt.push(run)
-    }
-    this.#parts.counters.runsCorrupt += corrupt.length
-    return corrupt.length === 0 ? Effect.void : this.#readRanges(request, corrupt.map(rangeOfRun))
+    return Effect.flatMap(this.#index(whole, runs), () => {
+      const corrupt: Array<NeededRun> = []
+      for (const run of runs) {
+        if (whole.verify(run)) request.loaded.set(run, whole)
+        else corrupt.push(run)
+      }
+      this.#parts.counters.runsCorrupt += corrupt.length
+      return corrupt.length === 0 ? Effect.void : this.#readRanges(request, corrupt.map(rangeOfRun))
+    })
+  }
+
+  /** Computes the block's CRC index if the runs need it. If the thread is lost, `verify` computes the CRCs itself. */
+  #index(block: CachedBlock, runs: Iterable<NeededRun>): Effect.Effect<unknown> {
+    if (!Iterator.from(runs).some((run) => block.needsIndexFor(run))) return Effect.void
+    return Effect.suspend(() => {
+      const known = this.#indexJobs.get(block)
+      if (known !== undefined) return Fiber.await(known)
+      const { workers, scope } = this.#parts
+      const job = Effect.match(
+        workers.run(crcIndexJob, { bytes: block.bytes, strideBytes: fetchLimits.crcStrideBytes }),
+        {
+          onSuccess: (index) => void (block.crcIndex = index),
+          onFailure: () => {}
+        }
+      )
+      return Effect.flatMap(Effect.forkIn(job, scope, { startImmediately: true }), (fiber) => {
+        this.#indexJobs.set(block, fiber)
+        return Fiber.await(fiber)
+      })
+    })
   }
 
   #failRuns(
@@ -187,12 +216,14 @@ export class BucketReads {
     const { store, limiter, counters } = this.#parts
     const { byteOffset, byteLength } = range
     let valid: CachedBlock | undefined
-    const isValid = (bytes: Buffer): boolean => {
+    const isValid = (bytes: Buffer): Effect.Effect<boolean> => {
       const candidate = new CachedBlock(bytes, byteOffset)
-      const isIntact = read.needed.values().every((run) => candidate.verify(run))
-      if (isIntact) valid = candidate
-      else read.hadBadCopy = true
-      return isIntact
+      return Effect.map(this.#index(candidate, read.needed.values()), () => {
+        const isIntact = read.needed.values().every((run) => candidate.verify(run))
+        if (isIntact) valid = candidate
+        else read.hadBadCopy = true
+        return isIntact
+      })
     }
     const reading = Effect.map(store.read(segment, { offset: byteOffset, length: byteLength }, isValid), (bytes) => {
       handOver(bytes, hold)

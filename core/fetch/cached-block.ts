@@ -12,6 +12,8 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyInto } from "#core/model/copy-bytes.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { type ByteRange, type NeededRun } from "./blocks.ts"
+import { type CrcIndex, crcOfRange } from "./crc-index.ts"
+import { fetchLimits } from "./limits.ts"
 import { isRunValid, stampRun, takeHeads, unstampRun } from "./run-bytes.ts"
 
 /** The approximate memory overhead of one Map entry and one Buffer. */
@@ -25,6 +27,10 @@ interface Stamped {
 export class CachedBlock {
   readonly bytes: Buffer
   readonly byteLength: number
+  /** The byte offsets of the runs that this agent's readers are about to read. */
+  readonly awaited = new Set<number>()
+  /** If this is set, `verify` reads only the two ends of a run. */
+  crcIndex: CrcIndex | undefined
   /** The start of the block within the segment. */
   readonly #byteOffset: number
   /** The runs that passed verification, and the runs that are stamped, by byte offset in the segment. */
@@ -37,6 +43,12 @@ export class CachedBlock {
     this.#byteOffset = byteOffset
   }
 
+  /** Returns whether verifying the run is enough work to compute the CRC index on a worker thread first. */
+  needsIndexFor(run: NeededRun): boolean {
+    const isLarge = run.byteLength >= fetchLimits.indexedRunBytes && this.bytes.length >= fetchLimits.indexedBlockBytes
+    return isLarge && this.crcIndex === undefined && !this.#verified.has(run.byteOffset)
+  }
+
   /**
    * Returns whether the block contains the run intact. For a run from the log, this includes its offsets. For a run
    * that another agent requested, only the CRC is known.
@@ -47,9 +59,9 @@ export class CachedBlock {
       return known.byteLength === run.byteLength && known.crc === run.crc
     }
     const bytes = this.view(run)
-    const isValid = isFromLog(run)
-      ? isRunValid(bytes, run)
-      : bytes.length === run.byteLength && crc32c(bytes) === run.crc
+    const crc =
+      this.crcIndex === undefined ? crc32c(bytes) : crcOfRange(this.crcIndex, bytes, run.byteOffset - this.#byteOffset)
+    const isValid = isFromLog(run) ? isRunValid(bytes, run, crc) : bytes.length === run.byteLength && crc === run.crc
     if (isValid) this.#verified.set(run.byteOffset, run)
     return isValid
   }

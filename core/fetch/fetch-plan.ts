@@ -1,10 +1,8 @@
 /**
- * Reads the records for a fetch: selects the runs, reserves memory, reads the runs and slices out the batches.
+ * Selects the runs for a fetch, which fetch-read.ts then reads.
  *
  * Size limits work as in Kafka. Partitions are served in request order, each up to its own limit and together up to the
- * request's limit. The first partition that has records returns at least one batch. The memory for a response is
- * reserved before anything is read, and released when the response has been written to the socket. So even a thousand
- * consumers that do not read their responses use little more memory than the fetch budget.
+ * request's limit. The first partition that has records returns at least one batch.
  *
  * fetch-blocks.ts limits the blocks that a fetch reads. It also copies the records out of any block of which the
  * response uses less than half. For a long run (see `fetchLimits.longRunBytes`), a fetch avoids the copy by reserving an
@@ -24,19 +22,14 @@
 import { Effect } from "effect"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type AbortIndex, lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
-import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
 import { fetchLimits } from "./limits.ts"
 import { type ResponseShare } from "./response-budget.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { type Budget } from "#core/model/budget.ts"
 import { type IndexPages } from "./index-pages.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type Hold } from "#core/server/request.ts"
-import { sliceRun } from "./run-bytes.ts"
+import { mayFit } from "./batch-sizes.ts"
 import { isLongRun } from "./blocks.ts"
-import { isSparse, LoadedRuns, ResponseViews, type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
-import { type RunReader } from "./run-reader.ts"
+import { type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
 
 /** Runs in offset order, either from a partition's in-memory state or from an index page. */
 export type Runs = Pick<PartitionState, "runCount" | "run" | "runIndexOf">
@@ -68,26 +61,7 @@ export const wantedOf = (
   return { state, offset, bytesMax, endOffset, aborts: state.transactions?.aborts }
 }
 
-export interface PartitionRead {
-  readonly errorCode: number
-  /** The high watermark and log start at the time the runs were selected, so the records always lie between them. */
-  readonly highWatermark: number
-  readonly logStartOffset: number
-  readonly records: ReadonlyArray<Buffer>
-  readonly bytes: number
-  readonly offsetCount: number
-  /** The offset after the last record, or -1 if there are no records. */
-  readonly nextOffset: number
-  /** The aborted transactions that a read_committed response lists (`withAborted`). */
-  readonly aborted?: ReadonlyArray<AbortedTransaction>
-}
-
-export interface FetchRead {
-  readonly results: ReadonlyMap<WantedPartition, PartitionRead>
-  readonly bytes: number
-}
-
-interface PlannedPartition {
+export interface PlannedPartition {
   readonly wanted: WantedPartition
   readonly highWatermark: number
   readonly logStartOffset: number
@@ -208,6 +182,16 @@ export const planFetch = (
   return pages.withPlanPermit(planWithPages(pages, wanted, takeShare, spanBytes))
 }
 
+/** Returns the selection of a future fetch, as far as its index pages are cached. It reserves nothing. */
+export const planCached = (
+  pages: IndexPages["Service"],
+  wanted: ReadonlyArray<WantedPartition>,
+  bytesMax: number,
+  spanBytes: number
+): ReadonlyArray<PlannedPartition> =>
+  chooseRuns({ pages, read: new ReadPages(), missing: [], spanBytes }, wanted, { bytesMax, shrinkTo: () => {} })
+    .partitions
+
 const planWithPages = Effect.fnUntraced(function* (
   pages: IndexPages["Service"],
   wanted: ReadonlyArray<WantedPartition>,
@@ -299,6 +283,8 @@ const choosePartition = (choice: Choice, wanted: WantedPartition): PlannedPartit
     const isAtLimit = bytes >= wanted.bytesMax || choice.bytesEstimated + bytes >= choice.bytesMax
     return isAtLimit && !(isFirst && runs.length === 0)
   }
+  const hasRoomFor = (run: RunRef): boolean =>
+    mayFit(state, run, bytes, wanted.bytesMax) && mayFit(state, run, choice.bytesEstimated + bytes, choice.bytesMax)
   // The offset may have been deleted since the request arrived. Records below the log start are never served.
   const isDeleted = offset < logStartOffset
   let errorCode: number = isDeleted ? errorCodes.OFFSET_OUT_OF_RANGE : errorCodes.NONE
@@ -315,6 +301,7 @@ const choosePartition = (choice: Choice, wanted: WantedPartition): PlannedPartit
       // Runs overlap if a rewrite replaced the runs between the reads of two index pages. Stop, to avoid serving
       // records twice.
       if (runs.length > 0 && run.baseOffset < nextOffset) break choosing
+      if (!hasRoomFor(run)) break choosing
       const block = choice.wantedBlocks.take(run)
       // The block exceeds the fetch's limit. Stop only this partition, because later partitions may have runs in blocks
       // that are already selected.
@@ -339,165 +326,4 @@ const runsFrom = ({ pages, read, missing }: PageSource, state: PartitionState, o
   if (page !== undefined) return page.runs
   if (!read.failed.has(state)) missing.push({ state, offset })
   return undefined
-}
-
-interface FetchServices {
-  readonly runs: RunReader["Service"]
-  readonly pages: IndexPages["Service"]
-  /** The memory budget for fetches (see `AgentServices`). */
-  readonly fetchBudget: Budget
-}
-
-/**
- * Reserves memory and reads the selected runs. The records stay valid until `hold` releases them. The function never
- * fails: a partition that cannot be read gets an error code.
- */
-export const readPlan = (services: FetchServices, planned: PlannedFetch, hold: Hold): Effect.Effect<FetchRead> => {
-  const { bytesEstimated, blockBytes } = planned
-  if (bytesEstimated === 0) {
-    const results = new Map<WantedPartition, PartitionRead>()
-    for (const { wanted, errorCode, highWatermark, logStartOffset } of planned.partitions) {
-      results.set(wanted, {
-        errorCode,
-        highWatermark,
-        logStartOffset,
-        records: [],
-        bytes: 0,
-        offsetCount: 0,
-        nextOffset: -1
-      })
-    }
-    return Effect.succeed({ results, bytes: 0 })
-  }
-  const { fetchBudget } = services
-  let heldBytes = 0
-  const shrinkTo = (bytes: number): void => {
-    if (bytes >= heldBytes) return
-    fetchBudget.release(heldBytes - bytes)
-    heldBytes = bytes
-  }
-  // The response's bytes stay reserved until they are written to the socket. The blocks stay reserved until the records
-  // are sliced out.
-  const reserve = Effect.callback<void>((resume) => {
-    const cancel = fetchBudget.reserve(bytesEstimated + blockBytes, () => {
-      heldBytes = bytesEstimated + blockBytes
-      hold(() => shrinkTo(0))
-      resume(Effect.void)
-    })
-    return Effect.sync(cancel)
-  })
-  const loaded = new LoadedRuns()
-  const reading = Effect.map(Effect.andThen(reserve, loadAll(services, planned, loaded)), () => {
-    const read = slice(planned, loaded, services.runs, hold)
-    shrinkTo(read.bytes + planned.pinnedBytes)
-    return read
-  })
-  return Effect.ensuring(
-    reading,
-    Effect.sync(() => loaded.release())
-  )
-}
-
-const loadAll = (services: FetchServices, planned: PlannedFetch, loaded: LoadedRuns): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    const loads: Array<Effect.Effect<void>> = []
-    const sparseHits: Array<RunRef> = []
-    let isWaiting = false
-    for (const { runs, blocks } of planned.partitions) {
-      for (const [index, run] of runs.entries()) {
-        const mustDetach = isSparse(blocks[index]!)
-        const load = services.runs.read(run, (bytes) => {
-          if (isWaiting && mustDetach) loaded.detach(run, bytes)
-          else loaded.retain(run, bytes)
-        })
-        // The segment store has already logged a failure.
-        if (load !== undefined) loads.push(Effect.ignore(load))
-        else if (mustDetach) sparseHits.push(run)
-      }
-    }
-    // A fetch that does not wait slices its records at once, and copies only what it serves.
-    isWaiting = loads.length > 0
-    if (isWaiting) for (const run of sparseHits) loaded.detach(run, loaded.get(run)!)
-    // Start read-ahead only after the reads that this fetch needs have been started.
-    for (const run of planned.waiting.slice(0, fetchLimits.blocksAheadMax)) loads.push(services.runs.expect(run))
-    for (const each of planned.partitions) {
-      if (each.runs.length === 0 || each.nextOffset >= each.highWatermark) continue
-      if (planned.waiting.length === 0 || !each.blocks.at(-1)!.isLongRun) loads.push(readAhead(services, each))
-    }
-    return loads.length === 0 ? Effect.void : Effect.all(loads, { concurrency: "unbounded", discard: true })
-  })
-
-const readAhead = ({ runs, pages }: FetchServices, planned: PlannedPartition): Effect.Effect<void> => {
-  const { state, offset, bytesMax } = planned.wanted
-  const { nextOffset } = planned
-  let pageAhead: Effect.Effect<void> = Effect.void
-  // Also read ahead the next index page. A page of merged runs lists few runs, so without the next page there would
-  // often be no known run to read ahead.
-  const following = runsAfter(pages, planned, (from) => {
-    if (planned.blocks.at(-1)!.isLongRun) pageAhead = pages.expect(state, from)
-  })
-  return Effect.flatMap(runs.readAhead({ partition: state, offset, nextOffset, bytesMax, following }), () => pageAhead)
-}
-
-/** Yields the runs that follow the planned ones, until it reaches an index page that is not cached. */
-function* runsAfter(
-  pages: IndexPages["Service"],
-  planned: PlannedPartition,
-  onMissingPage: (offset: number) => void
-): Generator<RunRef> {
-  const { state } = planned.wanted
-  let { nextOffset } = planned
-  while (nextOffset < planned.highWatermark) {
-    const runs = nextOffset >= state.residentOffset ? state : pages.cached(state, nextOffset)?.runs
-    if (runs === undefined) return onMissingPage(nextOffset)
-    for (let index = runs.runIndexOf(nextOffset); index < runs.runCount; index++) {
-      const run = runs.run(index)
-      yield run
-      nextOffset = run.nextOffset
-    }
-  }
-}
-
-const slice = (planned: PlannedFetch, loaded: LoadedRuns, reader: RunReader["Service"], hold: Hold): FetchRead => {
-  const results = new Map<WantedPartition, PartitionRead>()
-  const views = new ResponseViews()
-  const allRecords: Array<Array<Buffer>> = []
-  let bytes = 0
-  for (const { wanted, runs, blocks, highWatermark, logStartOffset, ...each } of planned.partitions) {
-    const records: Array<Buffer> = []
-    let partitionBytes = 0
-    let offsetCount = 0
-    let nextOffset = -1
-    let { errorCode } = each
-    for (const [index, run] of runs.entries()) {
-      const runBytes = loaded.get(run)
-      if (runBytes === undefined) {
-        // This run could not be read. Serve the earlier runs if there are any. The next fetch then starts at this run
-        // and gets the error.
-        if (records.length === 0) errorCode = errorCodes.KAFKA_STORAGE_ERROR
-        break
-      }
-      const bytesLeft = Math.min(wanted.bytesMax - partitionBytes, planned.share.bytesMax - bytes)
-      const part = sliceRun(runBytes, run, {
-        fromOffset: wanted.offset,
-        bytesMax: Math.max(0, bytesLeft),
-        minOneBatch: bytes === 0,
-        ...(wanted.endOffset === undefined ? {} : { endOffset: wanted.endOffset })
-      })
-      views.reserve(runBytes, part.bytes + blocks[index]!.pinnedBytes)
-      for (const chunk of part.chunks) records.push(chunk)
-      partitionBytes += part.bytes
-      offsetCount += part.offsetCount
-      if (part.nextOffset >= 0) nextOffset = part.nextOffset
-      bytes += part.bytes
-      reader.noteServed(run, part.isWhole)
-      if (!part.isWhole) break
-    }
-    const read = { bytes: partitionBytes, offsetCount, nextOffset }
-    results.set(wanted, { errorCode, highWatermark, logStartOffset, records, ...read })
-    if (records.length > 0) allRecords.push(records)
-  }
-  views.copySparse(allRecords, hold)
-  hold(bufferPool.hold(allRecords.flat()))
-  return { results, bytes }
 }

@@ -50,14 +50,18 @@ export const fetchLimits = {
    * How many of the `blockReadsInFlight` reads may be read-ahead. No new read-ahead starts while the read-ahead in
    * flight uses a third of the cache or more.
    */
-  blocksAheadInFlight: 8,
+  blocksAheadInFlight: 16,
+  /** Read-ahead loads the runs of this many future fetches. */
+  fetchesAhead: 2,
+  /** A partition prefetches as many long runs as fit in its share of the cache, up to this number. */
+  longRunsAheadMax: 8,
   /**
-   * The minimum and maximum number of blocks that a read of one partition prefetches. Within this range, the read
-   * prefetches as many blocks as the next fetch may need. For long runs, it prefetches as many as fit in the
-   * partition's share of the cache.
+   * A worker thread computes the CRCs of a block (crc-index.ts) if a reader needs a run of at least `indexedRunBytes`, and the
+   * block has at least `indexedBlockBytes`. The main thread then reads about `crcStrideBytes` of each run.
    */
-  blocksAheadMin: 2,
-  blocksAheadMax: 8,
+  indexedRunBytes: 64 * KiB,
+  indexedBlockBytes: 1_024 * KiB,
+  crcStrideBytes: 16 * KiB,
   /** A cached block that has been unused for this long may be evicted to make room for read-ahead. */
   blockIdleMs: 200,
   /**

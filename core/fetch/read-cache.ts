@@ -3,7 +3,8 @@
  *
  * An agent caches the whole blocks that it read from a bucket or wrote. It caches a run alone if it received the run
  * from the block's owner, or read only the run's range. Such a run is already verified and stamped, and is never sent
- * to another agent. It is "awaited" (block-cache.ts) until a reader has reached its end.
+ * to another agent. It is "awaited" (block-cache.ts) until a reader has reached its end. A whole block is
+ * awaited until readers have reached the end of every run that was loaded or prefetched for them.
  */
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
@@ -20,6 +21,12 @@ export class ReadCache extends BlockCache<Cacheable> {
   /** Returns the block with this key, and marks it as used. */
   useBlock(key: string): CachedBlock | undefined {
     const entry = this.use(key)
+    return entry instanceof CachedBlock ? entry : undefined
+  }
+
+  /** Returns the block with this key, without marking it as used. */
+  peekBlock(key: string): CachedBlock | undefined {
+    const entry = this.peek(key)
     return entry instanceof CachedBlock ? entry : undefined
   }
 
@@ -42,11 +49,24 @@ export class ReadCache extends BlockCache<Cacheable> {
     return bytes
   }
 
+  /** Protects the run's block, if it is cached, until a reader has reached the end of the run. */
+  noteAwaited(run: RunRef): void {
+    const key = blockKeyOf(blockOf(run))
+    const block = this.peekBlock(key)
+    if (block === undefined || isLongRun(run)) return
+    block.awaited.add(run.byteOffset)
+    this.expect(key)
+  }
+
   /** See `RunReader.noteServed`. */
   noteServed(run: RunRef, isPassed: boolean): void {
+    if (run.segment.inlineBytes !== undefined) return
     const isLong = isLongRun(run)
-    const key = isLong ? blockKeyOf(blockOf(run)) : runKeyOf(run)
-    if (isPassed) this.passed(key, isLong ? "own" : "remote")
-    else this.use(key)
+    const blockKey = blockKeyOf(blockOf(run))
+    const key = isLong ? blockKey : runKeyOf(run)
+    if (!isPassed) return void this.use(key)
+    this.passed(key, isLong ? "own" : "remote")
+    const awaited = this.peekBlock(blockKey)?.awaited
+    if (awaited?.delete(run.byteOffset) === true && awaited.size === 0) this.passed(blockKey, "own")
   }
 }

@@ -85,12 +85,10 @@ export class ReadPolicy {
     return undefined
   }
 
-  /** Returns whether a miss of only this run would probably read the whole block. It changes nothing. */
-  expectsWhole(block: BlockAddress, run: ByteRange): boolean {
+  /** Returns whether a miss of runs of this total size would probably read the whole block. It changes nothing. */
+  expectsWhole(block: BlockAddress, runBytes: number): boolean {
     const key = blockKeyOf(block)
-    return (
-      run.byteLength >= MOST * block.byteLength || this.#isAwaitedAtTail(block, key) || this.#isSharingExpected(key)
-    )
+    return runBytes >= MOST * block.byteLength || this.#isAwaitedAtTail(block, key) || this.#isSharingExpected(key)
   }
 
   /** Records that a new block is in the cache. If a reader misses it later, that reader is lagging. */

@@ -31,9 +31,9 @@ export interface RunContents extends Omit<RunRef, "segment" | "byteOffset" | "ma
   readonly isCopied?: boolean
 }
 
-/** Verifies the unstamped bytes of a run against its CRC and its offsets. */
-export const isRunValid = (bytes: Buffer, run: RunContents): boolean =>
-  bytes.length === run.byteLength && crc32c(bytes) === run.crc && isContinuous(bytes, run)
+/** Verifies the unstamped bytes of a run against its CRC and its offsets. The caller may already know the bytes' `crc`. */
+export const isRunValid = (bytes: Buffer, run: RunContents, crc = crc32c(bytes)): boolean =>
+  bytes.length === run.byteLength && crc === run.crc && isContinuous(bytes, run)
 
 /**
  * Writes the offsets, the leader epoch and (for LogAppendTime) the append time into the accepted batches of a verified
@@ -90,6 +90,8 @@ interface RunSlice {
   readonly offsetCount: number
   /** The offset after the last batch of the slice, or -1 if the slice is empty. */
   readonly nextOffset: number
+  /** The size of the last batch of the slice, or 0 if the slice is empty. */
+  readonly lastBatchBytes: number
   /** True if the slice extends to the end of the run. */
   readonly isWhole: boolean
 }
@@ -112,6 +114,7 @@ export const sliceRun = (
   let bytes = 0
   let offsetCount = 0
   let nextOffset = -1
+  let lastBatchBytes = 0
   let isWhole = true
   let chunkStart = -1
   let excludedSeen = 0
@@ -135,12 +138,13 @@ export const sliceRun = (
         bytes += length
         offsetCount += batchOffsets
         nextOffset = offset
+        lastBatchBytes = length
       }
     }
     at += length
   }
   if (chunkStart >= 0) chunks.push(runBytes.subarray(chunkStart, at))
-  return { chunks, bytes, offsetCount, nextOffset, isWhole }
+  return { chunks, bytes, offsetCount, nextOffset, lastBatchBytes, isWhole }
 }
 
 /** Returns a stamped copy of an inline run. Its CRC was verified when its entry or checkpoint was read. */

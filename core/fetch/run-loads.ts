@@ -62,14 +62,14 @@ export class RunLoads {
     this.#parts = parts
   }
 
-  /** Returns the verified and stamped run if it is cached and intact. */
+  /** Returns the verified and stamped run if it is cached and intact, and needs no job to verify it. */
   findCached(run: RunRef): Buffer | undefined {
     const { cache, policy } = this.#parts
     const alone = cache.useRun(run)
     if (alone !== undefined) return alone
     const key = blockKeyOf(blockOf(run))
     const block = cache.useBlock(key)
-    if (block === undefined) return undefined
+    if (block === undefined || block.needsIndexFor(run)) return undefined
     policy.noteNeeded(key, run)
     return cache.useRunInBlock(key, block, run)
   }
@@ -94,21 +94,22 @@ export class RunLoads {
     )
   }
 
-  /** Starts loading a run for which `isOnHand` is false. The caller must run the result without interruption. */
-  loadInBackground(run: RunRef, onEnd: () => void): Effect.Effect<void> {
-    const { load, start } = this.#add(run, ifCollecting(this.#latestOf(run)))
-    load.onEnd.push(onEnd)
-    return start
+  /**
+   * Starts loading runs of one block for which `isOnHand` is false, and calls `onEnd` when the last of them has been
+   * loaded. The caller must run the result without interruption.
+   */
+  loadInBackground(runs: ReadonlyArray<RunRef>, onEnd: () => void): Effect.Effect<void> {
+    const added = runs.map((run) => this.#add(run, ifCollecting(this.#latestOf(run))))
+    added.at(-1)!.load.onEnd.push(onEnd)
+    return Effect.forEach(added, ({ start }) => start, { discard: true })
   }
 
-  /** Returns whether the run is cached or is being loaded. */
+  /** Returns whether the run can be read without a load, or is being loaded. */
   isOnHand(run: RunRef): boolean {
     const { cache, buckets } = this.#parts
-    return (
-      cache.has(runKeyOf(run)) ||
-      buckets.has(blockKeyOf(blockOf(run))) ||
-      loadWith(run, this.#latestOf(run)) !== undefined
-    )
+    if (cache.has(runKeyOf(run)) || loadWith(run, this.#latestOf(run)) !== undefined) return true
+    const key = blockKeyOf(blockOf(run))
+    return buckets.has(key) && cache.peekBlock(key)?.needsIndexFor(run) !== true
   }
 
   /** Returns whether the run could join a load that has not been sent yet. */
@@ -170,7 +171,9 @@ export class RunLoads {
   #stamp(key: string, run: RunRef, loaded: LoadedRun, hold: Hold): Buffer | SegmentUnreadable {
     const { cache } = this.#parts
     if (isUnreadable(loaded)) return loaded
-    return loaded instanceof CachedBlock ? cache.useRunInBlock(key, loaded, run)! : cache.putRun(run, loaded, hold)
+    if (!(loaded instanceof CachedBlock)) return cache.putRun(run, loaded, hold)
+    cache.noteAwaited(run)
+    return cache.useRunInBlock(key, loaded, run)!
   }
 }
 

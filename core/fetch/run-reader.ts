@@ -10,29 +10,31 @@
  * Invariant: `read` returns only committed runs, which have been verified (run-bytes.ts) and stamped exactly once.
  *
  * `read` is synchronous if the run is cached or inline. Fetch handlers call it for every partition, and only a cache
- * miss creates an Effect.
+ * miss, or the first use of a large run in a block (crc-index.ts), creates an Effect.
  */
 import { Clock, Context, Effect, Layer, type Scope } from "effect"
-import { type RunRef } from "#core/log/state/log-state.ts"
+import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyInto } from "#core/model/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { SegmentStore, type SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { Workers } from "#core/ports/workers.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type Hold } from "#core/server/request.ts"
 import { BlockPeers } from "./block-peers.ts"
-import { type BlockAddress, blockKeyOf, handOver, type NeededRun, totalBytesOf } from "./blocks.ts"
+import { type BlockAddress, blockKeyOf, blockOf, handOver, type NeededRun, totalBytesOf } from "./blocks.ts"
 import { BucketReads, isUnreadable } from "./bucket-reads.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { fetchLimits } from "./limits.ts"
 import { OwnerReads } from "./owner-reads.ts"
-import { type PartitionReading, ReadAhead } from "./read-ahead.ts"
+import { ReadAhead, type RunsOfBlock } from "./read-ahead.ts"
 import { ReadCache } from "./read-cache.ts"
 import { makeReadCounters, type ReadCounters } from "./read-counters.ts"
 import { ReadLimiter } from "./read-limiter.ts"
 import { ReadPolicy } from "./read-policy.ts"
 import { readInlineRun } from "./run-bytes.ts"
 import { RunLoads } from "./run-loads.ts"
+import { type Covered, SequentialReads } from "./sequential-reads.ts"
 import { withHold } from "./shared-load.ts"
 
 export interface RunReaderOptions {
@@ -51,7 +53,7 @@ export class RunReader extends Context.Service<
   RunReader,
   {
     /**
-     * Lends the verified and stamped bytes of a run to `use`, and returns its result: directly if the run is cached,
+     * Lends the verified and stamped bytes of a run to `use`, and returns its result: directly if that needs no wait,
      * otherwise as an Effect. The bytes must not be modified, and `use` must retain or copy what it keeps.
      */
     readonly read: <A>(run: RunRef, use: (bytes: Buffer) => A) => A | Effect.Effect<A, SegmentUnreadable>
@@ -61,10 +63,12 @@ export class RunReader extends Context.Service<
     readonly serveBlock: Serve
     /** Caches the stored bytes of a block that this agent has written. The caller's reference ends. */
     readonly putWritten: (block: BlockAddress, bytes: Buffer) => void
-    /** Starts reading the next runs in the background, if this read is sequential. */
-    readonly readAhead: (reading: PartitionReading) => Effect.Effect<void>
-    /** Starts a background read of a run that later fetches will request, if there is room for it. */
-    readonly expect: (run: RunRef) => Effect.Effect<void>
+    /** Records a read of a partition, and returns whether it continues an earlier read. */
+    readonly noteRead: (partition: PartitionState, read: Covered) => boolean
+    /** Starts loading runs in the background, in the given order, until there is no more room. */
+    readonly readAhead: (blocks: Iterable<RunsOfBlock>) => Effect.Effect<void>
+    /** Returns how many long runs of this size fit in the partition's share of the cache, besides the one being read. */
+    readonly longRunsAhead: (partition: PartitionState, run: RunRef) => number
     /**
      * Records that a response contains batches of this run. `isPassed` is true if these are the last batches of the
      * run. Otherwise the reader will return for more, and the cache tries to keep the run.
@@ -96,10 +100,19 @@ const make = Effect.fnUntraced(function* ({
   const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe())
   const bucketLimiter = new ReadLimiter(cache, { reads: limits.blockReadsInFlight, bytes: cacheBytes / 2 })
   const peerLimiter = new ReadLimiter(cache, { reads: fetchLimits.ownerRequestsInFlight, bytes: cacheBytes / 4 })
-  const buckets = new BucketReads({ store, cache, policy, limiter: bucketLimiter, counters, scope })
+  const buckets = new BucketReads({
+    store,
+    cache,
+    policy,
+    limiter: bucketLimiter,
+    counters,
+    workers: yield* Workers,
+    scope
+  })
   const owners = new OwnerReads({ peers, cache, limiter: peerLimiter, counters })
   const loads = new RunLoads({ buckets, owners, cache, policy, counters, scope })
-  const ahead = new ReadAhead({ loads, owners, cache, policy, bucketLimiter, peerLimiter, counters, nowMs })
+  const ahead = new ReadAhead({ loads, owners, cache, policy, bucketLimiter, peerLimiter, counters })
+  const sequential = new SequentialReads()
 
   const counted =
     (serve: Serve): Serve =>
@@ -118,7 +131,8 @@ const make = Effect.fnUntraced(function* ({
     read: (run, use) => {
       if (run.segment.inlineBytes !== undefined) return use(readInlineRun(run.segment.inlineBytes, run))
       const cached = loads.findCached(run)
-      cache.counters[cached === undefined ? "misses" : "hits"]++
+      const isHit = cached !== undefined || cache.peekBlock(blockKeyOf(blockOf(run)))?.needsIndexFor(run) === true
+      cache.counters[isHit ? "hits" : "misses"]++
       return cached === undefined ? loads.load(run, use) : use(cached)
     },
     serveRuns: counted(copyRunsFrom(buckets)),
@@ -129,8 +143,10 @@ const make = Effect.fnUntraced(function* ({
       bufferPool.release(bytes)
       policy.noteLoadedNew(key)
     },
-    readAhead: (reading) => ahead.follow(reading),
-    expect: (run) => ahead.expect(run),
+    noteRead: (partition, read) => sequential.note(partition, read),
+    readAhead: (blocks) => ahead.start(blocks),
+    longRunsAhead: (partition, run) =>
+      Math.floor(cache.awaitedBytesMax / sequential.noteLong(partition, nowMs()) / run.byteLength) - 1,
     noteServed: (run, isPassed) => cache.noteServed(run, isPassed),
     fetchSpanBytes: () => (peers.ownerCount() * cacheBytes) / 2,
     counters,

@@ -11,7 +11,7 @@
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { fetchLimits } from "./limits.ts"
 
-interface Covered {
+export interface Covered {
   readonly offset: number
   readonly nextOffset: number
 }

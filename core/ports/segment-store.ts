@@ -51,6 +51,9 @@ export class SegmentUnreadable extends Schema.TaggedError<SegmentUnreadable>()("
   }
 }
 
+/** Checks the bytes of one copy. The bytes are valid only until the check has completed. */
+export type SegmentCheck = (bytes: Buffer) => boolean | Effect.Effect<boolean>
+
 export class SegmentStore extends Context.Service<
   SegmentStore,
   {
@@ -63,13 +66,13 @@ export class SegmentStore extends Context.Service<
     readonly write: (address: SegmentAddress, chunks: ObjectBody) => Effect.Effect<SegmentWritten, QuorumNotReached>
     /**
      * Reads a byte range that passes `isValid`, trying the nearest bucket first. If a bucket lacks the object, fails,
-     * or returns corrupt bytes, the problem is reported and the next bucket is tried. `isValid` only borrows the
-     * bytes. The caller must release the returned buffer (core/model/buffer-pool.ts).
+     * or returns corrupt bytes, the problem is reported and the next bucket is tried. The caller must release the
+     * returned buffer (core/model/buffer-pool.ts).
      */
     readonly read: (
       address: SegmentAddress & { readonly ackedBuckets: ReadonlyArray<string> },
       range: { readonly offset: number; readonly length: number },
-      isValid: (bytes: Buffer) => boolean
+      isValid: SegmentCheck
     ) => Effect.Effect<Buffer, SegmentUnreadable>
   }
 >()("meridian/core/ports/SegmentStore") {}

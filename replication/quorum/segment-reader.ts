@@ -21,7 +21,12 @@ import { BoundedMap } from "#core/model/bounded-map.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress, type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
+import {
+  type SegmentAddress,
+  type SegmentCheck,
+  type SegmentStore,
+  SegmentUnreadable
+} from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -84,6 +89,7 @@ interface Attempt {
   readonly state: BucketState
   readonly isHedge: boolean
   readonly startedAtMs: number
+  endedAtMs: number
   fiber: Fiber.Fiber<Buffer, ObjectStoreError> | undefined
   outcome: Outcome | undefined
 }
@@ -94,7 +100,7 @@ interface Read {
   /** The wall-clock time of the read, which is accurate enough for the age of a segment. */
   readonly atMs: number
   readonly range: ReadRange
-  readonly isValid: (bytes: Buffer) => boolean
+  readonly isValid: SegmentCheck
   /** Opens whenever an attempt finishes. */
   readonly changed: Latch.Latch
   /** The read's attempts, one for each bucket that was tried, whose outcome has not been processed yet. */
@@ -108,7 +114,7 @@ const read = Effect.fnUntraced(function* (
   reader: Reader,
   address: ReadAddress,
   range: ReadRange,
-  isValid: (bytes: Buffer) => boolean
+  isValid: SegmentCheck
 ): Effect.fn.Return<Buffer, SegmentUnreadable> {
   const clock = yield* Clock.Clock
   reader.counters.reads++
@@ -146,6 +152,8 @@ const readFirstValid = Effect.fnUntraced(function* (
   while (true) {
     const valid = yield* takeOutcomes(reader, work, clock)
     if (valid !== undefined) return valid
+    // Another attempt may have ended while a copy was being checked.
+    if (!work.attempts.every(isRunning)) continue
     const waited = work.attempts.findLast(isRunning)
     if (waited === undefined && next === order.length) return undefined
     if (waited === undefined || (next < order.length && mayHedge(work, waited, monotonicMsOf(clock)))) {
@@ -188,7 +196,14 @@ const startAttempt = Effect.fnUntraced(function* (
   { state, isHedge }: Pick<Attempt, "state" | "isHedge">,
   clock: Clock.Clock
 ) {
-  const attempt: Attempt = { state, isHedge, startedAtMs: monotonicMsOf(clock), fiber: undefined, outcome: undefined }
+  const attempt: Attempt = {
+    state,
+    isHedge,
+    startedAtMs: monotonicMsOf(clock),
+    endedAtMs: Infinity,
+    fiber: undefined,
+    outcome: undefined
+  }
   work.attempts.push(attempt)
   noteHealth(state, { kind: "started" }, clock)
   state.hedgePace.noteRead()
@@ -197,6 +212,7 @@ const startAttempt = Effect.fnUntraced(function* (
   // An observer is called even if the scope is already closed and the effect never starts.
   attempt.fiber.addObserver((exit) => {
     attempt.outcome = outcomeOf(exit)
+    attempt.endedAtMs = monotonicMsOf(clock)
     work.changed.openUnsafe()
   })
 })
@@ -221,9 +237,9 @@ const takeOutcomes = Effect.fnUntraced(function* (
   const ended = work.attempts.filter((attempt) => attempt.outcome !== undefined)
   for (const attempt of ended) {
     const { state } = attempt
-    const outcome = validateOutcome(work, attempt.outcome!)
+    const durationMs = attempt.endedAtMs - attempt.startedAtMs
+    const outcome = yield* validateOutcome(work, attempt.outcome!)
     work.attempts.splice(work.attempts.indexOf(attempt), 1)
-    const durationMs = monotonicMsOf(clock) - attempt.startedAtMs
     const hasResponded = outcome.kind !== "failed" && outcome.kind !== "timedOut"
     const responded = { kind: "responded", durationMs: durationMs - extraGetMs(work.range.length) } as const
     noteHealth(state, hasResponded ? responded : { kind: "failed" }, clock)
@@ -245,15 +261,19 @@ const takeOutcomes = Effect.fnUntraced(function* (
 })
 
 /** The caller's check runs in the caller's own fiber, so that a defect in the check reaches the caller. */
-const validateOutcome = ({ range, isValid }: Read, outcome: Outcome): Outcome => {
+const validateOutcome = Effect.fnUntraced(function* (
+  { range, isValid }: Read,
+  outcome: Outcome
+): Effect.fn.Return<Outcome> {
   if (outcome.kind !== "bytes") return outcome
   const { bytes } = outcome
   const isComplete = bytes.length === range.length
-  if (isComplete && isValid(bytes)) return outcome
+  const check = isComplete && isValid(bytes)
+  if (typeof check === "boolean" ? check : yield* check) return outcome
   bufferPool.release(bytes)
   const message = isComplete ? "the bytes failed validation" : `${bytes.length} bytes where ${range.length} should be`
   return { kind: "corrupt", message }
-}
+})
 
 /**
  * Cancels the remaining attempts. The health tracker must learn how every attempt ended. Otherwise it would consider a

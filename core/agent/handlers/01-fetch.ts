@@ -30,14 +30,8 @@ import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { END_MARKER_SINCE_VERSION, endsCompacted, withEndMarker } from "#core/fetch/end-marker.ts"
-import {
-  type FetchRead,
-  hasEnough,
-  planFetch,
-  readPlan,
-  type WantedPartition,
-  wantedOf
-} from "#core/fetch/fetch-plan.ts"
+import { hasEnough, planFetch, type WantedPartition, wantedOf } from "#core/fetch/fetch-plan.ts"
+import { type FetchRead, readPlan } from "#core/fetch/fetch-read.ts"
 import { type FetchedPartition, type FetchSession, SESSION_NONE } from "#core/fetch/fetch-sessions.ts"
 import { waitForBytes } from "#core/fetch/fetch-wait.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"

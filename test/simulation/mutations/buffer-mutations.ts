@@ -18,7 +18,7 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "response-released-too-early",
     doc: "a fetch releases its records before its response has been written",
-    edits: [{ file: "core/fetch/fetch-plan.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
+    edits: [{ file: "core/fetch/fetch-read.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
     scenario: "calm",
     caughtBy: ["leases"]
   },

@@ -187,7 +187,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/fetch/run-bytes.ts",
-        find: "  bytes.length === run.byteLength && crc32c(bytes) === run.crc && isContinuous(bytes, run)\n",
+        find: "  bytes.length === run.byteLength && crc === run.crc && isContinuous(bytes, run)\n",
         replace: "  bytes.length === run.byteLength && isContinuous(bytes, run)\n"
       }
     ],

@@ -70,6 +70,7 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
         stampRun(bytes, run)
         return use(bytes)
       },
+      noteRead: () => false,
       readAhead: () => Effect.void,
       noteServed: () => {},
       fetchSpanBytes: () => 0

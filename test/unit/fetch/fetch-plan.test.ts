@@ -7,7 +7,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { Budget } from "#core/model/budget.ts"
-import { type PlannedFetch, planFetch, readPlan, type WantedPartition } from "#core/fetch/fetch-plan.ts"
+import { type PlannedFetch, planFetch, type WantedPartition } from "#core/fetch/fetch-plan.ts"
+import { readPlan } from "#core/fetch/fetch-read.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { layer, RunReader } from "#core/fetch/run-reader.ts"
@@ -17,7 +18,7 @@ import { limits } from "#core/model/limits.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { noBlockPeers } from "../../stand-in-layers.ts"
-import { batch, offsetsOf } from "./made-segment.ts"
+import { batch, offsetsOf, runCheck } from "./made-segment.ts"
 
 const MiB = 1024 * 1024
 const pinnedBytesOf = (chunk: Buffer): number => bufferPool.pinnedBytesOf(chunk)
@@ -74,11 +75,11 @@ const store = (reads: { bytes: number }) =>
     SegmentStore.of({
       write: () => Effect.die("not here"),
       read: (_, range, isValid) =>
-        Effect.sync(() => {
+        Effect.gen(function* () {
           reads.bytes += range.length
           const block = Buffer.allocUnsafeSlow(range.length)
           for (let at = 0; at + BATCH.length <= block.length; at += BATCH.length) BATCH.copy(block, at)
-          assert.isTrue(isValid(block))
+          assert.isTrue(yield* runCheck(isValid, block))
           return block
         })
     })

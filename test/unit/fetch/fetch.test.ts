@@ -25,7 +25,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { noBlockPeers, unpublishedMetrics } from "../../stand-in-layers.ts"
-import { makeSegment } from "./made-segment.ts"
+import { makeSegment, runCheck } from "./made-segment.ts"
 
 const TOPIC_ID = "0000000000000000000000000000000a"
 
@@ -76,9 +76,9 @@ const makeTopic = () => {
     SegmentStore.of({
       write: () => Effect.die("not here"),
       read: (_, range, isValid) =>
-        Effect.sync(() => {
+        Effect.gen(function* () {
           const read = Buffer.from(bytes.subarray(range.offset, range.offset + range.length))
-          assert.isTrue(isValid(read))
+          assert.isTrue(yield* runCheck(isValid, read))
           return read
         })
     })

@@ -1,6 +1,8 @@
 /**
  * Segments made by hand, for the tests of what reads them: nothing here asserts anything.
  */
+import { Effect } from "effect"
+import { type SegmentCheck } from "#core/ports/segment-store.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "../../build-batch.ts"
@@ -87,3 +89,9 @@ export const offsetsOf = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<number> 
 export const lending = (bytesOf: (run: RunRef) => Buffer) => ({
   read: <A>(run: RunRef, use: (bytes: Buffer) => A): A => use(bytesOf(run))
 })
+
+/** Runs the check that a reader passes to `SegmentStore.read`. */
+export const runCheck = (isValid: SegmentCheck, bytes: Buffer): Effect.Effect<boolean> => {
+  const check = isValid(bytes)
+  return typeof check === "boolean" ? Effect.succeed(check) : check
+}

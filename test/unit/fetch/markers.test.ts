@@ -4,20 +4,13 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { type PlannedFetch, planFetch, readPlan } from "#core/fetch/fetch-plan.ts"
-import { fetchLimits } from "#core/fetch/limits.ts"
+import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
+import { readPlan } from "#core/fetch/fetch-read.ts"
 import { firstAtOrAfter } from "#core/fetch/timestamp-search.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
-import {
-  addMarkers,
-  addRecords,
-  MARKER_BYTES,
-  packNow,
-  residentRunsOf,
-  stateWithProducer
-} from "../log/inline-builders.ts"
+import { addMarkers, addRecords, MARKER_BYTES, packNow, stateWithProducer } from "../log/inline-builders.ts"
 import { NOW_MS, TOPIC } from "../log/log-builders.ts"
 import { offsetsOf } from "./made-segment.ts"
 import { type Reader, StubStore, withReader } from "./run-reader-world.ts"
@@ -42,8 +35,12 @@ const alternating = () => {
   return { state, store, pack, partition: state.topicById(TOPIC)!.partitions[0]! }
 }
 
-const fetchAll = Effect.fnUntraced(function* (runs: Reader, state: MutableLogState) {
-  const wanted = { state: state.topicById(TOPIC)!.partitions[0]!, offset: 0, bytesMax: limits.fetchBytesMax }
+const fetchAll = Effect.fnUntraced(function* (
+  runs: Reader,
+  state: MutableLogState,
+  range = { offset: 0, bytesMax: limits.fetchBytesMax }
+) {
+  const wanted = { state: state.topicById(TOPIC)!.partitions[0]!, ...range }
   const pages = undefined as never
   const planned = planFetch(pages, [wanted], () => ({ bytesMax: wanted.bytesMax, shrinkTo: () => {} })) as PlannedFetch
   const read = yield* readPlan({ runs, pages, fetchBudget: new Budget(limits.fetchBytesInFlight) }, planned, () => {})
@@ -68,16 +65,15 @@ describe("a fetch of records and markers", () => {
     )
   })
 
-  it.effect.each([false, true])("reads ahead as many distinct blocks as without markers (packed: %s)", (isPacked) => {
-    const { store, pack, partition } = alternating()
+  it.effect.each([false, true])("reads ahead the blocks of records, and each pack once (packed: %s)", (isPacked) => {
+    const { store, pack, state } = alternating()
     if (isPacked) pack()
     return withReader(store, (reader) =>
       Effect.gen(function* () {
-        for (const offset of [0, 1]) {
-          const following = residentRunsOf(partition).slice(offset + 1)
-          yield* reader.readAhead({ partition, offset, nextOffset: offset + 1, bytesMax: Infinity, following })
-        }
-        assert.equal(reader.counters.blocksAhead, fetchLimits.blocksAheadMax)
+        for (const offset of [0, 1, 2]) yield* fetchAll(reader, state, { offset, bytesMax: 1 })
+        yield* fetchAll(reader, state)
+        assert.isAbove(reader.counters.blocksAhead, 0)
+        assert.equal(store.reads, TRANSACTIONS + Number(isPacked))
         assert.equal(reader.counters.blockReadsFailed, 0)
       })
     )

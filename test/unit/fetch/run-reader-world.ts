@@ -8,7 +8,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { noBlockPeers } from "../../stand-in-layers.ts"
-import { type MadeSegment } from "./made-segment.ts"
+import { type MadeSegment, runCheck } from "./made-segment.ts"
 
 export const copyOf = (bytes: Buffer): Buffer => copyChunks([bytes])
 export const leaseOf = (bytes: Buffer): Buffer => copyChunks([bytes], (length) => bufferPool.lease(length))
@@ -47,7 +47,7 @@ export class StubStore {
           this.#runningBytes -= range.length
           for (const copy of this.#copies.get(address.segmentId) ?? []) {
             const bytes = leaseOf(copy.subarray(range.offset, range.offset + range.length))
-            if (isSound(bytes)) return bytes
+            if (yield* runCheck(isSound, bytes)) return bytes
             bufferPool.release(bytes)
           }
           return yield* new SegmentUnreadable({ segmentId: address.segmentId, failures: ["no sound copy"] })

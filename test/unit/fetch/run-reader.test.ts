@@ -348,6 +348,7 @@ describe("memory", () => {
       Effect.fnUntraced(function* (reader) {
         for (const segment of segments) {
           yield* readRun(reader, segment.runs[0]!)
+          reader.noteServed(segment.runs[0]!, true)
           assert.isAtMost(reader.cacheBytes(), cacheBytes)
         }
         assert.strictEqual(reader.counters.cache.evictions, 1)

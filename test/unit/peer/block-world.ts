@@ -19,7 +19,7 @@ import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { unpublishedMetrics } from "../../stand-in-layers.ts"
-import { type MadeSegment } from "../fetch/made-segment.ts"
+import { type MadeSegment, runCheck } from "../fetch/made-segment.ts"
 import { copyOf, leaseOf } from "../fetch/run-reader-world.ts"
 import { CLUSTER, HeldHandlers, loopback } from "./peer-world.ts"
 
@@ -52,7 +52,7 @@ export class CountingStore {
             this.bytesRead += length
             if (this.gate !== undefined) yield* Deferred.await(this.gate)
             const bytes = leaseOf(this.#bytes.get(segmentId)?.subarray(offset, offset + length) ?? Buffer.alloc(0))
-            if (!this.blind.has(agent) && bytes.length === length && isSound(bytes)) return bytes
+            if (!this.blind.has(agent) && bytes.length === length && (yield* runCheck(isSound, bytes))) return bytes
             bufferPool.release(bytes)
             return yield* new SegmentUnreadable({ segmentId, failures: ["no sound copy"] })
           })

@@ -92,6 +92,23 @@ describe("the buffers of a read", () => {
     })
   )
 
+  it.effect("are released if a hedge ends while a slow check rejects the first copy", () =>
+    Effect.gen(function* () {
+      const leasedBytes = watchLeases()
+      const world = yield* makeWorld()
+      const address = yield* stored(world, ["b1", "b2"])
+      world.buckets[0]!.plan.add({ operation: "get", fault: { kind: "delay", ms: limits.readHedgeDelayMs + 10 } })
+      world.buckets[0]!.plan.add({ operation: "get", fault: { kind: "corrupt", byteIndex: 5 } })
+      world.buckets[1]!.plan.add({ operation: "get", fault: { kind: "delay", ms: 20 } })
+      const check = (bytes: Buffer) => Effect.as(Effect.sleep(50), isSound(bytes))
+      const bytes = yield* (yield* timed(world.store.read(address, RANGE, check))).exit
+      assert.isTrue(isSound(bytes))
+      assert.deepStrictEqual([readsOf(world, "b1").readsCorrupt, readsOf(world, "b3")], [1, NO_READS])
+      bufferPool.release(bytes)
+      assert.strictEqual(leasedBytes(), 0)
+    })
+  )
+
   it.effect("are released if the caller's check throws", () =>
     Effect.gen(function* () {
       const leasedBytes = watchLeases()
