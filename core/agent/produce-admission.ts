@@ -42,6 +42,8 @@ const FENCED = "this agent is stopping or cannot write: produce to another agent
 const TOO_MANY =
   "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
 
+/** The placeholder for the response of an accepted batch. */
+const UNDECIDED = refused(-1, errorCodes.UNKNOWN_SERVER_ERROR)
 const NO_RECORDS = Buffer.alloc(0)
 
 /** The first version that identifies topics only by id. */
@@ -94,7 +96,7 @@ interface Admission {
 
 /**
  * Judges all batches by the current log state. The caller must append the accepted batches before it waits for
- * anything. Their places in `responses` hold an error until their outcomes are filled in.
+ * anything. Their places in `responses` hold a placeholder until their outcomes are filled in.
  */
 export const admitBatches = (
   pending: PendingProduce
@@ -148,7 +150,7 @@ const admitTopic = (admission: Admission, data: TopicData): Array<PartitionRespo
     const refusal = admissionRefusal(admission, batch, state)
     if (refusal !== undefined) return refused(index, ...refusal)
     admission.accepted.push(batch)
-    return refused(index, errorCodes.UNKNOWN_SERVER_ERROR)
+    return UNDECIDED
   }
   for (const { index, records } of data.partitionData) partitionResponses.push(admit(index, records ?? NO_RECORDS))
   return partitionResponses

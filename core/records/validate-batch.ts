@@ -137,7 +137,7 @@ const onlyBatch = (records: Buffer, rules: BatchRules): Buffer | BatchRefused =>
   if (typeof following !== "number") return following
   if (following > 0)
     return refused(errorCodes.INVALID_RECORD, "a request must have exactly one record batch per partition")
-  return records.subarray(0, length)
+  return length === records.length ? records : records.subarray(0, length)
 }
 
 /** Returns the total size of the batch, or 0 if it is truncated or missing. */

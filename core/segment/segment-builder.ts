@@ -99,8 +99,8 @@ export class SegmentBuilder {
     this.#ticketRun.push(run)
     this.#ticketBatch.push(run.batchCount)
     run.batchCount++
-    run.chunks.push(batch)
-    run.summaries.push(summary)
+    run.chunks = appended(run.chunks, batch)
+    run.summaries = appended(run.summaries, summary)
     run.byteLength += batch.length
     run.offsetCount += summary.offsetCount
     if (summary.maxTimestampMs > run.maxTimestampMs) run.maxTimestampMs = summary.maxTimestampMs
@@ -187,8 +187,8 @@ interface OpenRun {
   readonly topicId: Uuid
   readonly partition: number
   readonly timestampType: "create" | "append"
-  readonly chunks: Array<Buffer>
-  readonly summaries: Array<BatchSummary>
+  chunks: Array<Buffer>
+  summaries: Array<BatchSummary>
   batchCount: number
   /** The run's index in the sealed segment, or -1 before sealing. */
   index: number
@@ -198,6 +198,13 @@ interface OpenRun {
   maxTimestampMs: number
   crc: number
   readonly copied: { readonly expectedOffset: number; readonly transactions: Array<TransactionStep> } | undefined
+}
+
+/** Most runs have one batch, but the first `push` to an empty array allocates room for 17. */
+const appended = <Item>(items: Array<Item>, item: Item): Array<Item> => {
+  if (items.length === 0) return [item]
+  items.push(item)
+  return items
 }
 
 const isNextCopy = ({ copied, offsetCount }: OpenRun, { copied: next }: SegmentBatch): boolean =>

@@ -11,6 +11,7 @@ import { BATCH, pending, quorumNotReached, setUp } from "./buffer-world.ts"
 import { collectGarbage } from "../../collect-garbage.ts"
 import { LogCollector } from "../../log-collector.ts"
 import { idempotent } from "../log/log-builders.ts"
+import { watchLeases } from "../../watch-leases.ts"
 
 describe("SegmentBuffer", () => {
   it.effect("writes at once when idle, and gathers for the flush interval when busy", () =>
@@ -446,10 +447,10 @@ describe("leased batches", () => {
   const PAGE_BYTES = 4_096
   /** Returns a batch in a frame of three pages, and a function that reports the pages that were leased since. */
   const leaseBatch = () => {
-    const before = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const frame = bufferPool.lease(3 * PAGE_BYTES)
     const batch = { ...pending(0), batch: frame.subarray(0, BATCH.copy(frame)) }
-    return { frame, batch, leasedPages: () => (bufferPool.counters.leasedBytes - before) / PAGE_BYTES }
+    return { frame, batch, leasedPages: () => leasedBytes() / PAGE_BYTES }
   }
 
   it.effect.each(["written", "failed"])("are released by sealing, and their segment when it is %s", (outcome) =>

@@ -14,6 +14,7 @@ import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { QuorumNotReached } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type World, type WorldBucket, holds, makeAddress, makeWorld, missingBuckets, timed } from "./quorum-world.ts"
+import { watchLeases } from "../../watch-leases.ts"
 
 const CHUNKS = [Buffer.from("head"), Buffer.alloc(1_000, 7), Buffer.from("tail")]
 const BYTES = Buffer.concat(CHUNKS)
@@ -121,7 +122,7 @@ describe("a write to three regions", () => {
     Effect.gen(function* () {
       const world = yield* makeWorld()
       world.buckets.forEach((each, index) => setMode(each, index === 2 ? third : "ok", index))
-      const before = bufferPool.counters.leasedBytes
+      const leasedBytes = watchLeases()
       const body = bufferPool.lease(10).fill(1)
       const writing = yield* Effect.forkChild(world.store.write(yield* makeAddress, [body]))
       yield* TestClock.adjust(20)
@@ -129,7 +130,7 @@ describe("a write to three regions", () => {
       bufferPool.release(body)
       assert.deepStrictEqual(body, Buffer.alloc(10, 1), "the third copy is still being written")
       yield* TestClock.adjust(limits.putStuckMs)
-      assert.strictEqual(bufferPool.counters.leasedBytes, before)
+      assert.strictEqual(leasedBytes(), 0)
     })
   )
 

@@ -1,7 +1,6 @@
 // Goal: order, overlap and bounds of one connection. Method: connection-world.ts.
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { bufferPool } from "#core/model/buffer-pool.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { Connection } from "#core/server/connection.ts"
 import {
@@ -14,6 +13,7 @@ import {
   setUp
 } from "./connection-world.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
+import { watchLeases } from "../../watch-leases.ts"
 
 describe("Connection", () => {
   it("answers overlapping requests in the order in which they came", async () => {
@@ -32,8 +32,8 @@ describe("Connection", () => {
   })
 
   it("releases the leased frames of running, parked, queued and incomplete requests when it ends", async () => {
-    const before = bufferPool.counters.leasedBytes
-    const leasedPages = () => (bufferPool.counters.leasedBytes - before) / 4_096
+    const leasedBytes = watchLeases()
+    const leasedPages = () => leasedBytes() / 4_096
     const { send, answer, parks, transport } = setUp(1_000_000, 30_000)
     for (const name of ["done", "parked", "runs"]) send(HOLDS_UNTIL_DURABLE, name)
     send(ALONE, "other")

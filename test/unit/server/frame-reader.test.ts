@@ -1,9 +1,9 @@
 // Goal: any cutting of a stream into chunks gives the same frames, within the memory that was admitted.
 // Method: seeded random frames and cuts, compared with the frames that went in; bounds and refusals one by one.
 import { assert, describe, it } from "vitest"
-import { bufferPool } from "#core/model/buffer-pool.ts"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { serverLimits } from "#core/server/limits.ts"
+import { watchLeases } from "../../watch-leases.ts"
 
 const random = (seed: number) => () => {
   seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0
@@ -87,15 +87,15 @@ describe("FrameReader", () => {
   })
 
   it("leases a large frame once, at its full size, and releases it if the stream ends before the frame does", () => {
-    const before = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const { reader } = collect({ isLeased: true })
     const start = Buffer.alloc(4 + serverLimits.requestBytesFirst)
     start.writeInt32BE(2 ** 23)
     reader.push(start)
     assert.strictEqual(reader.nextBuffer().length, 2 ** 23 - serverLimits.requestBytesFirst)
-    assert.strictEqual(bufferPool.counters.leasedBytes - before, 2 ** 23)
+    assert.strictEqual(leasedBytes(), 2 ** 23)
     reader.close()
-    assert.strictEqual(bufferPool.counters.leasedBytes, before)
+    assert.strictEqual(leasedBytes(), 0)
   })
 
   it("keeps no view of memory that it shares with other readers", () => {

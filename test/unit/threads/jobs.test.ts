@@ -47,6 +47,17 @@ it("runs a job on the main thread until a thread has started, and always if thre
   assert.isEmpty(disabled.pool.threads)
 })
 
+it("reports the time of a job that ran on another thread, and of no other job", async () => {
+  const { run, started } = makePool()
+  const times: Array<number> = []
+  const job = run(jobs.describeThread, undefined, (ms) => times.push(ms))
+  Effect.runSync(job)
+  assert.isEmpty(times)
+  await started()
+  await Effect.runPromise(job)
+  assert.deepEqual(times.map(Number.isFinite), [true])
+})
+
 it("shares a leased target with the thread, keeps an ordinary target on the main thread, and survives a defect", async () => {
   const { run, started, losses } = makePool()
   await started()
