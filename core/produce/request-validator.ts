@@ -119,9 +119,10 @@ export class RequestValidator {
 
 /** Estimates the cost of validating a batch, in bytes of uncompressed batches. The batch may be malformed. */
 const workOf = (batch: UncheckedBatch): number => {
-  const { records } = batch
+  const { records, rules } = batch
   if (records.length < batchHeader.BATCH_HEADER_BYTES) return 0
-  const isDecompressed = batchHeader.codec(records, 0) !== CODEC_NONE && batch.rules.isHeaderTrusted !== true
+  const areRecordsRead = rules.isHeaderTrusted !== true || rules.isCompacted
+  const isDecompressed = areRecordsRead && batchHeader.codec(records, 0) !== CODEC_NONE
   return isDecompressed || needsRecompression(batch)
     ? records.length * produceLimits.compressedWorkFactor
     : records.length

@@ -2,7 +2,8 @@
  * The place of a produce request in its connection's order [pure].
  *
  * The produce requests of a connection run concurrently, but their batches must join the segment in request order, even
- * if one request has to wait for a topic lookup. So each request waits until the previous one has called `leave`.
+ * if one request has to wait for a topic lookup or a worker thread. So each request waits until the previous one has
+ * called `leave`.
  */
 export class ProduceOrder {
   #before: ProduceOrder | undefined
