@@ -50,7 +50,7 @@ export const compress = (codec: number, bytes: Buffer, level?: number): Buffer =
 /** Returns a new buffer, or the input itself for `none`. Throws RecordError if the result would exceed `bytesMax`. */
 export const decompress = (codec: number, bytes: Buffer, bytesMax: number, lz4Header?: Lz4Header): Buffer => {
   const plain = decompressToScratch(codec, bytes, bytesMax, lz4Header)
-  return codec === CODEC_NONE ? plain : copyChunks([plain], Buffer.allocUnsafe)
+  return codec === CODEC_NONE ? plain : copyChunks([plain], (size) => Buffer.allocUnsafe(size))
 }
 
 /** Works like `decompress`, but allocates nothing. The next decompression on this thread overwrites the result. */
