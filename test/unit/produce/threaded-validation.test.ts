@@ -59,7 +59,7 @@ const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []
   } as unknown as AgentServices
   const jobs: Array<Deferred.Deferred<void, WorkerLost>> = []
   const workers: Workers = {
-    ...inlineWorkers,
+    start: inlineWorkers.start,
     run: Effect.fnUntraced(function* (job, input, onBusy) {
       const output = job.run(input)
       jobs.push(yield* Deferred.make<void, WorkerLost>())
