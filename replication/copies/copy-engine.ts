@@ -15,6 +15,7 @@
  */
 import { Clock, Effect, Result } from "effect"
 import { type Settings } from "#core/config/settings.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -169,7 +170,7 @@ export const logOnce = ({ logged }: CopyEngine, key: string, event: Effect.Effec
 
 /**
  * Reads from the other buckets of the set until one returns a valid copy, and holds that copy in memory while `use`
- * runs.
+ * runs. The bytes are released after that.
  */
 export const withValidCopy = Effect.fnUntraced(function* (
   engine: CopyEngine,
@@ -228,9 +229,9 @@ const copyFrom = Effect.fnUntraced(function* (
       `the object has ${objectBytes} bytes, which exceeds the maximum segment size`
     )
   }
-  const copy = Effect.gen(function* () {
-    yield* paced(rate, objectBytes)
-    const read = yield* Effect.result(within(source, key, "get", readTimeoutMsOf(objectBytes), store.get(key)))
+  const copyThrough = Effect.fnUntraced(function* (lease: Buffer) {
+    const get = store.get(key, undefined, lease)
+    const read = yield* Effect.result(within(source, key, "get", readTimeoutMsOf(objectBytes), get))
     if (Result.isFailure(read)) return yield* sourceError(engine, key, source, read.failure)
     const { bytes } = read.success
     const why = yield* validateSegment(bytes, address)
@@ -238,7 +239,13 @@ const copyFrom = Effect.fnUntraced(function* (
     sourcePauses.ended(name)
     return yield* use(bytes, name)
   })
-  return yield* withReserved(memory, objectBytes, copy)
+  // With a lease, both the GET and the PUT can run on a worker thread.
+  const copy = Effect.acquireUseRelease(
+    Effect.sync(() => bufferPool.lease(objectBytes)),
+    copyThrough,
+    (lease) => Effect.sync(() => bufferPool.release(lease))
+  )
+  return yield* withReserved(memory, objectBytes, Effect.andThen(paced(rate, objectBytes), copy))
 })
 
 /** The mode `replacing` overwrites the existing object, which must be known to be damaged. */

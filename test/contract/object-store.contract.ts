@@ -6,6 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Result } from "effect"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type ByteRange, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { assertReason, bytesOf, type ObjectStoreContract } from "./object-store-expectations.ts"
@@ -230,6 +231,28 @@ const reading = (make: Make): void => {
     [{ last: 10 }, "0123456789"],
     [{ last: 65_536 }, "0123456789"]
   ]
+  it.effect("returns the same bytes when it is offered a lease, whether or not they fit into it", () =>
+    Effect.gen(function* () {
+      const store = yield* make
+      const body = Buffer.alloc(200_000, "0123456")
+      yield* store.put("k", [body])
+      for (const [offset, leaseBytes] of [
+        [0, 200_000],
+        [5, 300_000],
+        [5, 100_000]
+      ] as const) {
+        const into = bufferPool.lease(leaseBytes)
+        const { bytes, objectBytes } = yield* store.get(
+          "k",
+          offset === 0 ? undefined : { offset, length: 200_000 },
+          into
+        )
+        assert.deepStrictEqual([bytes.equals(body.subarray(offset)), objectBytes], [true, body.length])
+        bufferPool.release(into)
+      }
+    })
+  )
+
   it.effect("answers ranges, cut where the object ends, with the size of the whole", () =>
     Effect.gen(function* () {
       const store = yield* make

@@ -16,6 +16,7 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { QUORUM_SET } from "#regions/topology/topology.ts"
 import { LogCollector } from "../../log-collector.ts"
+import { watchLeases } from "../../watch-leases.ts"
 import { type World, agentIn, holds, makeAddress, missingBuckets, peersOf } from "./quorum-world.ts"
 import { bucketOf, lay, pass, start } from "./repair-world.ts"
 
@@ -31,6 +32,21 @@ describe("a copy that is missing", () => {
       const { copied, copiedBytes } = status.counters["b3"]!
       assert.deepStrictEqual({ copied, copiedBytes }, { copied: 1, copiedBytes: bytes.length })
       assert.deepStrictEqual(status.backlogs()[2], { bucket: "b3", rows: 0, waiting: 0, oldestMs: undefined })
+    })
+  )
+
+  it.effect("is held in a lease while it is written, and the lease is released afterwards", () =>
+    Effect.gen(function* () {
+      const { world, begin } = yield* start()
+      const { key, bytes } = yield* lay(world, { present: ["b1", "b2"], missing: ["b3"] })
+      bucketOf(world, "b3").plan.add({ operation: "put", times: 1, fault: { kind: "delay", ms: 1_000 } })
+      const leasedBytes = watchLeases()
+      yield* begin
+      yield* pass(500)
+      assert.isAtLeast(leasedBytes(), bytes.length)
+      yield* pass(2_000)
+      assert.isTrue(yield* holds(bucketOf(world, "b3"), key, bytes))
+      assert.strictEqual(leasedBytes(), 0)
     })
   )
 
