@@ -52,7 +52,7 @@ describe.each([false, true])("a reader of large runs (threads are lost: %s)", (i
         isLost ? Effect.fail(new WorkerLost({ message: "" })) : inlineWorkers.run(job, input)
       )
     }
-    yield* Effect.provideService(withReader(store, use), Workers, { ...inlineWorkers, run })
+    yield* Effect.provideService(withReader(store, use), Workers, { run, start: inlineWorkers.start })
     assert.strictEqual(leasedBytes(), 0)
     return jobs
   })
