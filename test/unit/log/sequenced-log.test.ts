@@ -242,6 +242,23 @@ describe("the stream of another agent", () => {
   const command = encodeCommand({ kind: "allocate-producer-ids" })
   const slow: Fault = { kind: "delay", delayMs: 20 }
 
+  it.effect("gets each entry with its result, although updates to its region are being combined", () =>
+    Effect.gen(function* () {
+      yield* setClock
+      const world = yield* makeWorld
+      const home = yield* inTime(agentOf(world))
+      const remote = yield* inTime(agentOf(world, { region: "west" }))
+      yield* inTime(remote.log.submit(createTopicOf("first")))
+      // The clock stands still from here on, so the burst is used up and no timer can send the rows.
+      for (let index = 0; index <= logLimits.remoteUpdatesBurst; index++) {
+        yield* home.log.submit(createTopicOf(`topic-${index}`))
+      }
+      assert.isBelow(remote.log.state.seq, home.log.state.seq)
+      yield* remote.log.submit(createTopicOf("last"))
+      assert.strictEqual(remote.log.state.seq, home.log.state.seq)
+    })
+  )
+
   it.effect("keeps nothing of commands that are answered", () =>
     Effect.gen(function* () {
       yield* setClock

@@ -28,6 +28,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectBytes } from "#core/ports/object-store.ts"
 import { useManualTimers } from "../../../manual-timers.ts"
 import { until } from "../../../until.ts"
+import { watchLeases } from "../../../watch-leases.ts"
 
 const cleanups: Array<() => void> = []
 const openPipes: Array<number> = []
@@ -262,7 +263,7 @@ describe("leased buffers", () => {
 
   it("a put writes leased and ordinary chunks in order, although the caller releases its lease at once", async () => {
     const bucket = makeBucket()
-    const leasedBytes = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const lease = leaseOf("345")
     const chunks = [Buffer.from("1"), Buffer.from("2"), lease, Buffer.alloc(0), lease.subarray(2), Buffer.from("6")]
     const threads = makeThreads(bucket, { work: "put" })
@@ -270,7 +271,7 @@ describe("leased buffers", () => {
     bufferPool.release(lease)
     await left
     assert.strictEqual(readFileSync(join(bucket.directory, "k"), "utf8"), "1234556")
-    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+    assert.strictEqual(leasedBytes(), 0)
   })
 
   it("a put copies ordinary chunks when the pool has no lease for them", async () => {
@@ -297,28 +298,28 @@ describe("leased buffers", () => {
     const bucket = makeBucket()
     const letGo = hangingObject(bucket, "hanging")
     const threads = makeThreads(bucket)
-    const leasedBytes = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const into = leaseOf("....")
     const hanging = getting(threads, "hanging", into)
     threads.giveUp(hanging.call)
     bufferPool.release(into)
-    assert.isAbove(bufferPool.counters.leasedBytes, leasedBytes)
+    assert.isAbove(leasedBytes(), 0)
     letGo()
     await hanging.left
-    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+    assert.strictEqual(leasedBytes(), 0)
   })
 
   it("a released buffer is rejected without using up a slot, and a crashed thread releases its buffers", async () => {
     const bucket = makeBucket()
     const workerUrl = program(bucket, 'parentPort.on("message", () => process.exit(1))')
     const threads = makeThreads(bucket, { workerUrl, callsMax: 1 })
-    const leasedBytes = bufferPool.counters.leasedBytes
+    const leasedBytes = watchLeases()
     const [released, into] = [leaseOf("...."), leaseOf("....")]
     bufferPool.release(released)
     assert.match(await getting(threads, "k", released).left.then(String, String), /after its last release/)
     const get = getting(threads, "k", into)
     bufferPool.release(into)
     assert.match(String((await get.outcome).failure?.cause), /thread failed/)
-    assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+    assert.strictEqual(leasedBytes(), 0)
   })
 })
