@@ -205,6 +205,7 @@ it.live("stops reading while it is paused", () =>
     const echoed = yield* Effect.forkChild(assertEchoes(client, frames))
     yield* untilEffect("the head of the frame arrives", () => server.reader.isWithinFrame)
     yield* assertEchoes(other.client, [makeFrame(4_000_000)])
+    assert.equal(server.frames, 0)
     assert.isBelow(server.reader.gatheredBytes, readAheadLimits.connectionBytesMax)
     server.transport.resume()
     yield* Fiber.join(echoed)
