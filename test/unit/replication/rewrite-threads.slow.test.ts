@@ -30,7 +30,7 @@ it.effect.each([
         return real.run(job, input)
       })
     const rewrite = yield* PlannedRewrite.start(kind)
-    const work = rewrite.work.pipe(Effect.provideService(Workers, { ...real, run }), inBackground)
+    const work = rewrite.work.pipe(Effect.provideService(Workers, { run, start: real.start }), inBackground)
 
     const { reason } = yield* Effect.flip(work)
     assert.deepEqual([reason, rewrite.steps], ["unavailable", []])

@@ -5,7 +5,7 @@
 // The file has the server's certificate and key. The server listens on loopback and prints its URL. Every bucket exists.
 // The server verifies the CRC-32C of each PUT, but unlike s3-fake.ts it checks no signatures and injects no faults,
 // because it must leave the machine's CPU to the agent. `GET /` returns the counters as JSON.
-// Each request to a bucket waits for DELAY, such as 30ms.
+// Each request to a bucket waits for DELAY, such as 30ms. Unless DELAY is 0, each PUT is also limited to 80 MB/s.
 package main
 
 import (
@@ -29,8 +29,10 @@ import (
 )
 
 const (
-	checksumHeader = "X-Amz-Checksum-Crc32c"
-	objectBytesMax = 1 << 30
+	checksumHeader        = "X-Amz-Checksum-Crc32c"
+	objectBytesMax        = 1 << 30
+	pieceBytes            = 256 << 10
+	delayedBytesPerSecond = 80_000_000
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -97,7 +99,7 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *sink) put(w http.ResponseWriter, r *http.Request, bucket, key string) {
 	body := make([]byte, r.ContentLength)
-	if _, err := io.ReadFull(r.Body, body); err != nil {
+	if err := s.receive(r.Body, body); err != nil {
 		reject(w, http.StatusBadRequest, "IncompleteBody")
 		return
 	}
@@ -126,6 +128,21 @@ func (s *sink) put(w http.ResponseWriter, r *http.Request, bucket, key string) {
 	s.counters.Puts++
 	s.counters.PutBytes += r.ContentLength
 	w.Header().Set(checksumHeader, checksum)
+}
+
+// receive fills the body. With a delay, it reads at about the rate of one connection to S3. The server would otherwise
+// occupy all cores of a small machine during a large PUT, and delay its other requests.
+func (s *sink) receive(from io.Reader, body []byte) error {
+	startedAt := time.Now()
+	for at := 0; at < len(body); at += pieceBytes {
+		if s.delay > 0 {
+			time.Sleep(time.Until(startedAt.Add(time.Duration(at) * time.Second / delayedBytesPerSecond)))
+		}
+		if _, err := io.ReadFull(from, body[at:min(at+pieceBytes, len(body))]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *sink) get(w http.ResponseWriter, r *http.Request, bucket, key string) {
