@@ -110,6 +110,16 @@ export const flushKnobsOf = (random: Prng): Knobs => ({
   directUpdatesMax: random.pick([2, 8])
 })
 
+/** Makes most runs validate even their small batches in jobs. */
+export const jobKnobsOf = (random: Prng): Knobs =>
+  random.chance(0.25)
+    ? {}
+    : {
+        offloadedBatchWorkMin: random.pick([1, 1, 500]),
+        offloadedRequestWorkMin: random.pick([1, 1_000]),
+        validationJobWork: random.pick([1, 2 ** 23])
+      }
+
 /** Of a cluster with compacted topics: a pass takes several plans, and what failed is soon tried again. */
 export const compactionKnobsOf = (random: Prng): Knobs => ({
   pieceBytes: random.pick([300, 2_000]),

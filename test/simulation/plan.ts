@@ -27,7 +27,7 @@ import {
   type ScenarioName,
   settingsOf
 } from "./faults/scenarios.ts"
-import { compactionKnobsOf, flushKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
+import { compactionKnobsOf, flushKnobsOf, jobKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
 import { type MemberOptions } from "./workload/member.ts"
 import { type DeleterOptions } from "./workload/deleter.ts"
 import { type FetcherOptions } from "./workload/fetcher.ts"
@@ -180,6 +180,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     knobs: {
       ...knobsOf(random),
       ...flushKnobsOf(streamOf(seed, "plan/flush")),
+      ...jobKnobsOf(streamOf(seed, "plan/jobs")),
       ...(hasZones ? zoneKnobsOf(random) : {}),
       ...(scenario.compacts === true ? compactionKnobsOf(streamOf(seed, "plan/compaction")) : {}),
       ...(scenario.frees === true ? mergeKnobsOf(streamOf(seed, "plan/merge knobs")) : {}),

@@ -16,7 +16,8 @@ export const CHECKS = {
   "acknowledged-lost": "what was acknowledged is in the log and readable for ever",
   "acknowledged-before-log": "nothing is acknowledged before its entry is in the log (invariant 5)",
   doubled: "a record of an idempotent producer, or one attempt of any other, is in the log once",
-  order: "the records of an idempotent producer are in each partition in the order in which they were sent",
+  order:
+    "the records of an idempotent producer, and those of one connection, are in each partition in the order in which they were sent",
   offsets: "offsets are dense: no gap, none used twice",
   content: "an offset has one content for ever, whoever reads it wherever",
   "high-watermark":

@@ -16,10 +16,25 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["leases"]
   },
   {
+    name: "appended-in-validation-order",
+    doc: "a request's batches join the segment as soon as they are validated, ahead of earlier requests",
+    edits: [
+      {
+        file: "core/agent/handlers/00-produce.ts",
+        find: "      Effect.flatMap(() => untilFirst(context)),\n",
+        replace: ""
+      }
+    ],
+    scenario: "calm",
+    firstSeed: 23,
+    caughtBy: ["order", "fenced"]
+  },
+  {
     name: "response-released-too-early",
     doc: "a fetch releases its records before its response has been written",
     edits: [{ file: "core/fetch/fetch-read.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
     scenario: "calm",
+    firstSeed: 3,
     caughtBy: ["leases"]
   },
   {

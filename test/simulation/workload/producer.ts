@@ -17,6 +17,7 @@ import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch } from "../../build-batch.ts"
+import { RequestOrder } from "../checkers/request-order.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Actor, guarded, RETRY_MS_MAX, RETRY_MS_MIN } from "./actor.ts"
 import { type Session } from "./client.ts"
@@ -85,6 +86,7 @@ interface State {
   inFlight: number
   /** To which was sent last. */
   session: Session | undefined
+  readonly requestOrder: RequestOrder
   /** Changes whenever something may be sent. */
   news: number
 }
@@ -101,6 +103,7 @@ export const produce = Effect.fnUntraced(function* (actor: Actor, options: Produ
     old: new OldBatches(),
     inFlight: 0,
     session: undefined,
+    requestOrder: new RequestOrder(),
     news: 0
   }
   if (options.isIdempotent) state.producerId = yield* initProducerId(actor)
@@ -273,6 +276,7 @@ const ask = (state: State, sent: ReadonlyArray<Sent>, session: Session) => {
 const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<Sendable>, session: Session) {
   const { actor } = state
   const sent = request.map((each) => ({ ...each, records: recordsOf(state, each.batch) }))
+  const acknowledged = state.requestOrder.sending(session.connection)
   const outcome = yield* Effect.result(ask(state, sent, session))
   // More is sent meanwhile, by one who does not know yet.
   if (state.options.countsUnknown) yield* Effect.sleep(ANSWER_READ_LATE_MS)
@@ -294,6 +298,9 @@ const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<S
   let isAnyRefused = false
   for (const each of sent) {
     const answer = answers.find(({ index }) => index === each.batch.partition)!
+    // The retry of an idempotent batch gets the offset of its first attempt.
+    if (answer.errorCode === errorCodes.NONE && !state.options.isIdempotent)
+      acknowledged(answer.index, answer.baseOffset)
     if (!take(state, each, { agent: session.agent, ...answer })) isAnyRefused = true
   }
   // Metadata would be looked at again: another agent is named there, or perhaps does better.
