@@ -22,12 +22,17 @@ export interface BenchmarkOptions {
   /** The names, or the beginnings of the names, of the cases that `scale`, `produce-consume` and `merge` run. */
   readonly cases?: ReadonlyArray<string> | undefined
   readonly throughput?: ThroughputOptions
+  readonly soakMinutes?: number | undefined
+  /** Whether `soak` makes a worker thread crash or hang each minute. */
+  readonly hasThreadFaults?: boolean
 }
 
 export interface Benchmark {
   readonly name: string
   /** Whether a real Apache Kafka is needed beside Meridian. */
   readonly needsKafka: boolean
+  /** The benchmark takes so long that it runs only if it is named. */
+  readonly isOnRequest?: true
   /** Returns the reason if the benchmark cannot run because another program is missing. */
   readonly missing?: () => Promise<string | undefined>
   readonly run: (options: BenchmarkOptions) => Promise<Figures>

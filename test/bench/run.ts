@@ -29,6 +29,7 @@ import { rebalance } from "./rebalance.ts"
 import { returningClients } from "./returning-clients.ts"
 import { scale } from "./scale/scale.ts"
 import { scaleCosts } from "./scale/measure-costs.ts"
+import { soak } from "./soak.ts"
 import { startUp } from "./start-up.ts"
 import { takeover } from "./takeover.ts"
 import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./throughput/flags.ts"
@@ -42,6 +43,7 @@ const microDeadlineMs = 300_000
 const oldMebibytesMax = 10_240
 const backupMinutesMax = 1_440
 const segmentRateMax = 1_000
+const soakMinutesMax = 1_440
 /** The released names of benchmarks that have been renamed. */
 const ALIASES: ReadonlyMap<string, string> = new Map([["freeing", "garbage-collection"]])
 const benchmarks: readonly Benchmark[] = [
@@ -65,6 +67,7 @@ const benchmarks: readonly Benchmark[] = [
   peerBytes,
   scale,
   scaleCosts,
+  soak,
   ...microBenchmarks()
 ]
 
@@ -77,7 +80,9 @@ async function main(): Promise<number> {
     `  --backup-minutes N  \`recovery\` restores a backup of this age, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
     "  --case NAME  `scale`, `produce-consume` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
-    `  names        ${known.join(", ")} (default: all)\n`,
+    "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
+    "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
+    `  names        ${known.join(", ")} (default: all except soak)\n`,
     THROUGHPUT_USAGE
   ].join("\n")
   const given = readArguments()
@@ -85,7 +90,7 @@ async function main(): Promise<number> {
     console.error(`${given}\n${usage}`)
     return 2
   }
-  const { values, positionals, oldMebibytes, backupMinutes, segmentRate, throughput } = given
+  const { values, positionals, ...options } = given
   if (values.help) {
     console.log(usage)
     return 0
@@ -98,7 +103,9 @@ async function main(): Promise<number> {
   }
   // The system tests set this test mode, which would distort every figure.
   delete process.env["MERIDIAN_POISON_BUFFERS"]
-  const chosen = benchmarks.filter(({ name }) => names.length === 0 || names.includes(name))
+  const chosen = benchmarks.filter(({ name, isOnRequest }) =>
+    names.length === 0 ? !isOnRequest : names.includes(name)
+  )
   console.log(`${cpus()[0]?.model ?? "unknown processor"}, ${availableParallelism()} cores, Node ${process.version}`)
   const noKafka = chosen.some(({ needsKafka }) => needsKafka) ? await kafkaMissing() : undefined
   const all: Record<string, Figures> = {}
@@ -115,13 +122,11 @@ async function main(): Promise<number> {
     try {
       // The JSON reports a benchmark under the name by which it was requested.
       all[positionals[names.indexOf(name)] ?? name] = await runBenchmark({
+        ...options,
         quick: values.quick,
         dir,
-        oldMebibytes,
-        backupMinutes,
-        segmentRate,
         cases: values.case,
-        throughput
+        hasThreadFaults: values["thread-faults"]
       })
       rmSync(dir, { recursive: true, force: true })
     } catch (error) {
@@ -146,6 +151,8 @@ function readArguments() {
         "backup-minutes": { type: "string" },
         "segment-rate": { type: "string" },
         case: { type: "string", multiple: true },
+        minutes: { type: "string" },
+        "thread-faults": { type: "boolean", default: false },
         ...THROUGHPUT_FLAGS,
         help: { type: "boolean", default: false }
       }
@@ -157,7 +164,10 @@ function readArguments() {
       return `--backup-minutes is a whole number from 1 to ${backupMinutesMax}`
     const segmentRate = values["segment-rate"] === undefined ? undefined : Number(values["segment-rate"])
     if (!isSize(segmentRate, segmentRateMax)) return `--segment-rate is a whole number from 1 to ${segmentRateMax}`
-    return { values, positionals, oldMebibytes, backupMinutes, segmentRate, throughput: parseThroughputFlags(values) }
+    const soakMinutes = values.minutes === undefined ? undefined : Number(values.minutes)
+    if (!isSize(soakMinutes, soakMinutesMax)) return `--minutes is a whole number from 1 to ${soakMinutesMax}`
+    const throughput = parseThroughputFlags(values)
+    return { values, positionals, oldMebibytes, backupMinutes, segmentRate, soakMinutes, throughput }
   } catch (error) {
     return error instanceof Error ? error.message : String(error)
   }

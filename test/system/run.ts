@@ -93,6 +93,7 @@ import { peerProof } from "./peer-proof.ts"
 import { upgrade } from "./upgrade.ts"
 import { upgradeToTransactions } from "./upgrade-to-transactions.ts"
 import { upgradeUnderLoad } from "./upgrade-under-load.ts"
+import { lostThreads } from "./worker-threads/lost-threads.ts"
 
 /** Short ones first: what is broken altogether shows early. */
 const tests: readonly SystemTest[] = [
@@ -163,6 +164,7 @@ const tests: readonly SystemTest[] = [
   bucketOutage,
   totalOutage,
   randomKills,
+  lostThreads,
   regionOutageOnPostgres,
   totalOutageOnPostgres,
   killedSequencer,
@@ -223,6 +225,7 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   segmentInspection,
   regionOutage,
   killedRegionOfTwo,
+  lostThreads,
   briefExactlyOnce,
   drill,
   chartValues,

@@ -8,7 +8,7 @@ import { TEST_AUTHORITY } from "../../certificates.ts"
 import { type Running, start, stop } from "../../peers/child-process.ts"
 import { type LoadTarget } from "../../peers/load/load.ts"
 import { type S3Sink, startS3Sink } from "../../peers/object-stores/s3-sink/s3-sink.ts"
-import { agentAt } from "../../system/cluster-agent.ts"
+import { type Agent, agentAt } from "../../system/cluster-agent.ts"
 import { freePorts } from "../../system/harness.ts"
 import { until } from "../../until.ts"
 import { type Build } from "./builds.ts"
@@ -17,6 +17,7 @@ export interface ProductionAgent extends AsyncDisposable {
   readonly name: string
   readonly sink: S3Sink
   readonly pid: () => number
+  readonly metrics: Agent["metrics"]
   readonly target: (topic: string, hasTls: boolean) => LoadTarget
   /** Replaces the process, which empties the cache. */
   readonly restart: () => Promise<void>
@@ -26,30 +27,36 @@ const READY_DEADLINE_MS = 60_000
 /** This is the default for 2 GiB of memory. It is set so that all builds and machines have the same cache. */
 const CACHE_BYTES = 256 * MiB
 
+/** To add an agent to a cluster, pass the same directory, a build with another name, and the first agent's sink. */
 export async function startProductionAgent(
   dir: string,
   build: Build,
-  environment: Readonly<Record<string, string>>
+  environment: Readonly<Record<string, string>>,
+  sharedSink?: S3Sink
 ): Promise<ProductionAgent> {
   mkdirSync(dir, { recursive: true })
   await using started = new AsyncDisposableStack()
   const identity = TEST_AUTHORITY.identity()
-  const sink = started.use(await startS3Sink(dir, identity))
+  const sink = sharedSink ?? started.use(await startS3Sink(dir, identity))
   const port = await freePorts()
   const [tlsPort, peerPort, httpPort] = [port + 1, port + 2, port + 3]
-  const [caFile, logFile] = [join(dir, "ca.pem"), join(dir, "agent.log")]
-  writeFileSync(caFile, identity.ca)
-  writeFileSync(join(dir, "agent.pem"), `${identity.cert}\n${identity.key}`)
-  writeFileSync(join(dir, "topology.yaml"), JSON.stringify(topologyOf(sink.endpoint, port, tlsPort), null, 2))
+  const [caFile, logFile] = [join(dir, "ca.pem"), join(dir, `${build.name}.log`)]
+  if (sharedSink === undefined) {
+    writeFileSync(caFile, identity.ca)
+    writeFileSync(join(dir, "agent.pem"), `${identity.cert}\n${identity.key}`)
+  }
+  const topologyFile = `${build.name}.yaml`
+  writeFileSync(join(dir, topologyFile), JSON.stringify(topologyOf(sink.endpoint, port, tlsPort), null, 2))
 
-  const args = ["agent", "--config", "topology.yaml", "--region", PLAYGROUND_REGIONS[0], "--host", "127.0.0.1"]
+  const args = ["agent", "--config", topologyFile, "--region", PLAYGROUND_REGIONS[0], "--host", "127.0.0.1"]
+  if (sharedSink !== undefined) args.push("--name", build.name)
   args.push("--peer-port", String(peerPort), "--http-port", String(httpPort), ...build.flags)
   const env = { ...environment, NODE_EXTRA_CA_CERTS: caFile, SINK_SECRET: "unchecked" }
   const launch = (): Running => start(process.execPath, launcherArguments(build, args), { cwd: dir, env, logFile })
   let launcher = launch()
   started.defer(() => stop(launcher))
   const pid = (): number => agentBelow(launcher.pid)
-  const { http } = agentAt({ name: build.name, region: 0, httpPort, pid })
+  const { http, metrics } = agentAt({ name: build.name, region: 0, httpPort, pid })
   const untilReady = () =>
     until(`the agent is ready (see ${logFile})`, READY_DEADLINE_MS, async () => {
       if (!launcher.isRunning()) throw new Error(`the agent exited:\n${readFileSync(logFile, "utf8").slice(-2_000)}`)
@@ -62,6 +69,7 @@ export async function startProductionAgent(
     name: build.name,
     sink,
     pid,
+    metrics,
     target: (topic, hasTls) =>
       hasTls ? { topic, brokers: `127.0.0.1:${tlsPort}`, caFile } : { topic, brokers: `127.0.0.1:${port}` },
     restart: async () => {

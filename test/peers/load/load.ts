@@ -30,7 +30,7 @@ export interface LoadTarget {
 
 /** The flags of each command, in camel case. `load COMMAND -h` describes them. */
 export interface LoadFlags {
-  readonly create: { readonly partitions: number; readonly replicas?: number }
+  readonly create: { readonly partitions: number; readonly replicas?: number; readonly retention?: Duration }
   readonly delete: object
   readonly produce: {
     readonly records?: number

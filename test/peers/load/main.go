@@ -109,9 +109,14 @@ func (o *options) endOffsets(client *kgo.Client) []int64 {
 func createCommand(flags *flag.FlagSet) func(*options) any {
 	partitions := flags.Int("partitions", 1, "the number of partitions")
 	replicas := flags.Int("replicas", -1, "the replication factor, or -1 for the broker's default")
+	retention := flags.Duration("retention", 0, "the topic's retention.ms (default: the broker's)")
 	return func(o *options) any {
 		client := o.connect()
-		_, err := kadm.NewClient(client).CreateTopic(o.stopped, int32(*partitions), int16(*replicas), nil, o.topic)
+		configs := map[string]*string{}
+		if *retention > 0 {
+			configs["retention.ms"] = kadm.StringPtr(fmt.Sprint(retention.Milliseconds()))
+		}
+		_, err := kadm.NewClient(client).CreateTopic(o.stopped, int32(*partitions), int16(*replicas), configs, o.topic)
 		check(err)
 		return map[string]int{"partitions": len(o.endOffsets(client))}
 	}

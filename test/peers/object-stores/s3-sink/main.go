@@ -21,6 +21,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,8 @@ const (
 	objectBytesMax        = 1 << 30
 	pieceBytes            = 256 << 10
 	delayedBytesPerSecond = 80_000_000
+	// Near this limit, Go collects deleted objects early instead of letting its heap double.
+	memoryBytesMax = 10 << 30
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -51,6 +54,8 @@ type sink struct {
 		PutBytes int64 `json:"putBytes"`
 		Gets     int64 `json:"gets"`
 		GetBytes int64 `json:"getBytes"`
+
+		StoredBytes int64 `json:"storedBytes"`
 	}
 }
 
@@ -62,6 +67,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	debug.SetMemoryLimit(memoryBytesMax)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
@@ -83,6 +89,7 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && bucket == "":
 		s.Lock()
 		defer s.Unlock()
+		s.counters.StoredBytes = s.storedBytes()
 		json.NewEncoder(w).Encode(s.counters)
 	case r.Method == http.MethodGet && key == "":
 		s.list(w, r, bucket)
@@ -95,6 +102,20 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		reject(w, http.StatusNotImplemented, "NotImplemented")
 	}
+}
+
+// storedBytes counts the copies of a segment once, because they share their memory.
+func (s *sink) storedBytes() (total int64) {
+	counted := map[*object]bool{}
+	for _, objects := range s.buckets {
+		for _, each := range objects {
+			if !counted[each] {
+				counted[each] = true
+				total += int64(len(each.body))
+			}
+		}
+	}
+	return total
 }
 
 func (s *sink) put(w http.ResponseWriter, r *http.Request, bucket, key string) {

@@ -9,8 +9,8 @@ import { until } from "../../../until.ts"
 import { eachLine, start, stop } from "../../child-process.ts"
 import { buildGoProgram } from "../../go.ts"
 
-/** The successful requests to all buckets, and the bytes of their bodies. */
-export type SinkCounters = Readonly<Record<"puts" | "putBytes" | "gets" | "getBytes", number>>
+/** The successful requests to all buckets, the bytes of their bodies, and the memory that the objects take now. */
+export type SinkCounters = Readonly<Record<"puts" | "putBytes" | "gets" | "getBytes" | "storedBytes", number>>
 
 export interface S3Sink extends AsyncDisposable {
   readonly endpoint: string
