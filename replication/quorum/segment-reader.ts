@@ -238,8 +238,11 @@ const takeOutcomes = Effect.fnUntraced(function* (
   for (const attempt of ended) {
     const { state } = attempt
     const durationMs = attempt.endedAtMs - attempt.startedAtMs
-    const outcome = yield* validateOutcome(work, attempt.outcome!)
+    const received = attempt.outcome!
+    const outcome = yield* validateOutcome(work, received)
+    // No yield may separate these two steps, because `stopAttempts` releases the bytes of all listed attempts.
     work.attempts.splice(work.attempts.indexOf(attempt), 1)
+    if (received.kind === "bytes" && outcome.kind !== "bytes") bufferPool.release(received.bytes)
     const hasResponded = outcome.kind !== "failed" && outcome.kind !== "timedOut"
     const responded = { kind: "responded", durationMs: durationMs - extraGetMs(work.range.length) } as const
     noteHealth(state, hasResponded ? responded : { kind: "failed" }, clock)
@@ -270,7 +273,6 @@ const validateOutcome = Effect.fnUntraced(function* (
   const isComplete = bytes.length === range.length
   const check = isComplete && isValid(bytes)
   if (typeof check === "boolean" ? check : yield* check) return outcome
-  bufferPool.release(bytes)
   const message = isComplete ? "the bytes failed validation" : `${bytes.length} bytes where ${range.length} should be`
   return { kind: "corrupt", message }
 })

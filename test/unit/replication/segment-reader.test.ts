@@ -4,7 +4,7 @@
  * Method: memory buckets behind fault plans on a clock that the test moves. This agent is in region r1, so b1 is local.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Clock, Effect, Exit, Fiber } from "effect"
+import { Clock, Effect, Exit, Fiber, Latch, Scheduler } from "effect"
 import { TestClock } from "effect/testing"
 import { type Fault } from "../../faulty-object-store.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
@@ -106,6 +106,23 @@ describe("the buffers of a read", () => {
       assert.deepStrictEqual([readsOf(world, "b1").readsCorrupt, readsOf(world, "b3")], [1, NO_READS])
       bufferPool.release(bytes)
       assert.strictEqual(leasedBytes(), 0)
+    })
+  )
+
+  it.effect("are released only once if the read is interrupted just after a copy was rejected", () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld()
+      const address = yield* stored(world)
+      // The fiber yields after every few operations, and each round moves that point by one operation.
+      for (let padding = 0; padding < 32; padding++) {
+        const checked = Latch.makeUnsafe(false)
+        let check = Effect.as(checked.open, false)
+        for (let count = 0; count < padding; count++) check = Effect.map(check, (isValid) => isValid)
+        const read = world.store.read(address, RANGE, () => Effect.andThen(Effect.yieldNow, check))
+        const fiber = yield* Effect.forkChild(Effect.provideService(read, Scheduler.MaxOpsBeforeYield, 32))
+        yield* Effect.andThen(checked.await, Fiber.interrupt(fiber))
+        assert.isFalse(Exit.hasDies(yield* Fiber.await(fiber)), `padding ${padding}`)
+      }
     })
   )
 
