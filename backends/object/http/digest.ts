@@ -22,6 +22,8 @@ const running: Readonly<Record<DigestAlgorithm, WeakMap<ObjectBody, Promise<stri
 
 /** Returns the digest as the stores write it: SHA-256 in hexadecimal, and the others in Base64. */
 export const computeDigest = (algorithm: DigestAlgorithm, chunks: ObjectBody, call: BucketCall): Promise<string> => {
+  // An SDK continues to prepare a request that was aborted, although the caller may have released the chunks.
+  if (call.signal.aborted) return Promise.reject(new Error("the call was cancelled before its checksum was computed"))
   if (algorithm === "crc32c" && chunks.crc32c !== undefined) return Promise.resolve(crcText(chunks.crc32c))
   let digest = running[algorithm].get(chunks)
   if (digest === undefined) {
