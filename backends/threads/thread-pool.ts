@@ -7,6 +7,7 @@
  */
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { threadLimits } from "./limits.ts"
+import { hasProgramChanged } from "./program-file.ts"
 import { WorkerThread } from "./worker-thread.ts"
 
 export interface ThreadPoolOptions {
@@ -14,6 +15,8 @@ export interface ThreadPoolOptions {
   readonly program: URL
   readonly threadsMax: Readonly<Record<WorkPriority, number>>
   readonly onLoss: (priority: WorkPriority, why: string) => void
+  /** Called once if the program has changed on disk (program-file.ts). No thread starts after that. */
+  readonly onProgramChanged?: () => void
 }
 
 interface Group {
@@ -38,10 +41,12 @@ export interface ThreadUsage {
 export class ThreadPool {
   readonly #options: ThreadPoolOptions
   readonly #groups: Readonly<Record<WorkPriority, Group>> = { foreground: makeGroup(), background: makeGroup() }
-  #isClosed = false
+  #canStart = true
 
   constructor(options: ThreadPoolOptions) {
     this.#options = options
+    // The first call records the contents that later calls compare with.
+    hasProgramChanged(options.program)
   }
 
   get threads(): ReadonlyArray<WorkerThread> {
@@ -78,22 +83,27 @@ export class ThreadPool {
   }
 
   close(): void {
-    this.#isClosed = true
+    this.#canStart = false
     for (const thread of this.threads) thread.stop()
   }
 
   #start(priority: WorkPriority): WorkerThread | undefined {
-    const { program, threadsMax, onLoss } = this.#options
+    const { program, threadsMax, onLoss, onProgramChanged } = this.#options
     const group = this.#groups[priority]
     const isFull = group.threads.length >= threadsMax[priority]
     const hasStuckThreads = group.aliveCount - group.threads.length >= threadLimits.stuckThreadsMax
-    if (this.#isClosed || group.isPaused || isFull || hasStuckThreads) return undefined
+    if (!this.#canStart || group.isPaused || isFull || hasStuckThreads) return undefined
     const lose = (why: string): void => {
       group.isPaused = true
       group.lostCount++
       onLoss(priority, why)
     }
     try {
+      if (hasProgramChanged(program)) {
+        this.#canStart = false
+        onProgramChanged?.()
+        return undefined
+      }
       const thread: WorkerThread = new WorkerThread({
         program,
         priority,

@@ -15,13 +15,14 @@ export const Threads = Context.Reference<ThreadPool | undefined>("meridian/backe
 })
 
 /** Provides `Threads` and `Workers`. The threads stop when the layer closes. */
-export const layer = (options: Omit<ThreadPoolOptions, "onLoss">): Layer.Layer<never> =>
+export const layer = (options: Omit<ThreadPoolOptions, "onLoss" | "onProgramChanged">): Layer.Layer<never> =>
   Layer.effectContext(
     Effect.gen(function* () {
       const fork = yield* FiberSet.makeRuntime()
       const pool = new ThreadPool({
         ...options,
-        onLoss: (priority, why) => void fork(logEvent("agent.worker_thread_lost", { priority, why }))
+        onLoss: (priority, why) => void fork(logEvent("agent.worker_thread_lost", { priority, why })),
+        onProgramChanged: () => void fork(logEvent("agent.program_changed", {}))
       })
       const checks = setInterval(() => pool.check(), threadLimits.checkMs)
       yield* Effect.addFinalizer(() =>

@@ -14,6 +14,9 @@ export const AGENT_EVENTS = {
   "agent.worker_thread_lost": warning(
     "a worker thread crashed or hung: its connections are closed, its other work is retried, and it is replaced"
   ),
+  "agent.program_changed": warning(
+    "the program's files were replaced while the agent was running, so it starts no more worker threads: restart the agent"
+  ),
   "agent.buffer_leaked": info("a leased buffer was never released (only MERIDIAN_POISON_BUFFERS=1 reports this bug)"),
   "agent.heap_limit_low": warning("V8's heap limit is too low for the log state that this agent's memory allows"),
   "agent.advertised_address_unspecified": warning(

@@ -1,8 +1,11 @@
 /** Runs jobs on real threads. The tests call the pool's periodic check themselves, so no limit depends on real time. */
+import { writeFileSync } from "node:fs"
 import { getPriority } from "node:os"
+import { join } from "node:path"
+import { pathToFileURL } from "node:url"
 import { threadId } from "node:worker_threads"
 import { Cause, Effect, Exit, Fiber } from "effect"
-import { assert, it, onTestFinished } from "vitest"
+import { assert, it, onTestFinished, vi } from "vitest"
 import { JOB_SERVICE } from "#backends/threads/job-service.ts"
 import { makeWorkers } from "#backends/threads/jobs.ts"
 import { threadLimits } from "#backends/threads/limits.ts"
@@ -10,21 +13,25 @@ import { ThreadPool } from "#backends/threads/thread-pool.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { WorkPriority } from "#core/ports/workers.ts"
 import { until } from "../../until.ts"
+import { temporaryDirectory } from "../bin/temporary-directory.ts"
 import * as jobs from "./test-jobs.ts"
 
 const makePool = (foreground = 1, program = new URL("./test-worker.ts", import.meta.url)) => {
   const losses: Array<string> = []
+  const onProgramChanged = vi.fn<() => void>()
   const pool = new ThreadPool({
     program,
     threadsMax: { foreground, background: 1 },
-    onLoss: (_, why) => losses.push(why)
+    onLoss: (_, why) => losses.push(why),
+    onProgramChanged
   })
   onTestFinished(() => pool.close())
   const started = () => until("the threads to catch up", () => pool.pick(JOB_SERVICE, "foreground") !== undefined)
   const check = (times: number) => {
     for (let count = 0; count < times; count++) pool.check()
   }
-  return { pool, losses, started, check, ...makeWorkers(pool) }
+  const { run, start } = makeWorkers(pool)
+  return { pool, losses, onProgramChanged, started, check, run, start }
 }
 
 const leaseGate = () => bufferPool.lease(16).fill(0)
@@ -150,4 +157,17 @@ it("reports a thread that cannot start, and runs jobs on the main thread", async
   assert.equal(Effect.runSync(run(jobs.describeThread, undefined)).threadId, threadId)
   await until("the threads to catch up", () => losses.length > 0)
   assert.match(losses[0]!, /^it crashed: .*missing/)
+})
+
+it("starts no thread from a program that was replaced by another version, and reports that once", () => {
+  const program = pathToFileURL(join(temporaryDirectory(), "worker.mjs"))
+  writeFileSync(program, "// version 1")
+  const { pool, onProgramChanged } = makePool(3, program)
+  const startAnother = () => pool.pick(JOB_SERVICE, "foreground", { canWait: true })
+  // Concurrent builds of the same sources replace the file with the same contents.
+  writeFileSync(program, "// version 1")
+  startAnother()!.stop()
+  writeFileSync(program, "// version 2")
+  assert.deepEqual([startAnother(), startAnother()], [undefined, undefined])
+  assert.lengthOf(onProgramChanged.mock.calls, 1)
 })
