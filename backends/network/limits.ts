@@ -17,8 +17,8 @@ export const networkLimits = {
   handshakeEachMs: 8,
   handshakesInTurnMax: 8,
   /**
-   * The maximum number of bytes that are encrypted at a time. It is below 1 MiB, because the C library maps new memory
-   * for every allocation of 1 MiB or more.
+   * The maximum number of bytes that are encrypted at a time. Node encrypts each write into a new buffer, and the
+   * allocator reuses the memory of small buffers.
    */
   tlsSliceBytes: 512 * 1024,
   /** A TLS connection reports back pressure at this many unsent bytes, as Node's own sockets do. */

@@ -2,8 +2,8 @@
  * An agent's worker threads (decision 38). Every thread offers every service, and each priority has its own threads.
  *
  * A thread starts only when a service finds all threads occupied, and exits when it has been idle for a minute. An idle
- * agent therefore has none. If no thread is available, the caller does the work on the main thread, so the agent keeps
- * working while threads start or are replaced.
+ * agent therefore has threads only for its open TLS connections. If no thread is available, the caller does the work on
+ * the main thread, so the agent keeps working while threads start or are replaced.
  */
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { threadLimits } from "./limits.ts"

@@ -18,8 +18,8 @@ export const readOverrides = (
   })
 
 /**
- * Like `readOverrides`, but includes the memory and the cores of this process. Commands that only read a topology must not use it,
- * because their results would depend on the machine on which they run.
+ * Like `readOverrides`, but includes the memory and the cores of this process. Commands that only read a topology must
+ * not use it, because their results would depend on the machine on which they run.
  */
 export const readAgentOverrides: typeof readOverrides = (flags) =>
   Effect.map(readOverrides(flags), (overrides) => [detectMemory(), detectThreads(), ...overrides])
