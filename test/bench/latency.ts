@@ -51,14 +51,15 @@ async function measureAll(bootstrap: string, quick: boolean): Promise<ReadonlyAr
     { name: "back-to-back", count: quick ? 40 : 500, pauseMs: 0 }
   ]
   const connection = await RawConnection.open(bootstrap)
-  await measure(connection, warmUps, 0)
+  await measureLatencies(connection, warmUps, 0)
   const times: Array<readonly [string, number[]]> = []
-  for (const { name, count, pauseMs } of measured) times.push([name, await measure(connection, count, pauseMs)])
+  for (const { name, count, pauseMs } of measured)
+    times.push([name, await measureLatencies(connection, count, pauseMs)])
   connection.close()
   return times
 }
 
-async function measure(connection: RawConnection, count: number, pauseMs: number): Promise<number[]> {
+export async function measureLatencies(connection: RawConnection, count: number, pauseMs: number): Promise<number[]> {
   const frame = produceFrame("latency", [{ partition: 0, batch: randomBatch(1) }])
   const timesMs: number[] = []
   for (let index = 0; index < count; index++) {

@@ -22,6 +22,7 @@ import { idleConnections } from "./idle-connections.ts"
 import { latency } from "./latency.ts"
 import { memory } from "./memory.ts"
 import { mirrorLoad } from "./mirror-load.ts"
+import { lightLoad } from "./light-load.ts"
 import { mirror } from "./mirror.ts"
 import { partitions } from "./partitions.ts"
 import { peerBytes } from "./peer-bytes.ts"
@@ -50,6 +51,7 @@ const benchmarks: readonly Benchmark[] = [
   startUp,
   coldStart,
   latency,
+  lightLoad,
   produceConsume,
   transactions,
   abortedReads,
