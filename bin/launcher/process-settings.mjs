@@ -1,8 +1,12 @@
-/** The settings of an agent's process that must be in place before Node starts. Decision 38 has the measurements. */
+/** The settings of an agent's process that must be in place before Node starts. */
 export const NODE_FLAGS = [
   "--disable-warning=ExperimentalWarning",
   /** By default, the young generation of each thread's heap grows to tens of MiB. */
-  "--max-semi-space-size=4",
+  "--max-semi-space-size=8",
+  /** Few young objects survive, so helper threads cost more CPU time than they save. */
+  "--no-parallel-scavenge",
+  /** Code that runs once for each segment or fetch would otherwise stay unoptimized for minutes. */
+  "--invocation-count-for-maglev=100",
   /** By default, a small heap may grow very little between two full collections. */
   "--heap-growing-percent=150",
   /** Without this flag, V8 starts a full collection for every 64 MiB of new buffers, however large the heap may grow. */
