@@ -6,7 +6,7 @@ export const produceLimits = {
   requestBytesUncompressedMax: 512 * MiB,
   /**
    * The maximum number of bytes of one request that are recompressed for topics that set their own codec. Recompressing
-   * this amount takes at most a quarter of a second. The remaining batches keep the producer's codec.
+   * this amount normally takes a quarter of a second, and far longer at the highest gzip levels. The remaining batches keep the producer's codec.
    */
   requestBytesRecompressedMax: 8 * MiB,
   /**
