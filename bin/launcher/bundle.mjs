@@ -1,6 +1,6 @@
 /**
- * Builds dist/ if the sources have changed: dist/meridian.mjs, the programs of its worker threads, and the chunks that
- * they load on demand. Bundling matters for start-up time: one bundle loads ten times faster than the hundreds of
+ * Builds dist/ if the sources have changed: dist/meridian.mjs, the chunks that it loads on demand, and the programs of
+ * its worker threads. Bundling matters for start-up time: one bundle loads ten times faster than the hundreds of
  * modules in it.
  *
  * Concurrent builds are safe. Each build writes to its own directory and then moves the files into dist/ one by one,
@@ -28,6 +28,12 @@ import { SetupFailed } from "./setup-failed.mjs"
 
 const SOURCE_FOLDERS = ["bin", "core", "backends", "regions", "replication"]
 const SOURCE_FILES = ["package.json", "package-lock.json"]
+/** Each of these programs is one file. Shared chunks would slow down the start of the agent and of its threads. */
+const THREAD_PROGRAMS = {
+  "agent-worker": "bin/agent/worker.ts",
+  "sqlite-worker": "backends/metadata/sqlite/worker.ts",
+  "fs-worker": "backends/object/directory/worker.ts"
+}
 /** These packages contain native code, and are loaded from node_modules. */
 const EXTERNAL = ["@node-rs/crc32", "snappy", "lz4-napi"]
 /**
@@ -100,37 +106,34 @@ const build = async (root, state) => {
 
 const bundle = async (root, outdir, state) => {
   const { build: run } = await import("esbuild")
+  const options = {
+    absWorkingDir: root,
+    outdir,
+    outExtension: { ".js": ".mjs" },
+    bundle: true,
+    platform: "node",
+    format: "esm",
+    target: "node24",
+    sourcemap: true,
+    // A stack trace needs lines and names, not another copy of the sources.
+    sourcesContent: false,
+    external: EXTERNAL,
+    // CommonJS packages inside the bundle call `require` for Node's built-in modules.
+    banner: {
+      js: `${STAMP}${state}\nimport { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
+    },
+    metafile: true,
+    logLevel: "silent"
+  }
   try {
-    const { metafile } = await run({
-      absWorkingDir: root,
-      entryPoints: [
-        { in: "bin/meridian.ts", out: "meridian" },
-        { in: "bin/agent/worker.ts", out: "agent-worker" },
-        { in: "backends/metadata/sqlite/worker.ts", out: "sqlite-worker" },
-        { in: "backends/object/directory/worker.ts", out: "fs-worker" }
-      ],
-      outdir,
-      outExtension: { ".js": ".mjs" },
-      bundle: true,
-      splitting: true,
-      chunkNames: "chunk-[hash]",
-      platform: "node",
-      format: "esm",
-      target: "node24",
-      sourcemap: true,
-      // A stack trace needs lines and names, not another copy of the sources.
-      sourcesContent: false,
-      external: EXTERNAL,
-      // CommonJS packages inside the bundle call `require` for Node's built-in modules.
-      banner: {
-        js: `${STAMP}${state}\nimport { createRequire as __meridianRequire } from "node:module"\nconst require = __meridianRequire(import.meta.url)`
-      },
-      metafile: true,
-      logLevel: "silent"
-    })
+    const builds = await Promise.all([
+      run({ ...options, entryPoints: { meridian: "bin/meridian.ts" }, splitting: true, chunkNames: "chunk-[hash]" }),
+      run({ ...options, entryPoints: THREAD_PROGRAMS })
+    ])
+    const inputs = new Set(builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
     const page = await buildPage(root)
     if (page !== undefined) writeFileSync(join(outdir, PAGE_FILE), page)
-    writeFileSync(join(outdir, "THIRD-PARTY-LICENCES.txt"), readLicences(root, Object.keys(metafile.inputs).sort()))
+    writeFileSync(join(outdir, "THIRD-PARTY-LICENCES.txt"), readLicences(root, [...inputs].sort()))
   } catch (error) {
     const first = (error.errors ?? []).slice(0, 10).map(({ text, location }) => {
       return location === null ? text : `${location.file}:${location.line}: ${text}`
