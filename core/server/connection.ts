@@ -173,10 +173,11 @@ export class Connection {
         return this.#admit(bytes)
       },
       onFrame: (frame) => this.#onFrame(frame),
-      onInvalid: (bytes) =>
-        this.#endAfterResponses(
-          `a frame of ${bytes} bytes was announced; at most ${frameBytesMax()} are allowed${foreignProtocol(bytes)}`
-        )
+      onInvalid: (bytes) => {
+        const max = frameBytesMax()
+        const why = bytes > max ? `at most ${max} are allowed` : "that is too short for a request"
+        this.#endAfterResponses(`a frame of ${bytes} bytes was announced; ${why}${foreignProtocol(bytes)}`)
+      }
     })
     if (login === undefined && !this.#assume(this.info.principal)) {
       this.end("the principal has too many connections", "refused")

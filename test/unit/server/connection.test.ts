@@ -316,6 +316,14 @@ describe("Connection", () => {
     assert.match(ends[0]!, /^fault: a frame of 1001 bytes was announced; at most 1000/)
   })
 
+  it.each([-1, 0, 7])("reports a frame length of %i as too short", (bytes) => {
+    const { transport, ends } = setUp()
+    const frame = Buffer.alloc(12)
+    frame.writeInt32BE(bytes)
+    transport.receive(frame)
+    assert.deepStrictEqual(ends, [`fault: a frame of ${bytes} bytes was announced; that is too short for a request`])
+  })
+
   it.each([
     ["TLS", Buffer.from("1603010100010000fc0303", "hex"), "security.protocol=PLAINTEXT"],
     ["HTTP", Buffer.from("GET /metrics HTTP/1.1\r\n"), "--http-port"]
