@@ -19,6 +19,9 @@ const SHAPES = [
   { partitions: 256, records: 8, segments: 48 }
 ] as const
 
+const PROFILES = ["directory", "s3", "threads"] as const
+type Profile = (typeof PROFILES)[number]
+
 type Work = "produce" | "load" | "serve" | "merge" | "peer"
 
 /** The units are the MiB, the requests and the runs. costs.ts defines what a request is for each kind of work. */
@@ -76,10 +79,10 @@ export const scaleCosts: Benchmark = {
   needsKafka: false,
   run: async (options) => {
     const figures: Record<string, Figures> = {}
-    for (const profile of ["directory", "s3"] as const) {
+    for (const profile of PROFILES.filter((name) => options.cases?.includes(name) ?? true)) {
       const samples: Samples = SHAPES.map(() => ({}))
-      for (const experiment of profile === "s3" ? [WRITING, READING] : [WRITING, READING, SHARING]) {
-        await perform(experiment, { ...options, isSecure: profile === "s3" }, samples)
+      for (const experiment of profile === "directory" ? [WRITING, READING, SHARING] : [WRITING, READING]) {
+        await perform(experiment, { ...options, profile }, samples)
       }
       const costs = (Object.keys(samples[0]!) as Array<Work>).map((work) => [work, costOfWork(samples, work)] as const)
       printTable([
@@ -92,13 +95,15 @@ export const scaleCosts: Benchmark = {
   }
 }
 
-const perform = async (experiment: Experiment, options: BenchmarkOptions & { isSecure: boolean }, samples: Samples) => {
+const perform = async (experiment: Experiment, options: BenchmarkOptions & { profile: Profile }, samples: Samples) => {
   await using started = new AsyncDisposableStack()
   const dir = started.adopt(mkdtempSync(join(options.dir, "agents-")), (own) => rmSync(own, { recursive: true }))
   const { buckets, cacheBytes } = experiment
+  const isSecure = options.profile !== "directory"
+  const workerThreads = options.profile === "threads" ? 4 : 0
   const agents: Array<AgentProcess> = []
   while (agents.length < experiment.agents) {
-    const own = { name: `agent-${agents.length}`, dir, buckets, cacheBytes, isSecure: options.isSecure }
+    const own = { name: `agent-${agents.length}`, dir, buckets, cacheBytes, isSecure, workerThreads }
     agents.push(await startAgentProcess(started, own))
   }
   const total = async (): Promise<{ threadMs: number; gets: number }> => {

@@ -11,6 +11,7 @@ import * as s3 from "#backends/object/s3/store.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { GiB } from "#core/model/byte-units.ts"
 import { type ServerTls } from "#core/ports/network.ts"
+import { configureBufferPool, threadsLayer } from "../../../bin/agent/threads.ts"
 import { REGIONS, settingsOf, startAgent } from "../../integration/cluster.ts"
 import { flushAll, merged } from "../../integration/rewritten-cluster.ts"
 import { changeLimits } from "../../limits.ts"
@@ -26,6 +27,7 @@ export interface MeasuredAgentOptions {
   readonly cacheBytes: number
   /** The agent writes each segment to this many buckets. */
   readonly buckets: number
+  readonly workerThreads: number
   /** With this field, clients use TLS and the buckets are on this S3 server. Without it, the buckets are directories. */
   readonly tls?: { readonly endpoint: string; readonly identity: ReturnType<ServerTls["identity"]> }
 }
@@ -40,6 +42,8 @@ export interface Report {
   readonly threadMs: number
   readonly gets: number
 }
+
+const MEMORY_BYTES = 8 * GiB
 
 const openBucket = ({ dir, tls }: MeasuredAgentOptions, name: string) =>
   tls === undefined
@@ -63,7 +67,7 @@ const main = Effect.fnUntraced(function* (options: MeasuredAgentOptions) {
     name: options.name,
     region: REGIONS[0],
     settings: settingsOf({
-      "memory.bytes": 8 * GiB,
+      "memory.bytes": MEMORY_BYTES,
       "cache.bytes": options.cacheBytes,
       "merge.delay.ms": 1,
       "log.poll.interval.ms": 1_000,
@@ -97,5 +101,11 @@ const main = Effect.fnUntraced(function* (options: MeasuredAgentOptions) {
 if (import.meta.main) {
   process.once("disconnect", () => process.exit(1))
   const options = JSON.parse(process.argv[2]!) as MeasuredAgentOptions
-  await Effect.runPromise(Effect.scoped(main(options)).pipe(Effect.provideService(References.MinimumLogLevel, "Error")))
+  const settings = settingsOf({ "memory.bytes": MEMORY_BYTES, "worker.threads": options.workerThreads })
+  await Effect.andThen(configureBufferPool(settings), main(options)).pipe(
+    Effect.scoped,
+    Effect.provide(threadsLayer(settings)),
+    Effect.provideService(References.MinimumLogLevel, "Error"),
+    Effect.runPromise
+  )
 }

@@ -125,8 +125,9 @@ const writeOutputs = Effect.fnUntraced(function* (
   outputs: ReadonlyArray<PlannedOutput>
 ) {
   const bytes = sumOf(outputs, bytesOf)
-  const buildMs = costOf(BUILD_COST, bytes, 0, 0)
-  const sendMs = costOf(costs.merge, bytes, outputs.length, 0) - costOf(costs.load, bytes, 0, 0) - buildMs
+  const remainingMs = Math.max(0, costOf(costs.merge, bytes, outputs.length, 0) - costOf(costs.load, bytes, 0, 0))
+  const buildMs = Math.min(remainingMs, costOf(BUILD_COST, bytes, 0, 0))
+  const sendMs = remainingMs - buildMs
   const putMs = costOf(BUCKET_TIME.put, Math.max(...outputs.map(bytesOf)), 1, 0)
   yield* agent.thread.spend("merging", buildMs)
   yield* Effect.all([Effect.sleep(putMs), agent.thread.spend("merging", sendMs)], { concurrency: "unbounded" })
