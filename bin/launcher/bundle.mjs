@@ -126,10 +126,10 @@ const bundle = async (root, outdir, state) => {
     logLevel: "silent"
   }
   try {
-    const builds = await Promise.all([
-      run({ ...options, entryPoints: { meridian: "bin/meridian.ts" }, splitting: true, chunkNames: "chunk-[hash]" }),
-      run({ ...options, entryPoints: THREAD_PROGRAMS })
-    ])
+    const builds = [
+      await run({ ...options, entryPoints: { meridian: "bin/meridian.ts" }, splitting: true, chunkNames: "chunk-[hash]" }),
+      await run({ ...options, entryPoints: THREAD_PROGRAMS })
+    ]
     const inputs = new Set(builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
     const page = await buildPage(root)
     if (page !== undefined) writeFileSync(join(outdir, PAGE_FILE), page)
