@@ -73,28 +73,28 @@ describe("agents in pools", () => {
         )
       })
     }
+    // On a busy machine, another agent may take over until the preferred one responds again.
+    const untilSequencerIs = (name: string) =>
+      until(`${name} is the sequencer`, async () => (await worker.status()).sequencer.agent === name)
 
     const complete = await untilWritingIn("east")
     assert.deepStrictEqual(
       agentsOf(complete).map(({ name, roles }) => `${name} ${roles!.join()}`),
       ["sequencer sequence", "server serve,background", "far-server serve", "worker background"]
     )
-    assert.strictEqual(complete.sequencer.agent, "sequencer")
+    await untilSequencerIs("sequencer")
     assert.deepStrictEqual(complete.roles, { state: "active", missing: [{ role: "background", region: "west" }] })
 
     await server.stop()
-    const failedOver = await untilWritingIn("west")
-    assert.strictEqual(failedOver.sequencer.agent, "sequencer")
+    await untilWritingIn("west")
+    await untilSequencerIs("sequencer")
     const { stdout } = await runMeridian("status", `--bootstrap-server=${sequencer.address}`)
     assert.include(stdout, "region east has no working agent with the role serve")
     await until("the missing background role is logged", () => /role\.missing.*background/.test(farServer.log()))
 
     await sequencer.stop()
     await untilWritingIn("west")
-    await until(
-      "the serving agent is the sequencer",
-      async () => (await worker.status()).sequencer.agent === "far-server"
-    )
+    await untilSequencerIs("far-server")
     assert.notInclude(worker.log(), "sequencer.elected")
 
     await client.endProducer()

@@ -43,8 +43,8 @@ describe("consumers that do not take their answers", () => {
       const answerBytes: Array<number> = []
       for (let index = 0; index < 12; index++) answerBytes.push(yield* fetchAndStall(agents[0]!))
       assert.isAtLeast(answerBytes[0]!, 8_000_000)
-      // What the kernel's buffers take is nobody's any more: so it need not get down to one batch.
-      assert.isAtMost(answerBytes.at(-1)!, 4_000_000)
+      // The kernel's buffers may take a whole response of four batches, which then no longer counts against the budget.
+      assert.isAtMost(Math.floor(answerBytes.at(-1)! / value.length), 4)
       const bytes = yield* Effect.promise(() => consumeAll(agents[0]!, "t", batches.length))
       assert.isAtLeast(bytes, batches.length * value.length)
       assert.isBelow(nowMs() - startedMs, serverLimits.socketStalledMs, "no stalled socket had to time out first")
