@@ -75,7 +75,7 @@ export const warnOfLittleMemory = Effect.fnUntraced(function* (heapBytes: number
   const needed = peakBytesOf(settings)
   if (needed > memoryBytes) {
     const fix =
-      "give the agent more memory, set memory.bytes if it has more, or lower cache.bytes and the other budgets"
+      "give the agent more memory, set memory.bytes if it has more, or lower worker.threads, cache.bytes or the other budgets"
     yield* logEvent("agent.memory_low", { memoryBytes, needed, fix })
   }
   const heapNeeded = logStateBytesOf(memoryBytes)

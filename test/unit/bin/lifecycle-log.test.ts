@@ -50,6 +50,12 @@ describe("the warnings about memory", () => {
     assert.deepStrictEqual(eventsOf(GiB, { memoryBytes: 512 * MiB }), ["agent.memory_low"])
   })
 
+  it("name worker.threads as a fix if the threads exceed the memory", () => {
+    const logs = new LogCollector()
+    Effect.runSync(Effect.provide(warnOfLittleMemory(GiB, { ...defaultSettings, workerThreads: 64 }), logs.layer))
+    assert.include(JSON.stringify(logs.entries), "lower worker.threads")
+  })
+
   it("report a heap that is too small for the memory", () => {
     assert.deepStrictEqual(eventsOf(512 * MiB, { memoryBytes: 4 * GiB }), ["agent.heap_limit_low"])
   })
