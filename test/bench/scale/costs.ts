@@ -27,11 +27,18 @@ export interface AgentCosts {
 
 /**
  * Measured on a real agent with `npm run bench -- scale-costs` (measure-costs.ts), on an AMD EPYC with Node 24.21:
- * `s3` on an idle machine, and `directory` at a load average of 6 to 14.
- * With `s3`, clients use TLS and the buckets are an S3 server over HTTPS. With `directory`, clients use plaintext and
- * the buckets are local directories, whose system calls run on other threads.
+ * `threads` and `s3` on an idle machine, and `directory` at a load average of 6 to 14.
+ * With `threads` and `s3`, clients use TLS and the buckets are an S3 server over HTTPS. With `directory`, clients use
+ * plaintext and the buckets are local directories, whose system calls run on other threads.
+ * Only `threads` has worker threads. The other two were measured without the buffer pool, and are upper limits.
  */
 export const AGENT_COSTS = {
+  threads: {
+    produce: { mebibyteMs: 1.6, requestMs: 6.4, runMs: 0.013 },
+    load: { mebibyteMs: 0.47, requestMs: 1.5, runMs: 0.032 },
+    serve: { mebibyteMs: 0.22, requestMs: 0.26, runMs: 0.008 },
+    merge: { mebibyteMs: 0.32, requestMs: 1.4, runMs: 0.014 }
+  },
   s3: {
     produce: { mebibyteMs: 9.6, requestMs: 3.7, runMs: 0.012 },
     load: { mebibyteMs: 3.4, requestMs: 1.1, runMs: 0.024 },
