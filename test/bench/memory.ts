@@ -10,6 +10,7 @@ import { rm } from "node:fs/promises"
 import { join } from "node:path"
 import { GiB } from "#core/model/byte-units.ts"
 import { startPlayground } from "../system/harness.ts"
+import { ThreadFaults } from "../system/worker-threads/thread-faults.ts"
 import { type Benchmark, printTable, randomBatch, rounded } from "./benchmark.ts"
 import { RawConnection, checkProduced, fetchFrame, fetched, produceFrame } from "./raw-connection.ts"
 
@@ -41,7 +42,9 @@ export const memory: Benchmark = {
 }
 
 async function measure(dir: string, gib: number, loadMs: number) {
-  const cluster = await startPlayground(dir, { settings: { "memory.bytes": String(gib * GiB) }, limits: earlyMerging })
+  // The agents must run from the bundle, because every thread that runs from the sources needs far more memory.
+  const env = new ThreadFaults(`${dir}-faults`).environmentWith(earlyMerging)
+  const cluster = await startPlayground(dir, { settings: { "memory.bytes": String(gib * GiB) }, env })
   try {
     await cluster.createTopic("memory", producers)
     const address = cluster.bootstrap[0] ?? ""
