@@ -127,7 +127,12 @@ const bundle = async (root, outdir, state) => {
   }
   try {
     const builds = [
-      await run({ ...options, entryPoints: { meridian: "bin/meridian.ts" }, splitting: true, chunkNames: "chunk-[hash]" }),
+      await run({
+        ...options,
+        entryPoints: { meridian: "bin/meridian.ts" },
+        splitting: true,
+        chunkNames: "chunk-[hash]"
+      }),
       await run({ ...options, entryPoints: THREAD_PROGRAMS })
     ]
     const inputs = new Set(builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)))
