@@ -69,4 +69,4 @@ describe("the package", () => {
   })
 })
 
-const NATIVE_MODULE = /load(?:NativeModule|Encoder)<\w+>\("([^"]+)"\)/g
+const NATIVE_MODULE = /load(?:NativeModule|Encoder)<\w+>\("([^"]+)"/g
