@@ -6,6 +6,7 @@
  * It walks the whole state: for tests and checks, not for a request.
  */
 import { createHash, type Hash } from "node:crypto"
+import { captureSections } from "#core/log/checkpoint/checkpoint-sections.ts"
 import { rewritesField, rewrittenRangesField } from "#core/log/checkpoint/rewrite-codec.ts"
 import { transactionalProducerField } from "#core/log/checkpoint/transaction-table-codec.ts"
 import { EntryWriter } from "#core/log/format/entry-bytes.ts"
@@ -34,6 +35,7 @@ export const digest = (state: MutableLogState): string => {
   if (formatLevel >= 4) hash.update(bytesOf(rewritesField, state.rewrites))
   for (const producer of state.transactions.values()) hash.update(bytesOf(transactionalProducerField, producer))
   for (const entry of state.unpacked.entries) add(hash, entry)
+  for (const [section, items] of captureSections(state)) hash.update(bytesOf(section.items, items))
   for (const group of state.groups()) addGroup(hash, group)
   const kept = [...state.keptTopics.values()]
   for (const { deletedAtMs, untilMs, committedOffsets } of kept) add(hash, [deletedAtMs, untilMs, committedOffsets])

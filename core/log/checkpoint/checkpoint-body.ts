@@ -16,7 +16,8 @@
  *                 version 6+: credentials and ACLs (security-codec.ts),
  *                 version 7+: [kept topic], the deletion of each (kept-topic-codec.ts), rewrites (rewrite-codec.ts),
  *                 version 8+: [transactional id] (transaction-table-codec.ts),
- *                 [entry with inline runs that are not packed: seq, append time ms, bytes]
+ *                 [entry with inline runs that are not packed: seq, append time ms, bytes],
+ *                 optional sections (checkpoint-sections.ts)
  *     topic       id (16 bytes), name, created at ms, [config: key, value], [partition]
  *     partition   high watermark, flags u8, and then the part for each flag that is set, in this order:
  *       flag 32   version 8+: the number of transaction markers after the last record
@@ -44,6 +45,7 @@ import { collisionKey } from "#core/model/topic-name.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { readConfigs, writeConfigs } from "#core/log/format/batch-bytes.ts"
 import { checkpointVersionOf, type CheckpointVersion, CHUNK_HEADER_BYTES } from "./checkpoint-chunks.ts"
+import { captureSections, readSections, type SectionImages, writeSections } from "./checkpoint-sections.ts"
 import { type TopicCreated } from "#core/log/format/effect.ts"
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { type MutableLogState, type StateScalars } from "#core/log/state/log-state.ts"
@@ -51,7 +53,7 @@ import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { readGroups, readResourceConfigs, writeGroups, writeResourceConfigs } from "./group-codec.ts"
 import { type GroupLog } from "#core/log/state/group-log.ts"
 import { type PartitionImage } from "#core/log/state/partition-log.ts"
-import { type Snapshot } from "#core/log/state/snapshots.ts"
+import { type Capture } from "#core/log/state/captures.ts"
 import { type RememberedSegment } from "#core/log/state/remembered-segments.ts"
 import { type ResourceConfig } from "#core/log/state/resource-configs.ts"
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "./run-codec.ts"
@@ -99,6 +101,7 @@ export interface StateImage<Topic = TopicImage> {
   readonly rewrites: RewritesImage
   readonly transactionalIds: ReadonlyArray<TransactionalProducer>
   readonly unpacked: ReadonlyArray<InlineEntry>
+  readonly sections: SectionImages
 }
 
 const unpackedField = list(
@@ -112,31 +115,32 @@ const unpackedField = list(
 )
 
 /** A log state at one seq. The topics are the live objects, and must be read through `parts`. */
-interface StateSnapshot extends StateImage<TopicLog> {
-  readonly parts: Snapshot
+interface StateCapture extends StateImage<TopicLog> {
+  readonly parts: Capture
 }
 
 /**
- * Takes a snapshot of the log state, without visiting its topics or partitions. The caller must close `parts`, which
+ * Takes a capture of the log state, without visiting its topics or partitions. The caller must close `parts`, which
  * `encodeBody` does.
  */
-export const snapshotState = (logState: MutableLogState): StateSnapshot => {
+export const captureState = (logState: MutableLogState): StateCapture => {
   const { seq, nonce, epoch, timeMs, holder, indexedSeq, indexedAtSeq, residentRuns } = logState
   const { clusterId, nextProducerId, formatLevel, producerTimeMs } = logState
   const marks = { seq, nonce, epoch, timeMs, holder, indexedSeq, indexedAtSeq, residentRuns }
   return {
     scalars: { ...marks, clusterId, nextProducerId, formatLevel, producerTimeMs },
     deletedTopicIds: new Map(logState.deletedTopicIds),
-    parts: logState.snapshots.open(),
+    parts: logState.captures.open(),
     topics: logState.topics(),
     kept: [...logState.keptTopics.values()],
     forgottenMs: logState.segments.forgottenMs,
     remembered: logState.segments.inOrder(),
     configs: [...logState.configs.values()],
-    groups: logState.groupLogs.snapshot(),
+    groups: logState.groupLogs.capture(),
     rewrites: logState.rewrites,
-    transactionalIds: logState.transactions.snapshot(),
+    transactionalIds: logState.transactions.capture(),
     unpacked: [...logState.unpacked.entries],
+    sections: captureSections(logState),
     security: bySecurityTable((table) => new Map(logState.security[table].rows))
   }
 }
@@ -147,15 +151,15 @@ export const snapshotState = (logState: MutableLogState): StateSnapshot => {
  */
 const SLICE_ITEMS = 4_096
 
-export const encodeBody = function* (snapshot: StateSnapshot): Generator<void, Buffer> {
+export const encodeBody = function* (capture: StateCapture): Generator<void, Buffer> {
   try {
-    return yield* writeBody(snapshot)
+    return yield* writeBody(capture)
   } finally {
-    snapshot.parts.close()
+    capture.parts.close()
   }
 }
 
-const writeBody = function* (image: StateSnapshot): Generator<void, Buffer> {
+const writeBody = function* (image: StateCapture): Generator<void, Buffer> {
   const writer = new EntryWriter()
   writeScalars(writer, image)
   const { timeMs } = image.scalars
@@ -188,6 +192,7 @@ const writeBody = function* (image: StateSnapshot): Generator<void, Buffer> {
   if (checkpointVersionOf(image.scalars.formatLevel) >= 8) {
     yield* writeTransactionalIds(writer, image.transactionalIds)
     unpackedField.write(writer, image.unpacked, new Map())
+    writeSections(writer, image.sections)
   }
   return writer.written()
 }
@@ -195,7 +200,7 @@ const writeBody = function* (image: StateSnapshot): Generator<void, Buffer> {
 const writeTopics = function* (
   writer: EntryWriter,
   topics: ReadonlyArray<TopicLog>,
-  { parts, scalars: { timeMs, producerTimeMs, formatLevel } }: StateSnapshot
+  { parts, scalars: { timeMs, producerTimeMs, formatLevel } }: StateCapture
 ): Generator<void, void> {
   const version = checkpointVersionOf(formatLevel)
   const runWriter = new RunWriter(writer)
@@ -224,7 +229,7 @@ const writeTopics = function* (
 
 const itemsOf = ({ runs, producers }: PartitionImage): number => 1 + (runs?.runCount ?? 0) + (producers?.size ?? 0)
 
-const writeScalars = (writer: EntryWriter, { scalars, deletedTopicIds }: StateSnapshot): void => {
+const writeScalars = (writer: EntryWriter, { scalars, deletedTopicIds }: StateCapture): void => {
   const { holder, clusterId } = scalars
   writer.uuid(scalars.nonce)
   writer.varint(scalars.epoch)
@@ -325,6 +330,7 @@ export const decodeSlices = function* (
   const rewrites = version < 7 ? NO_REWRITES : rewritesField.read(reader, [])
   const transactionalIds = version < 8 ? [] : yield* readTransactionalIds(reader)
   const unpacked = version < 8 ? [] : unpackedField.read(reader, [])
+  const sections: SectionImages = version < 8 ? new Map() : readSections(reader)
   reader.finish()
   if (seq > 0 && nonce === UUID_ZERO) reader.fail("the nonce of the last entry is missing")
   const residentRuns = [...topics, ...keptTopics].reduce((sum, topic) => sum + runsOf(topic), 0)
@@ -341,7 +347,8 @@ export const decodeSlices = function* (
     rewrites,
     security,
     transactionalIds,
-    unpacked
+    unpacked,
+    sections
   }
 }
 

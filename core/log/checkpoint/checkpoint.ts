@@ -11,7 +11,8 @@
  */
 import { causeText } from "#core/model/cause-text.ts"
 import { CheckpointError, checkpointVersionOf, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
-import { atOnce, decodeSlices, encodeBody, type StateImage, snapshotState, type TopicImage } from "./checkpoint-body.ts"
+import { atOnce, decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
+import { restoreSections } from "./checkpoint-sections.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type ConfigResource, type Configs, SECURITY_TABLES } from "#core/log/format/command.ts"
 import { type Configured, type LogEffect, type LogStartMoved } from "#core/log/format/effect.ts"
@@ -29,9 +30,9 @@ export { CheckpointError } from "./checkpoint-chunks.ts"
  * `return` method, as `inSlices` does.
  */
 export const checkpointSlices = function* (state: MutableLogState): Generator<void, StateCheckpoint> {
-  const snapshot = snapshotState(state)
-  const { seq, formatLevel } = snapshot.scalars
-  const body = yield* encodeBody(snapshot)
+  const capture = captureState(state)
+  const { seq, formatLevel } = capture.scalars
+  const body = yield* encodeBody(capture)
   yield
   return { seq, chunks: cutChunks({ version: checkpointVersionOf(formatLevel), shard: state.shard, seq, body }) }
 }
@@ -76,6 +77,7 @@ export const restoreImage = (state: MutableLogState, image: StateImage): Applied
   state.groupLogs.replaceWith(image.groups)
   state.transactions.replaceWith(image.transactionalIds)
   state.unpacked.replaceWith(image.unpacked)
+  restoreSections(state, image.sections)
   const secured = SECURITY_TABLES.flatMap((table): ReadonlyArray<LogEffect> => {
     const rows = state.security[table].replaceWith(image.security[table])
     return rows.length === 0 ? [] : [{ kind: "security-changed", table, rows }]
@@ -220,7 +222,7 @@ const restoreTopicFrom = (
   { created, partitions }: TopicImage,
   { grown, moved }: { readonly grown: Array<PartitionLog>; readonly moved: Array<LogStartMoved> }
 ): TopicLog => {
-  const topic = state.storedTopicById(created.topicId) ?? new TopicLog(created, state.snapshots)
+  const topic = state.storedTopicById(created.topicId) ?? new TopicLog(created, state.captures)
   topic.rename(created.name)
   topic.configure(created.configs)
   topic.growTo(partitions.length)

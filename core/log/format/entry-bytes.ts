@@ -161,6 +161,10 @@ export class EntryReader {
     this.subject = subject
   }
 
+  get isAtEnd(): boolean {
+    return this.at === this.end
+  }
+
   /** Asserts that nothing is left to read. */
   finish(): void {
     if (this.at !== this.end) this.fail(`${this.end - this.at} bytes are left over`)

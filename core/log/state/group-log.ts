@@ -115,7 +115,7 @@ export class GroupLogs {
   }
 
   /** Returns the current groups. The returned objects will never be modified. */
-  snapshot(): ReadonlyArray<GroupLog> {
+  capture(): ReadonlyArray<GroupLog> {
     this.generation += 1
     return [...this.values()]
   }

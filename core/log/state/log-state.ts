@@ -39,7 +39,7 @@ import { GroupLogs, type GroupRecord } from "./group-log.ts"
 import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
 import { applyTransactionEffect, retiredProducerId } from "./apply-transaction.ts"
 import { checkEffects } from "./effect-check.ts"
-import { Snapshots } from "./snapshots.ts"
+import { Captures } from "./captures.ts"
 import { applyPack, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "./inline-runs.ts"
 import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
 import { type TransactionEffect } from "#core/log/format/transaction.ts"
@@ -341,7 +341,7 @@ export class MutableLogState implements LogState {
    */
   readonly deletedTopicIds = new Map<Uuid, number>()
   readonly keptTopics = new Map<Uuid, KeptTopic<TopicLog>>()
-  readonly snapshots = new Snapshots()
+  readonly captures = new Captures()
   stopped: LogStopped | undefined = undefined
   private readonly byId = new Map<Uuid, TopicLog>()
   private readonly byName = new Map<string, TopicLog>()
@@ -421,7 +421,7 @@ export class MutableLogState implements LogState {
         this.clusterId = effect.clusterId
         return
       case "topic-created":
-        return this.addTopic(new TopicLog(effect, this.snapshots))
+        return this.addTopic(new TopicLog(effect, this.captures))
       case "topic-deleted":
         return this.deleteTopic(effect.topicId)
       case "topic-kept":

@@ -16,7 +16,7 @@ import { type RewritePiece } from "#core/log/format/rewrite.ts"
 import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
 import { expectedSequence, isStaleFirstBatch } from "./producer-states.ts"
 import { ProducerTable } from "./producer-table.ts"
-import { type Snapshots } from "./snapshots.ts"
+import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
 import { NO_REWRITTEN_RANGES, type RewrittenRange, withSpan } from "./generations.ts"
 import { TransactionLog } from "./transaction-log.ts"
@@ -44,9 +44,9 @@ export interface PartitionImage {
   readonly rewrittenRanges: ReadonlyArray<RewrittenRange>
 }
 
-type Topic = TopicState & { readonly snapshots: Snapshots }
+type Topic = TopicState & { readonly captures: Captures }
 
-/** Every method that changes the partition must call `beforeChange` first (snapshots.ts). */
+/** Every method that changes the partition must call `beforeChange` first (captures.ts). */
 export class PartitionLog implements PartitionState {
   readonly topic: Topic
   readonly partition: number
@@ -312,16 +312,16 @@ export class PartitionLog implements PartitionState {
       logStartOffset: this.startOffset,
       logStartPosition: this.startPosition,
       writtenBytes: this.endPosition,
-      runs: this.runs?.snapshot(),
-      producers: this.known?.snapshot(),
-      transactions: this.transactionLog?.snapshot(),
+      runs: this.runs?.capture(),
+      producers: this.known?.capture(),
+      transactions: this.transactionLog?.capture(),
       trailingMarkers: this.trailingMarkers,
       rewrittenRanges: this.rewrittenRanges
     }
   }
 
   private beforeChange(): void {
-    this.topic.snapshots.beforeChange(this)
+    this.topic.captures.beforeChange(this)
   }
 
   /** Replaces the state with a later one from a checkpoint. */

@@ -110,12 +110,12 @@ export class ProducerTable {
     for (let each = this.oldest; each !== undefined; each = each.newer) yield [each.producerId, each]
   }
 
-  snapshot(): ProducerTable {
-    const snapshot = new ProducerTable()
+  capture(): ProducerTable {
+    const capture = new ProducerTable()
     for (let each = this.oldest; each !== undefined; each = each.newer) {
-      snapshot.insert(each.producerId, copyOfProducerState(each))
+      capture.insert(each.producerId, copyOfProducerState(each))
     }
-    return snapshot
+    return capture
   }
 
   /** Adds a producer from a checkpoint. Producers must be added in the order of `entries`. */

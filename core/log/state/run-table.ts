@@ -47,7 +47,7 @@ export class RunTable {
   /** The row of the first run. The earlier rows belonged to runs that have been dropped. */
   private first = 0
   private count = 0
-  /** True if a snapshot reads the same `numbers`. Rows may then be added, but not moved or overwritten. */
+  /** True if a capture reads the same `numbers`. Rows may then be added, but not moved or overwritten. */
   private isShared = false
   /** The excluded batches of each run, by base offset. There are almost never any. */
   private excluded: Map<number, ReadonlyArray<number>> | undefined = undefined
@@ -160,15 +160,15 @@ export class RunTable {
   }
 
   /** Returns a copy that later changes of either table do not affect. The two tables share their numbers. */
-  snapshot(): RunTable {
-    const snapshot = new RunTable(0, this.numbers)
+  capture(): RunTable {
+    const capture = new RunTable(0, this.numbers)
     // The copy is full, so it reallocates before it adds a run.
-    snapshot.segments = this.segments.slice(0, this.first + this.count)
-    snapshot.first = this.first
-    snapshot.count = this.count
-    snapshot.excluded = this.excluded && new Map(this.excluded)
-    snapshot.isShared = this.isShared = true
-    return snapshot
+    capture.segments = this.segments.slice(0, this.first + this.count)
+    capture.first = this.first
+    capture.count = this.count
+    capture.excluded = this.excluded && new Map(this.excluded)
+    capture.isShared = this.isShared = true
+    return capture
   }
 
   private rowOf(index: number): number {

@@ -3,7 +3,7 @@ import { type Configs } from "#core/log/format/command.ts"
 import { type TopicCreated } from "#core/log/format/effect.ts"
 import { type TopicState } from "./log-state.ts"
 import { PartitionLog } from "./partition-log.ts"
-import { type Snapshots } from "./snapshots.ts"
+import { type Captures } from "./captures.ts"
 
 /** Shared by all resources that have no configs. */
 export const NO_CONFIGS: ReadonlyMap<string, string> = new Map()
@@ -21,14 +21,14 @@ interface TopicLogImage {
 export class TopicLog implements TopicState {
   readonly topicId: Uuid
   readonly createdAtMs: number
-  readonly snapshots: Snapshots
+  readonly captures: Captures
   private ownName: string
   private ownConfigs: ReadonlyMap<string, string>
   private logs: ReadonlyArray<PartitionLog> = []
 
-  constructor(created: Omit<TopicCreated, "kind">, snapshots: Snapshots) {
+  constructor(created: Omit<TopicCreated, "kind">, captures: Captures) {
     this.topicId = created.topicId
-    this.snapshots = snapshots
+    this.captures = captures
     this.ownName = created.name
     this.createdAtMs = created.createdAtMs
     this.ownConfigs = configMapOf(created.configs)
@@ -41,7 +41,7 @@ export class TopicLog implements TopicState {
 
   /** The name changes only when a deleted topic is restored. */
   rename(name: string): void {
-    this.snapshots.beforeChange(this)
+    this.captures.beforeChange(this)
     this.ownName = name
   }
 
@@ -50,7 +50,7 @@ export class TopicLog implements TopicState {
   }
 
   configure(configs: Configs): void {
-    this.snapshots.beforeChange(this)
+    this.captures.beforeChange(this)
     this.ownConfigs = configMapOf(configs)
   }
 
@@ -61,7 +61,7 @@ export class TopicLog implements TopicState {
   /** Grows the topic to `count` partitions. */
   growTo(count: number): void {
     if (count === this.logs.length) return
-    this.snapshots.beforeChange(this)
+    this.captures.beforeChange(this)
     this.logs = this.partitionsUpTo(count)
   }
 

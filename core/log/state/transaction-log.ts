@@ -138,7 +138,7 @@ export class TransactionLog implements TransactionView {
   }
 
   /** Returns a copy that later changes do not affect. */
-  snapshot(): TransactionLog {
+  capture(): TransactionLog {
     return new TransactionLog(this.open, { ...this.aborts, resident: new AbortList(this.aborted) })
   }
 }

@@ -228,7 +228,7 @@ export class TransactionTable {
   }
 
   /** Returns the current producers. The returned objects will never be modified. */
-  snapshot(): ReadonlyArray<TransactionalProducer> {
+  capture(): ReadonlyArray<TransactionalProducer> {
     this.generation += 1
     return [...this.values()]
   }

@@ -34,7 +34,7 @@ export const currentPart = (page: DecodedPage, { baseOffset, positionShift }: Ge
       ? undefined
       : Math.max(0, page.position + page.runs.byteLengthOf(0, hidden) + positionShift)
   if (hidden === 0) return { ...page, position }
-  const runs = page.runs.snapshot()
+  const runs = page.runs.capture()
   runs.dropFirst(hidden)
   let maxTimestampMs = Number.NEGATIVE_INFINITY
   for (let index = 0; index < runs.runCount; index += 1) {

@@ -6,7 +6,7 @@ import {
   atOnce,
   decodeSlices,
   encodeBody,
-  snapshotState,
+  captureState,
   type StateImage
 } from "#core/log/checkpoint/checkpoint-body.ts"
 import { type CheckpointVersion } from "#core/log/checkpoint/checkpoint-chunks.ts"
@@ -30,7 +30,7 @@ export const restored = (
 export const hexOf = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<string> =>
   chunks.map((chunk) => Buffer.from(chunk).toString("hex"))
 
-export const bodyOf = (logState: MutableLogState): Buffer => atOnce(encodeBody(snapshotState(logState)))
+export const bodyOf = (logState: MutableLogState): Buffer => atOnce(encodeBody(captureState(logState)))
 
 export const decodeBody = (body: Uint8Array, seq: number, version: CheckpointVersion): StateImage =>
   atOnce(decodeSlices(body, seq, version))

@@ -5,7 +5,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { encodeBody, snapshotState } from "#core/log/checkpoint/checkpoint-body.ts"
+import { encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { cutChunks } from "#core/log/checkpoint/checkpoint-chunks.ts"
 import { type Command, type CommitSegmentResult } from "#core/log/format/command.ts"
 import { digest } from "../../log-digest.ts"
@@ -82,7 +82,7 @@ const goldenState = (): MutableLogState => {
 
 /** As a program of version 1 wrote it: a log state of one topic, where one producer produced to partition 0. */
 const asVersion1 = (logState: MutableLogState): ReadonlyArray<Uint8Array> => {
-  const image = snapshotState(restored(encodeCheckpoint(logState)))
+  const image = captureState(restored(encodeCheckpoint(logState)))
   const state = image.topics[0]!.partitions[0]!.producers!.get(7)!
   state.acceptedCount = rememberedOf(state)
   const body = (encodeBody(image).next().value as Buffer).toString("hex")
@@ -164,7 +164,7 @@ describe("what a checkpoint says of producers", () => {
     const two = stateWithTopic()
     for (let n = 0; n < 2; n += 1) settle(two, [commitOf(n, [runOf([idempotent(7, 0, n * 2, 2)])])])
     const changedState = (of: MutableLogState, change: (state: ProducerState) => void): (() => void) => {
-      const image = snapshotState(restored(encodeCheckpoint(of)))
+      const image = captureState(restored(encodeCheckpoint(of)))
       const topic = image.topics[0]!
       change(topic.partitions[0]!.producers!.get(7)!)
       const slices = encodeBody(image)

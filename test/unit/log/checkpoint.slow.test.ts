@@ -12,7 +12,7 @@ import {
   encodeCheckpoint,
   restoreLogState
 } from "#core/log/checkpoint/checkpoint.ts"
-import { encodeBody, snapshotState } from "#core/log/checkpoint/checkpoint-body.ts"
+import { encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { cutChunks, joinChunks } from "#core/log/checkpoint/checkpoint-chunks.ts"
 import { changeLimits } from "../../limits.ts"
 import { digest } from "../../log-digest.ts"
@@ -263,7 +263,7 @@ describe("deleted topics", () => {
   it("are refused in a checkpoint where they are more than any log state keeps, or not in their order", () => {
     const rows = historyOfDeletions(120)
     const logState = stateOf(rows)
-    const image = snapshotState(logState)
+    const image = captureState(logState)
     const old = [...logState.deletedTopicIds].filter(([, seq]) => seq <= logState.indexedSeq)
     const body = bodyOf(logState)
     keepingDeleted(old.length, () =>

@@ -150,10 +150,10 @@ describe("the count of accepted sequences", () => {
         totals
       )
     for (let n = 0; n < 8; n += 1) take(n * 2, n)
-    const snapshot = states.snapshot()
+    const capture = states.capture()
     const copy = copyOfProducerState(states.get(7)!)
     take(16, 8)
-    assert.equal(snapshot.get(7)!.acceptedCount, 16)
+    assert.equal(capture.get(7)!.acceptedCount, 16)
     assert.equal(copy.acceptedCount, 16)
     assert.equal(states.get(7)!.acceptedCount, 18)
     states.expire(9 + configLimits.producerIdExpirationMs, configLimits.producerIdExpirationMs, totals)

@@ -1,5 +1,5 @@
 /**
- * Goal: a table of runs finds every run by index and offset, whatever has left from the front, and a snapshot stays as it is.
+ * Goal: a table of runs finds every run by index and offset, whatever has left from the front, and a capture stays as it is.
  * Method: random additions and departures beside a plain array of the same runs.
  */
 import { assert, describe, it } from "vitest"
@@ -77,12 +77,12 @@ describe("a table of runs", () => {
       }
     })
 
-    it(`has snapshots that stay as they were, seed ${seed}`, () => {
+    it(`has captures that stay as they were, seed ${seed}`, () => {
       const random = randomOf(seed + 100)
       const table = new RunTable()
       let runs: Array<RunRef> = []
       let end = 0
-      const snapshots: Array<readonly [RunTable, ReadonlyArray<RunRef>]> = []
+      const captures: Array<readonly [RunTable, ReadonlyArray<RunRef>]> = []
       for (let round = 0; round < 25; round += 1) {
         for (let left = 1 + Math.floor(random() * 400); left > 0; left -= 1) {
           const run = runAfter(runs, end, round + 1, random)
@@ -90,12 +90,12 @@ describe("a table of runs", () => {
           table.add(run)
           end = run.nextOffset
         }
-        snapshots.push([table.snapshot(), [...runs]])
+        captures.push([table.capture(), [...runs]])
         const leaving = Math.floor(random() * runs.length)
         table.dropFirst(leaving)
         runs = runs.slice(leaving)
       }
-      for (const [snapshot, expected] of snapshots) assertEqual(snapshot, expected)
+      for (const [capture, expected] of captures) assertEqual(capture, expected)
       assertEqual(table, runs)
     })
   }
@@ -149,12 +149,12 @@ describe("a table of runs", () => {
     assertEqual(table, runs.slice(-1))
   })
 
-  it("does not change a snapshot when it replaces runs, and is not changed by the snapshot", () => {
+  it("does not change a capture when it replaces runs, and is not changed by the capture", () => {
     const table = new RunTable()
     const random = randomOf(4)
     const first = runAfter([], 0, 1, random)
     table.add(first)
-    const [before, extended] = [table.snapshot(), table.snapshot()]
+    const [before, extended] = [table.capture(), table.capture()]
     const second = runAfter([first], 0, 2, random)
     table.add(second)
     extended.add(runAfter([first], 0, 3, random))

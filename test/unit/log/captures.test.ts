@@ -1,10 +1,10 @@
 /**
  * A checkpoint must contain the log state of one seq, although it visits the partitions while entries are applied. It
- * must also not copy all partitions at once. The tests change the state after a snapshot was opened, and count copies.
+ * must also not copy all partitions at once. The tests change the state after a capture was opened, and count copies.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { atOnce, encodeBody, snapshotState } from "#core/log/checkpoint/checkpoint-body.ts"
+import { atOnce, encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { checkpointSlices, decodeCheckpoint, encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -77,28 +77,28 @@ const stateWithPartitions = (count: number): MutableLogState => {
   return state
 }
 
-describe("a snapshot of the log state", () => {
+describe("a capture of the log state", () => {
   for (const [name, change] of Object.entries(CHANGES)) {
     it(`is not affected by ${name}`, () => {
       const state = busyState()
       const before = bodyOf(state).toString("hex")
-      const snapshot = snapshotState(state)
+      const capture = captureState(state)
       const topic = state.topicById(TOPIC)!
       change(topic.partitions[0]!, topic)
       assert.notEqual(bodyOf(state).toString("hex"), before)
-      assert.equal(atOnce(encodeBody(snapshot)).toString("hex"), before)
+      assert.equal(atOnce(encodeBody(capture)).toString("hex"), before)
     })
   }
 
-  it("is not affected by later entries, even if several snapshots are open", () => {
+  it("is not affected by later entries, even if several captures are open", () => {
     const { rows } = historyOf(5, { entries: 120 })
     const state = createLogState(0)
     const opened = rows.flatMap((row) => {
       applyRow(state, row)
-      return row.seq % 10 === 0 ? [{ expected: bodyOf(state).toString("hex"), snapshot: snapshotState(state) }] : []
+      return row.seq % 10 === 0 ? [{ expected: bodyOf(state).toString("hex"), capture: captureState(state) }] : []
     })
-    for (const { expected, snapshot } of opened) assert.equal(atOnce(encodeBody(snapshot)).toString("hex"), expected)
-    assert.equal(state.snapshots.openCount, 0)
+    for (const { expected, capture } of opened) assert.equal(atOnce(encodeBody(capture)).toString("hex"), expected)
+    assert.equal(state.captures.openCount, 0)
   })
 
   it("copies each partition once, and only some of them in one slice", () => {
@@ -120,9 +120,9 @@ describe("a snapshot of the log state", () => {
     Effect.gen(function* () {
       const state = stateWithPartitions(10_000)
       const fiber = yield* Effect.forkChild(inSlices(checkpointSlices(state)), { startImmediately: true })
-      assert.equal(state.snapshots.openCount, 1)
+      assert.equal(state.captures.openCount, 1)
       yield* Fiber.interrupt(fiber)
-      assert.equal(state.snapshots.openCount, 0)
+      assert.equal(state.captures.openCount, 0)
     })
   )
 })

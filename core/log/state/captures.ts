@@ -1,8 +1,8 @@
 /**
- * Copy-on-write snapshots of the topics and partitions in a log state [pure].
+ * Copy-on-write captures of the topics and partitions in a log state [pure].
  *
  * A checkpoint needs every partition as it was at one seq, but copying 100,000 partitions at once would block the thread
- * for too long. Opening a snapshot therefore copies nothing. A topic or partition is copied when the checkpoint reaches
+ * for too long. Opening a capture therefore copies nothing. A topic or partition is copied when the checkpoint reaches
  * it, or just before its first change, whichever comes first.
  *
  * Invariant: every method that changes a topic or a partition calls `beforeChange` first.
@@ -13,15 +13,15 @@ export interface Part<Image> {
   image(): Image
 }
 
-export interface Snapshot {
-  /** Returns the part as it was when the snapshot was opened. Each part can be taken only once. */
+export interface Capture {
+  /** Returns the part as it was when the capture was opened. Each part can be taken only once. */
   readonly take: <Image>(part: Part<Image>) => Image
-  /** Releases the copies. A snapshot that stays open eventually holds a copy of every partition. */
+  /** Releases the copies. A capture that stays open eventually holds a copy of every partition. */
   readonly close: () => void
 }
 
-export class Snapshots {
-  /** The copies of each open snapshot. An undefined value marks a part that has been taken. */
+export class Captures {
+  /** The copies of each open capture. An undefined value marks a part that has been taken. */
   private readonly all = new Set<Map<Part<unknown>, unknown>>()
 
   get openCount(): number {
@@ -33,7 +33,7 @@ export class Snapshots {
     for (const images of this.all) if (!images.has(part)) images.set(part, part.image())
   }
 
-  open(): Snapshot {
+  open(): Capture {
     const images = new Map<Part<unknown>, unknown>()
     this.all.add(images)
     return {
