@@ -124,15 +124,6 @@ export const activeBucketSets = (
 
 const isArchive = ({ moves }: TopologyBucketSet, bucket: string): boolean => moves?.to.includes(bucket) === true
 
-/**
- * Returns the topology, with its bucket sets adjusted to the quorum members in this log state. The function is for
- * commands that read the log only once.
- */
-export const withActiveBuckets = <A extends Declared>(topology: A, state: Pick<LogState, "configsOf">): A => ({
-  ...topology,
-  bucketSets: activeBucketSets(topology, bucketMembersOf(state))
-})
-
 const majorityOf = (domains: number): number => Math.floor(domains / 2) + 1
 
 /**

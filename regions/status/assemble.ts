@@ -6,10 +6,11 @@
  */
 import { addressText } from "#core/client/address-book.ts"
 import { type Role } from "#core/model/agent-profile.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { NO_PLAINTEXT_PORT } from "#regions/topology/listeners.ts"
 import { type BucketMembers, activeBucketSets } from "#regions/bucket-members.ts"
-import { type Topology, type TopologyBucketSet, QUORUM_SET } from "#regions/topology/topology.ts"
+import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { truncate } from "#core/model/user-text.ts"
 import { databaseNameOf } from "#regions/topology/metadata.ts"
 import { type AgentReport, type Reporter } from "./agent-report.ts"

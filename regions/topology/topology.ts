@@ -14,6 +14,7 @@ import { layeredSettings, type SettingOverride, type SettingSource } from "#core
 import { type Settings } from "#core/config/settings.ts"
 import { type Role, ROLES } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { bucketsOnlyText, hasAgents, type TopologyRegion } from "./agent-regions.ts"
 import { type BucketAccess, checkedAccess } from "./bucket-access.ts"
 import { bucketClassOf } from "./bucket-class.ts"
@@ -57,6 +58,7 @@ export interface TopologyBucketSet {
 /** The current bucket sets. A set remains the same object until it changes. */
 export interface BucketSets {
   readonly get: (name: string) => TopologyBucketSet | undefined
+  /** Returns the sets that may have segments. A local set appears when a topic first uses it (regions/local-sets.ts). */
   readonly values: () => Iterable<TopologyBucketSet>
 }
 
@@ -95,9 +97,6 @@ export interface Topology {
   /** The source of each setting that is set explicitly, by name. */
   readonly settingSources: ReadonlyMap<string, SettingSource>
 }
-
-/** The default bucket set. */
-export const QUORUM_SET = "quorum"
 
 export class TopologyError extends Schema.TaggedError<TopologyError>()("TopologyError", {
   fileName: Schema.String,

@@ -4,9 +4,10 @@
  */
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { durationText } from "#regions/status/words.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
-import { QUORUM_SET, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { isRetainedTooBriefly } from "#replication/merge/merge-backlog.ts"
 import { allowanceOf, regionsWithoutAgentsOf } from "#replication/merge/transfer-allowance.ts"
 import { type OrProblem } from "#core/model/problem.ts"

@@ -6,6 +6,7 @@
  * agent, and the agents are compared.
  */
 import { type Effect, type Fiber } from "effect"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { changeLimits } from "../limits.ts"
 import { GroupsTruth } from "./checkers/groups.ts"
 import { Ages, isPasser } from "./checkers/ages.ts"
@@ -32,7 +33,6 @@ import { checkLostRows } from "./checkers/lost-rows.ts"
 import { checkDeleted, hasMoved, loseMoved } from "./checkers/moved.ts"
 import { Cluster } from "./cluster/cluster.ts"
 import { hostName, REGIONS } from "./cluster/regions.ts"
-import { QUORUM_SET } from "#regions/topology/topology.ts"
 import { type CheckFailed } from "./engine/check-failed.ts"
 import { Process } from "./engine/process.ts"
 import { type Prng, streamOf } from "./engine/prng.ts"

@@ -9,7 +9,7 @@
 import { Effect, type Scope } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
-import { withActiveBuckets } from "#regions/bucket-members.ts"
+import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
 import { makeCopyEngine, repairBudgetOf } from "#replication/copies/copy-engine.ts"

@@ -16,6 +16,7 @@ import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { SortedValues } from "#core/model/sorted-values.ts"
 import { Tally } from "#core/model/tally.ts"
+import { bucketSetOf, placementOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { assert } from "#core/model/assert.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -48,6 +49,7 @@ import { type ProducerTable } from "./producer-table.ts"
 import { RememberedSegments } from "./remembered-segments.ts"
 import { type TransactionView } from "./transaction-log.ts"
 import { ResourceConfigs } from "./resource-configs.ts"
+import { checkChain, checkEpoch } from "./row-checks.ts"
 import { applyStep, NO_REWRITES, type RewritesImage, withoutListed } from "./rewrites.ts"
 import { type RewrittenRange } from "./generations.ts"
 import { bySecurityTable, type BySecurityTable, SecurityTable, type SecurityTableView } from "./security-tables.ts"
@@ -150,6 +152,8 @@ export interface LogState {
   readonly indexedAtSeq: number
   /** The rewrites in progress. The object is replaced, never modified. */
   readonly rewrites: RewritesImage
+  /** The local bucket sets that any topic has ever used. They may hold garbage long after their last topic is gone. */
+  readonly usedLocalSets: ReadonlySet<string>
   /** The format level, which determines what may be written (format-level.ts). */
   readonly formatLevel: number
   /** The log's time, which is the largest append time seen. */
@@ -257,21 +261,6 @@ const decodeAndCheck = (
   return effects
 }
 
-const checkChain = (state: MutableLogState, row: LogRow): void => {
-  if (row.shard !== state.shard) throw new Error(`the row belongs to shard ${row.shard}`)
-  if (row.seq !== state.seq + 1) throw new Error(`expected seq ${state.seq + 1}`)
-  if (row.prevNonce !== state.nonce) throw new Error(`its predecessor is ${row.prevNonce}, expected ${state.nonce}`)
-}
-
-const checkEpoch = (state: MutableLogState, row: Pick<LogRow, "epoch">, effects: ReadonlyArray<LogEffect>): void => {
-  const begins = effects[0]?.kind === "epoch-begun"
-  if (effects.some((effect, index) => index > 0 && effect.kind === "epoch-begun")) {
-    throw new Error("an epoch begins in the middle of an entry")
-  }
-  const expected = begins ? state.epoch + 1 : state.epoch
-  if (row.epoch !== expected) throw new Error(`epoch ${row.epoch}, expected ${expected}`)
-}
-
 /** The scalar fields of a log state, as stored in a checkpoint. */
 export interface StateScalars {
   readonly seq: number
@@ -322,6 +311,7 @@ export class MutableLogState implements LogState {
   producerTimeMs = 0
   producersByOwner = new Tally<ProducerOwner>()
   rewrites = NO_REWRITES
+  usedLocalSets = new Set<string>()
   checked: CheckedEntry | undefined = undefined
   readonly segments = new RememberedSegments()
   readonly groupLogs = new GroupLogs()
@@ -510,8 +500,14 @@ export class MutableLogState implements LogState {
   }
 
   private configure({ resource, configs }: Configured): void {
-    if (resource.type === "topic") this.byId.get(resource.name)!.configure(configs)
-    else this.configs.set(resource, configMapOf(configs))
+    if (resource.type !== "topic") return this.configs.set(resource, configMapOf(configs))
+    const topic = this.byId.get(resource.name)!
+    topic.configure(configs)
+    this.noteUseOf(bucketSetOf(placementOf(topic.configs)))
+  }
+
+  private noteUseOf(bucketSet: string): void {
+    if (regionOfLocalSet(bucketSet) !== undefined) this.usedLocalSets.add(bucketSet)
   }
 
   private passTime(appendTimeMs: number): void {
@@ -536,6 +532,7 @@ export class MutableLogState implements LogState {
   }
 
   private addTopic(topic: TopicLog): void {
+    this.noteUseOf(bucketSetOf(placementOf(topic.configs)))
     this.countProducers(topic, 1)
     this.byId.set(topic.topicId, topic)
     this.byName.set(topic.name, topic)
@@ -617,6 +614,7 @@ export class MutableLogState implements LogState {
       blockOffsets: effect.blockOffsets,
       appendTimeMs: effect.appendTimeMs
     }
+    this.noteUseOf(effect.bucketSet)
     this.commitRuns(segment, effect.runs, grown)
   }
 

@@ -3,9 +3,9 @@
  * index pages. That nothing else goes is checked at each deletion: see scrubbed.ts.
  */
 import { decodeSegmentList } from "#core/log/format/segment-list.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
-import { QUORUM_SET } from "#regions/topology/topology.ts"
 import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type ObservedDeletion } from "../outside/bucket.ts"

@@ -1,5 +1,6 @@
 /** Which buckets a cluster has, and what its set does with them [pure]: one in each region, or three zones and what is behind them. */
-import { QUORUM_SET, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { REGIONS } from "./regions.ts"
 
 export interface BucketPlan {

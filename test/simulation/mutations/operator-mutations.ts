@@ -60,7 +60,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "regions/active-bucket-sets.ts",
-        find: "    this.#sets = activeBucketSets(this.#declared, bucketMembersIn(configs))\n",
+        find: "    this.#sets = this.#withLocalSets(activeBucketSets(this.#declared, bucketMembersIn(configs)))\n",
         replace: "    void [activeBucketSets, bucketMembersIn]\n"
       }
     ],

@@ -3,6 +3,7 @@
  */
 import { Clock, Context, Effect, Exit, Fiber, Scope } from "effect"
 import { TestClock } from "effect/testing"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import * as faultyMetadata from "../../faulty-metadata-store.ts"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import * as faulty from "../../faulty-object-store.ts"
@@ -12,7 +13,7 @@ import { type AgentRecord, MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStore } from "#core/ports/object-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress, SegmentStore } from "#core/ports/segment-store.ts"
-import { QUORUM_SET, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import * as Quorum from "#replication/quorum/quorum.ts"
 
 export interface WorldBucket {

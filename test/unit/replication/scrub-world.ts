@@ -9,13 +9,13 @@ import { type MutableLogState, type SegmentRef, applyRow, createLogState } from 
 import { decide } from "#core/log/sequencer/decide.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { encodeSegmentList, listsBegin, periodOf } from "#core/log/format/segment-list.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { QUORUM_SET } from "#regions/topology/topology.ts"
 import { TOPIC, createTopicOf, idOf, rowAfter } from "../log/log-builders.ts"
 
 export interface LaidSegment {

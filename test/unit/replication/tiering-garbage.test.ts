@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
-import { QUORUM_SET } from "#regions/topology/topology.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { tieringLimits } from "#replication/tiering/limits.ts"
 import {

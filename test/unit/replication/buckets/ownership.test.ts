@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { TestClock } from "effect/testing"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import * as faulty from "../../../faulty-object-store.ts"
 import * as memory from "#backends/object/memory.ts"
 import { findKeyProblem } from "#backends/object/request-check.ts"
@@ -17,7 +18,6 @@ import { limits } from "#core/model/limits.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
-import { QUORUM_SET } from "#regions/topology/topology.ts"
 import { exchangedName } from "#replication/buckets/incarnation.ts"
 import {
   CLUSTER_KEY,
