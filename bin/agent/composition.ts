@@ -174,13 +174,13 @@ const backgroundWork = ({ topology, settings, stores, copies, scrubCheckMs = scr
       intervalMs: settings.freeIntervalMs,
       delayMs: settings.freeDelayMs
     }),
-    Mirrors.layer({ settings, bucketSet: QUORUM_SET }),
+    Mirrors.layer(settings),
     Rewriter.layer({ ...stores, regions: topology.regions, settings })
   )
 
 /** When the agent stops, `Leaving` redirects the clients before the listeners close. */
 const kafkaListeners = ({ host, listeners, tlsIdentity, verifyToken, settings, gate: { commands } }: Parts) =>
-  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, bucketSet: QUORUM_SET, commands }).pipe(
+  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, commands }).pipe(
     andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
   )
 

@@ -65,7 +65,6 @@ interface AgentOptions {
   /** Required if OAUTHBEARER is enabled. */
   readonly verifyToken?: VerifyToken | undefined
   readonly settings: Settings
-  readonly bucketSet: string
   /** The commands that the `meridian` program can send to this agent. By default there are none. */
   readonly commands?: ClusterCommands
 }
@@ -89,7 +88,7 @@ export class Agent extends Context.Service<
 export const layer = (options: AgentOptions) =>
   Layer.effect(Agent, make(options)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layer({ ...options.settings, bucketSet: options.bucketSet }))
+    Layer.provide(SegmentBuffer.layer(options.settings))
   )
 
 const make = Effect.fnUntraced(function* (options: AgentOptions) {

@@ -2,7 +2,7 @@
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { errorOfBatchFailure, errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type BatchOutcome } from "#core/produce/segment-buffer.ts"
+import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"

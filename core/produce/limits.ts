@@ -21,6 +21,8 @@ export const produceLimits = {
   validationJobWork: 8 * MiB,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
+  /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-buffer.ts). */
+  laneStalledMs: 3_000,
   /** How long after a response a segment may wait for the producers' next requests (group-flush.ts). */
   groupFlushMs: 3,
   /**

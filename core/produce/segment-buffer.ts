@@ -1,57 +1,23 @@
 /**
- * The open segment of an agent. Produce requests add batches to it, and a flusher seals, writes and commits it.
+ * The entrance to an agent's write path. It sends each batch to the lane for its topic's placement
+ * (core/model/topic-placement.ts). Each placement has its own open segment, PUT budget and commit order.
  *
- * - Batches are added without copying. A segment closes when it is full, or when the flush policy allows a write. An
- *   idle agent writes immediately, so sparse traffic has no added delay. A busy agent writes at most once per
- *   `flushIntervalMs` and stays within its PUT budget, which limits the cost of bucket requests (docs/decisions/0006).
- *   If the interval is 0, a segment waits only for the requests that are about to arrive (group-flush.ts).
- * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
- *   batches therefore reach the log in arrival order, whichever PUT finishes first.
- * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment that was not written to a quorum of
- *   buckets is never committed, and its id is never reused.
+ * All lanes draw on one request budget, and a connection's responses are sent in order. A lane whose buckets hang would
+ * therefore slow down the other placements. Once several lanes are in use, such a lane refuses new batches at once,
+ * with a retriable error.
  */
-import { Clock, Context, Deferred, Effect, Fiber, Latch, Layer, type Scope } from "effect"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
-import { WrittenSegments } from "#core/fetch/written-segments.ts"
-import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { assert } from "#core/model/assert.ts"
-import { limits } from "#core/model/limits.ts"
-import { Entropy } from "#core/ports/entropy.ts"
-import { type QuorumNotReached, SegmentStore } from "#core/ports/segment-store.ts"
-import { keyOf, LostBatches, type ProducedBatch } from "./lost-batches.ts"
-import { GroupFlush } from "./group-flush.ts"
-import { PutBudget } from "./put-budget.ts"
-import { type SealedSegment, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { LogLimiter } from "#core/telemetry/log-limiter.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
-import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { Tracing } from "#core/telemetry/tracing.ts"
-import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
+import { Context, Effect, FiberSet, Layer } from "effect"
+import { placementOf, placementText, QUORUM_PLACEMENT, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-
-type BatchFailure = QuorumNotReached | CommitLogError
-export type BatchOutcome = BatchCommitResult | BatchFailure
-
-/** Called once, with an outcome for each batch. */
-type OnResolved = (outcomes: ReadonlyArray<BatchOutcome>) => void
-
-interface SegmentBufferOptions {
-  readonly segmentBytes: number
-  readonly flushIntervalMs: number
-  /** How many segments per second may be written before they are full. 0 means no limit. */
-  readonly putBudgetPerSecond: number
-  /** How many segments may be in the process of being written or committed at once. */
-  readonly segmentsInFlight: number
-  readonly bucketSet: string
-}
+import { type Lane, LaneRouter } from "./lanes.ts"
+import { type ProducedBatch } from "./lost-batches.ts"
+import { makeLaneServices, makeSegmentLane, type SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
 
 export class SegmentBuffer extends Context.Service<
   SegmentBuffer,
-  {
-    /** Adds the batches, in order and synchronously. It retains leased batches until it has copied them. */
-    readonly append: (batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved) => void
+  Lane & {
     /**
      * Records a batch that this agent has temporarily refused, so that its producer's later batches are refused too.
      * See lost-batches.ts.
@@ -59,413 +25,35 @@ export class SegmentBuffer extends Context.Service<
     readonly refuse: (batch: ProducedBatch) => void
   }
 >()("meridian/core/produce/SegmentBuffer") {
-  static readonly layer = (options: SegmentBufferOptions) => Layer.effect(SegmentBuffer, make(options))
+  static readonly layer = (options: SegmentLaneOptions) => Layer.effect(SegmentBuffer, make(options))
 }
 
-/** The batches of one `append` call. They may be spread over several segments. */
-interface PendingAppend {
-  readonly outcomes: Array<BatchOutcome>
-  unresolved: number
-  readonly onResolved: OnResolved
-}
+const make = Effect.fnUntraced(function* (options: SegmentLaneOptions) {
+  const services = yield* makeLaneServices
+  const { log, lost, clock, metrics } = services
+  const lanes = new Map<string, SegmentLane>()
+  const fork = yield* FiberSet.makeRuntime<never, never, never>()
 
-/** A batch in a segment. `index` is its index in its `append` call. */
-interface Waiting {
-  readonly pending: PendingAppend
-  readonly index: number
-  readonly batch: SegmentBatch
-}
-
-interface OpenSegment {
-  readonly builder: SegmentBuilder
-  /** The segment's batches, indexed by the ticket that `SegmentBuilder.add` returned. */
-  readonly waiting: Array<Waiting>
-  /**
-   * Set if the segment must not be committed, because an earlier segment with a batch from one of the same producers
-   * has failed.
-   */
-  failure: BatchFailure | undefined
-  /** The buffers to which the segment holds a reference: its batches until it is sealed, and then its body. */
-  readonly retained: Array<Buffer>
-}
-
-type UnackedCommit = Omit<CommitSegment, "ackedBuckets">
-
-/**
- * Completes once a segment has been submitted to the commit log, or once it is certain that it will not be submitted.
- */
-type Submitted = Deferred.Deferred<void>
-
-/** Preserves commit order: a segment is submitted only after the segment that was sealed before it. */
-interface CommitOrder {
-  readonly submitted: Submitted
-  readonly previous: Submitted
-}
-
-const open = (): OpenSegment => ({ builder: new SegmentBuilder(), waiting: [], failure: undefined, retained: [] })
-
-interface BufferState {
-  readonly options: SegmentBufferOptions
-  readonly store: SegmentStore["Service"]
-  readonly written: WrittenSegments["Service"]
-  readonly log: CommitLog["Service"]
-  readonly entropy: Entropy["Service"]
-  readonly metrics: Metrics["Service"]
-  readonly tracing: Tracing
-  readonly scope: Scope.Scope
-  /** A latch that is open while there are batches to flush. */
-  readonly notEmpty: Latch.Latch
-  /** A latch that is open while a segment is full, because a full segment does not wait for the flush interval. */
-  readonly full: Latch.Latch
-  readonly group: GroupFlush
-  /** A latch that opens when the open segment is full, or has all the requests that `group` expects. */
-  readonly grouped: Latch.Latch
-  /** A latch that is open while another segment may be written. */
-  readonly slotFree: Latch.Latch
-  inFlight: number
-  /** Clients retry continuously, so all failed segments share one rate limit for logging. */
-  readonly failureLog: LogLimiter
-  /** The segments that are being written or committed, in order. */
-  readonly unconfirmed: Set<OpenSegment>
-  /** Segments that were closed before the current one, because they were full or a topic's timestamp type changed. */
-  readonly closedEarly: Array<OpenSegment>
-  current: OpenSegment
-  lastSubmitted: Submitted
-  readonly lost: LostBatches
-  readonly clock: Clock.Clock
-}
-
-const make = Effect.fnUntraced(function* (options: SegmentBufferOptions) {
-  const lastSubmitted = Deferred.makeUnsafe<void>()
-  Deferred.doneUnsafe(lastSubmitted, Effect.void)
-  const state: BufferState = {
-    options,
-    store: yield* SegmentStore,
-    written: yield* WrittenSegments,
-    log: yield* CommitLog,
-    entropy: yield* Entropy,
-    metrics: yield* Metrics,
-    tracing: yield* Tracing,
-    scope: yield* Effect.scope,
-    notEmpty: yield* Latch.make(false),
-    full: yield* Latch.make(false),
-    group: new GroupFlush(),
-    grouped: yield* Latch.make(false),
-    slotFree: yield* Latch.make(true),
-    inFlight: 0,
-    failureLog: new LogLimiter({ pauseMs: limits.segmentFailureLogMs, keysMax: 1 }),
-    unconfirmed: new Set(),
-    closedEarly: [],
-    current: open(),
-    lastSubmitted,
-    lost: new LostBatches(),
-    clock: yield* Clock.Clock
-  }
-  yield* state.metrics.observe("segmentsInFlight", () => [{ value: state.inFlight }])
-  yield* trackLimit("segments_in_flight", () => state.inFlight / options.segmentsInFlight)
-  yield* Effect.addFinalizer(() => Effect.sync(() => segmentsOf(state).forEach(releaseBuffers)))
-  yield* Effect.forkScoped(flushForever(state))
-  return SegmentBuffer.of({
-    append: (batches, onResolved) => append(state, batches, onResolved),
-    refuse: (batch) => state.lost.add(batch, monotonicMsOf(state.clock))
-  })
-})
-
-const append = (state: BufferState, batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved): void => {
-  assert(batches.length > 0, "an append must contain batches")
-  const nowMs = monotonicMsOf(state.clock)
-  const pending: PendingAppend = { outcomes: [], unresolved: batches.length, onResolved }
-  for (let index = 0; index < batches.length; index++) {
-    const batch = batches[index]!
-    if (state.lost.isBehindLost(batch, state.log.state, nowMs)) {
-      pending.outcomes[index] = behindLost()
-      pending.unresolved--
-      continue
+  const segmentLaneOf = (placement: TopicPlacement): SegmentLane => {
+    const name = placementText(placement)
+    let lane = lanes.get(name)
+    if (lane === undefined) {
+      lane = makeSegmentLane(services, { ...options, placement, hasNeighbours: () => lanes.size > 1 })
+      lanes.set(name, lane)
+      fork(lane.run)
     }
-    if (state.current.builder.byteLength >= state.options.segmentBytes || state.current.failure !== undefined) {
-      closeEarly(state)
-    }
-    if (state.current.builder.add(batch) < 0) {
-      closeEarly(state)
-      assert(state.current.builder.add(batch) >= 0, "an empty builder must accept any batch")
-    }
-    state.current.waiting.push({ pending, index, batch })
-    bufferPool.retain(batch.batch)
-    state.current.retained.push(batch.batch)
+    return lane
   }
-  if (pending.unresolved === 0) return onResolved(pending.outcomes)
-  state.group.requestArrived()
-  if (state.closedEarly.length > 0 || state.current.builder.byteLength >= state.options.segmentBytes) {
-    state.full.openUnsafe()
+  // The sequencer refuses the batch of a topic that has just been deleted, whichever lane the batch takes.
+  const laneOf = ({ topicId }: SegmentBatch): Lane => {
+    const topic = log.state.storedTopicById(topicId)
+    return segmentLaneOf(topic === undefined ? QUORUM_PLACEMENT : placementOf(topic.configs))
   }
-  if (state.group.isComplete || state.full.isOpen()) state.grouped.openUnsafe()
-  state.notEmpty.openUnsafe()
-}
+  const router = new LaneRouter(laneOf)
+  yield* Effect.addFinalizer(() => Effect.sync(() => router.close()))
 
-/** Returns all segments that are not committed yet, in order. */
-const segmentsOf = (state: BufferState): ReadonlyArray<OpenSegment> => [
-  ...state.unconfirmed,
-  ...state.closedEarly,
-  state.current
-]
-
-const releaseBuffers = ({ retained }: OpenSegment): void => {
-  for (const buffer of retained.splice(0)) bufferPool.release(buffer)
-}
-
-const closeEarly = (state: BufferState): void => {
-  state.closedEarly.push(state.current)
-  state.current = open()
-}
-
-/** Removes and returns the next segment to flush. New batches go into a different segment. */
-const take = (state: BufferState): OpenSegment => {
-  const early = state.closedEarly.shift()
-  const taken = early ?? state.current
-  if (early === undefined) state.current = open()
-  if (state.closedEarly.length === 0) {
-    if (state.current.builder.byteLength < state.options.segmentBytes) state.full.closeUnsafe()
-    if (state.current.builder.isEmpty) state.notEmpty.closeUnsafe()
-  }
-  return taken
-}
-
-const flushForever = Effect.fnUntraced(function* (state: BufferState) {
-  const { options, notEmpty, slotFree, full } = state
-  const budget = new PutBudget(options.putBudgetPerSecond)
-  let flushedAtMs = Number.NEGATIVE_INFINITY
-  while (true) {
-    yield* notEmpty.await
-    yield* slotFree.await
-    const nowMs = yield* monotonicMs
-    const intervalLeftMs = flushedAtMs + options.flushIntervalMs - nowMs
-    const budgetWaitMs = budget.waitMs(nowMs)
-    const waitMs = Math.max(intervalLeftMs, budgetWaitMs)
-    if (waitMs > 0) yield* Effect.raceFirst(Effect.sleep(waitMs), full.await)
-    else if (options.flushIntervalMs === 0) yield* awaitGroup(state, nowMs)
-    if (budgetWaitMs > intervalLeftMs && budgetWaitMs > 0) state.metrics.counters.putBudgetWaits++
-    // Requests that arrive in the same turn of the event loop join the same segment.
-    yield* Effect.yieldNow
-    flushedAtMs = yield* monotonicMs
-    budget.take(flushedAtMs)
-    const order: CommitOrder = { submitted: Deferred.makeUnsafe<void>(), previous: state.lastSubmitted }
-    state.lastSubmitted = order.submitted
-    state.inFlight++
-    if (state.inFlight >= options.segmentsInFlight) slotFree.closeUnsafe()
-    const segment = take(state)
-    state.group.segmentClosed()
-    state.unconfirmed.add(segment)
-    yield* Effect.forkIn(flushInOrder(state, segment, order), state.scope, { startImmediately: true })
-  }
+  const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight())
+  yield* metrics.observe("segmentsInFlight", () => [{ value: inFlight().reduce((sum, count) => sum + count, 0) }])
+  yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
+  return SegmentBuffer.of({ append: router.append, refuse: (batch) => lost.add(batch, monotonicMsOf(clock)) })
 })
-
-const awaitGroup = ({ group, grouped, full }: BufferState, nowMs: number): Effect.Effect<void> => {
-  const waitMs = full.isOpen() ? 0 : group.waitMs(nowMs)
-  grouped.closeUnsafe()
-  return waitMs > 0 ? Effect.raceFirst(Effect.sleep(waitMs), grouped.await) : Effect.void
-}
-
-/**
- * Flushes a segment. If the segment fails before its turn to commit, its producers get the error immediately, but it
- * still counts as in flight until the previous segment is submitted. No later segment could be committed before then
- * anyway, and keeping the count up limits how many later segments are waiting.
- */
-const flushInOrder = (
-  state: BufferState,
-  segment: OpenSegment,
-  { submitted, previous }: CommitOrder
-): Effect.Effect<void> =>
-  flush(state, segment, { submitted, previous }).pipe(
-    Effect.catch((error) => failed(state, segment, error)),
-    Effect.catchCause((cause) =>
-      Effect.andThen(
-        logEvent("produce.internal_error", { cause }),
-        failed(state, segment, new CommitLogError({ reason: "Unavailable", outcome: "indefinite", cause }))
-      )
-    ),
-    Effect.andThen(Effect.sync(() => state.unconfirmed.delete(segment))),
-    Effect.andThen(Deferred.await(previous)),
-    // Let the next segment proceed even if this one was never submitted. Making `submitted` wait for `previous` instead
-    // would build an unbounded chain of Deferreds during an outage.
-    Effect.andThen(Deferred.succeed(submitted, undefined)),
-    Effect.ensuring(
-      Effect.sync(() => {
-        state.inFlight--
-        state.slotFree.openUnsafe()
-        // If a defect or an interruption left `submitted` incomplete, the next segment waits for the previous segment
-        // instead of this one.
-        Deferred.doneUnsafe(submitted, Deferred.await(previous))
-      })
-    )
-  )
-
-const flush = Effect.fnUntraced(function* (state: BufferState, segment: OpenSegment, order: CommitOrder) {
-  if (segment.failure !== undefined) return yield* segment.failure
-  const segmentId = state.written.segmentIdOf(state.entropy.uuid())
-  const createdAtMs = state.log.nowMs()
-  const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.lease(bytes))
-  releaseBuffers(segment)
-  segment.retained.push(sealed.chunks[0])
-  const flushing = writeAndCommit(state, sealed, {
-    ...order,
-    segment,
-    unacked: {
-      kind: "commit-segment",
-      segmentId,
-      createdAtMs,
-      bucketSet: state.options.bucketSet,
-      segmentBytes: sealed.segmentBytes,
-      blockOffsets: sealed.blockOffsets,
-      runs: sealed.runs
-    }
-  })
-  const attributes = () => ({
-    "meridian.segment": segmentId,
-    "meridian.bytes": sealed.segmentBytes,
-    "meridian.batches": segment.waiting.length
-  })
-  const result = yield* state.tracing.span({ name: "flush segment", attributes }, flushing)
-  yield* logRefusal(state, segment, { result: result.runs[0]?.[0]?.result, segmentId, createdAtMs })
-  resolve(state, segment, (ticket) => {
-    const slot = sealed.slotOf(ticket)
-    return trackStale(state, segment.waiting[ticket]!.batch, result.runs[slot.run]![slot.batch]!)
-  })
-})
-
-/**
- * Treats a batch that the sequencer refused as stale like a lost batch, because its producer will retry it. Batches
- * that were already submitted behind it get a retriable error instead of "out of order".
- */
-const trackStale = (state: BufferState, batch: SegmentBatch, outcome: BatchCommitResult): BatchOutcome => {
-  if (outcome.result === "staleTransaction") state.lost.add(batch, monotonicMsOf(state.clock))
-  if (outcome.result !== "outOfOrderSequence" || batch.summary.transaction === undefined) return outcome
-  return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome
-}
-
-const writeAndCommit = Effect.fnUntraced(function* (
-  state: BufferState,
-  sealed: SealedSegment,
-  {
-    unacked,
-    segment,
-    submitted,
-    previous
-  }: CommitOrder & { readonly unacked: UnackedCommit; readonly segment: OpenSegment }
-) {
-  const { counters, record } = state.metrics
-  const startedMs = yield* monotonicMs
-  const { ackedBuckets } = yield* state.store.write(unacked, sealed.chunks)
-  state.written.keep({ ...unacked, ackedBuckets }, sealed)
-  releaseBuffers(segment)
-  const writtenMs = yield* monotonicMs
-  yield* Deferred.await(previous)
-  if (segment.failure !== undefined) return yield* segment.failure
-  // `submit` starts synchronously and the log preserves call order, so the next segment may be submitted without
-  // waiting for this segment's result.
-  const command: CommitSegment = { ...unacked, ackedBuckets }
-  const commit = state.tracing.span({ name: "commit" }, state.log.submit(command))
-  const submit = yield* Effect.forkChild(commit, { startImmediately: true })
-  yield* Deferred.succeed(submitted, undefined)
-  const result = yield* Fiber.join(submit)
-  const committedMs = yield* monotonicMs
-  counters.segmentsWritten++
-  record.segmentBytes(sealed.segmentBytes)
-  record.quorumWriteMs(writtenMs - startedMs)
-  record.commitMs(committedMs - writtenMs)
-  record.flushMs(committedMs - startedMs)
-  return result
-})
-
-const failed = Effect.fnUntraced(function* (state: BufferState, segment: OpenSegment, error: BatchFailure) {
-  state.metrics.counters.segmentsFailed++
-  failFollowers(state, segment)
-  releaseBuffers(segment)
-  const others = state.failureLog.admit("", yield* monotonicMs)
-  if (others !== undefined) {
-    const batches = segment.waiting.length
-    yield* logEvent("produce.segment_not_committed", { error: error.message, batches, ...others })
-  }
-  resolve(state, segment, () => error)
-})
-
-/**
- * The results with which the log refuses a whole segment, and the log event for each. They mean that this agent was
- * paused, or that the database's clock was changed. An operator must act.
- */
-const REFUSALS: Partial<Record<BatchResult, EventName>> = {
-  clockAhead: "produce.segment_from_future",
-  tooLate: "produce.segment_too_old"
-}
-
-const logRefusal = Effect.fnUntraced(function* (
-  state: BufferState,
-  segment: OpenSegment,
-  what: { readonly result: BatchResult | undefined; readonly segmentId: string; readonly createdAtMs: number }
-) {
-  const refusal = what.result === undefined ? undefined : REFUSALS[what.result]
-  if (refusal === undefined) return
-  state.metrics.counters.segmentsRefused++
-  failFollowers(state, segment)
-  const others = state.failureLog.admit("", yield* monotonicMs)
-  if (others === undefined) return
-  const { segmentId, createdAtMs } = what
-  yield* logEvent(refusal, { segmentId, createdAtMs, batches: segment.waiting.length, ...others })
-})
-
-/**
- * Returns the definite, retriable error for a batch that follows a lost batch from the same producer. See
- * lost-batches.ts.
- */
-const behindLost = (): CommitLogError =>
-  new CommitLogError({
-    reason: "Unavailable",
-    outcome: "definite",
-    cause: new Error("an earlier batch of the same producer was not committed")
-  })
-
-/**
- * Fails all later segments that contain batches from the producers of the `lost` segment. This is transitive: the
- * producers of those later segments are treated in the same way.
- *
- * All affected segments are marked as failed in this one call. When a marked segment completes later, it does not fail
- * any further segments. Its batches may have been retried by then, and the retries must not fail too. No affected
- * segment is missed, because a failed segment accepts no more batches, and `state.lost` refuses later batches from its
- * producers.
- */
-const failFollowers = (state: BufferState, lost: OpenSegment): void => {
-  if (lost.failure !== undefined) return
-  const nowMs = monotonicMsOf(state.clock)
-  const producers = new Set<string>()
-  const lose = (segment: OpenSegment): void => {
-    for (const { batch } of segment.waiting) state.lost.add(batch, nowMs)
-    for (const producer of producersOf(segment)) producers.add(producer)
-  }
-  lose(lost)
-  if (producers.size === 0) return
-  let isBehind = false
-  for (const segment of segmentsOf(state)) {
-    const isConcerned = isBehind && segment.failure === undefined
-    if (isConcerned && [...producersOf(segment)].some((producer) => producers.has(producer))) {
-      segment.failure = behindLost()
-      lose(segment)
-    }
-    if (segment === lost) isBehind = true
-  }
-}
-
-const producersOf = ({ waiting }: OpenSegment): Set<string> => {
-  const producers = new Set<string>()
-  for (const { batch } of waiting) if (batch.summary.producerId >= 0) producers.add(keyOf(batch))
-  return producers
-}
-
-const resolve = (state: BufferState, { waiting }: OpenSegment, outcomeOf: (ticket: number) => BatchOutcome): void => {
-  for (let ticket = 0; ticket < waiting.length; ticket++) {
-    const { pending, index } = waiting[ticket]!
-    pending.outcomes[index] = outcomeOf(ticket)
-    pending.unresolved--
-    if (pending.unresolved > 0) continue
-    state.group.requestAnswered(monotonicMsOf(state.clock))
-    pending.onResolved(pending.outcomes)
-  }
-}

@@ -40,15 +40,10 @@ export class Mirrors extends Context.Service<
   }
 >()("meridian/replication/mirror/Mirrors") {}
 
-export interface MirrorsOptions {
-  readonly settings: Settings
-  readonly bucketSet: string
-}
-
-export const layer = ({ settings, bucketSet }: MirrorsOptions) =>
+export const layer = (settings: Settings) =>
   Layer.effect(Mirrors, make(settings)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layer({ ...settings, bucketSet }))
+    Layer.provide(SegmentBuffer.layer(settings))
   )
 
 interface Running {

@@ -10,7 +10,7 @@
  */
 import { Effect, Latch } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type BatchOutcome } from "#core/produce/segment-buffer.ts"
+import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type Copy, buildCopy, buildGapFiller, type SourceBatches } from "./copied-batches.ts"
 import { type CopyBuffer } from "./copy-buffer.ts"
 import { mirrorLimits } from "./limits.ts"

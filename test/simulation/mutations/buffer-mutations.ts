@@ -7,7 +7,7 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a request's memory is leased again before the open segment has copied its batches",
     edits: [
       {
-        file: "core/produce/segment-buffer.ts",
+        file: "core/produce/segment-lane.ts",
         find: "    bufferPool.retain(batch.batch)\n    state.current.retained.push(batch.batch)\n",
         replace: ""
       }

@@ -24,7 +24,7 @@ const SLOT_WRITER = "core/log/tail/slot-writer.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
 const SEGMENT_RULES = "core/log/sequencer/segment-rules.ts"
 const LOG_TAIL = "core/log/tail/log-tail.ts"
-const SEGMENT_BUFFER = "core/produce/segment-buffer.ts"
+const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 const RUN_READER = "core/fetch/run-reader.ts"
 const CACHED_BLOCK = "core/fetch/cached-block.ts"
@@ -114,7 +114,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what was handed in behind a lost batch of the same producer is committed",
     edits: [
       {
-        file: SEGMENT_BUFFER,
+        file: SEGMENT_LANE,
         find: "  state.metrics.counters.segmentsFailed++\n  failFollowers(state, segment)\n",
         replace: "  state.metrics.counters.segmentsFailed++\n"
       }
@@ -125,7 +125,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "commit-order",
     doc: "segments are committed in the order in which buckets answer",
-    edits: [{ file: SEGMENT_BUFFER, find: "  yield* Deferred.await(previous)\n", replace: "" }],
+    edits: [{ file: SEGMENT_LANE, find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "buckets",
     caughtBy: ["fenced"]
   },

@@ -2,7 +2,7 @@
 import { type Edit, type Mutation } from "./mutation.ts"
 
 const SEGMENT_RULES = "core/log/sequencer/segment-rules.ts"
-const SEGMENT_BUFFER = "core/produce/segment-buffer.ts"
+const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const LIMITS = "core/log/limits.ts"
 const PRODUCER_STATES = "core/log/state/producer-states.ts"
 const TRUTH = "test/simulation/checkers/truth.ts"
@@ -98,7 +98,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "batches may come in any order, and segments are committed as buckets answer; the second opinion agrees",
     edits: [
       SEQUENCES_IGNORED,
-      { file: SEGMENT_BUFFER, find: "  yield* Deferred.await(previous)\n", replace: "" },
+      { file: SEGMENT_LANE, find: "  yield* Deferred.await(previous)\n", replace: "" },
       ACCEPTED_BY_TRUTH,
       // What comes again is known, so that nothing is doubled before anything is out of order.
       { file: LIMITS, find: "  producerBatchesRemembered: 5,\n", replace: "  producerBatchesRemembered: 500,\n" },

@@ -3,7 +3,8 @@ import { Deferred, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
 import { produceLimits } from "#core/produce/limits.ts"
-import { type BatchOutcome, SegmentBuffer } from "#core/produce/segment-buffer.ts"
+import { type BatchOutcome } from "#core/produce/lanes.ts"
+import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type CommitSegment } from "#core/log/format/command.ts"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
@@ -33,6 +34,7 @@ export const pending = (
 
 export interface Write {
   readonly segmentId: string
+  readonly bucketSet: string
   readonly bytes: number
   readonly done: Deferred.Deferred<SegmentWritten, QuorumNotReached>
 }
@@ -57,12 +59,16 @@ export const setUp = (options: SetUp) =>
     const commits: Array<Commit> = []
     let ids = 0
     let nextOffset = 0
+    const configs = new Map<string, ReadonlyMap<string, string>>()
+    const storedTopicById = (topicId: string) => ({ configs: configs.get(topicId) ?? new Map() })
+    const place = (topicId: string, placement: string) =>
+      configs.set(topicId, new Map([["meridian.placement", placement]]))
     const store = Layer.succeed(SegmentStore, {
       write: (address, chunks) =>
         Effect.suspend(() => {
           const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
           const done = Deferred.makeUnsafe<SegmentWritten, QuorumNotReached>()
-          writes.push({ segmentId: address.segmentId, bytes, done })
+          writes.push({ segmentId: address.segmentId, bucketSet: address.bucketSet, bytes, done })
           return Deferred.await(done)
         }),
       read: () => Effect.die("not read")
@@ -82,7 +88,7 @@ export const setUp = (options: SetUp) =>
             )
           })
         })) as never,
-      state: createLogState(0),
+      state: Object.assign(createLogState(0), { storedTopicById }),
       nowMs: () => LOG_TIME_MS,
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
@@ -100,8 +106,7 @@ export const setUp = (options: SetUp) =>
       segmentBytes: options.segmentBytes ?? 1_000_000,
       flushIntervalMs: options.flushIntervalMs ?? 250,
       putBudgetPerSecond: options.putBudgetPerSecond ?? 0,
-      segmentsInFlight: options.segmentsInFlight ?? 4,
-      bucketSet: "quorum"
+      segmentsInFlight: options.segmentsInFlight ?? 4
     }).pipe(Layer.provide([store, log, entropy, cache, unpublishedMetrics]))
     const buffer = yield* Effect.map(
       Layer.build(layer),
@@ -118,7 +123,7 @@ export const setUp = (options: SetUp) =>
     const groupMs = options.flushIntervalMs === 0 ? produceLimits.groupFlushMs : 0
     const settle = Effect.all([settleNow, TestClock.adjust(groupMs), settleNow])
     const written = (index: number) => Deferred.succeed(writes[index]!.done, { ackedBuckets: ["a", "b"] })
-    return { append, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
+    return { append, place, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
   })
 
 export const quorumNotReached = ({ segmentId }: Write): QuorumNotReached =>

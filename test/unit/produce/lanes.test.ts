@@ -1,0 +1,144 @@
+// Each placement has its own lane. The tests control when each write and commit completes, and check that lanes do not
+// wait for each other, and that a partition's batches stay in order when its placement changes.
+import assert from "node:assert/strict"
+import { it } from "@effect/vitest"
+import { Deferred, Effect } from "effect"
+import { TestClock } from "effect/testing"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { produceLimits } from "#core/produce/limits.ts"
+import { BATCH, pending, quorumNotReached, setUp, TOPIC } from "./buffer-world.ts"
+
+const LOGS = "b".repeat(32)
+const ofLogs = (...args) => ({ ...pending(...args), topicId: LOGS })
+const offsetsOf = (outcome) => outcome.value?.map(({ baseOffset }) => baseOffset)
+
+const twoPlacements = Effect.gen(function* () {
+  const world = yield* setUp({ flushIntervalMs: 0 })
+  world.place(LOGS, "local:eu")
+  const step = (complete) => (index) =>
+    Effect.andThen(
+      Effect.suspend(() => complete(index)),
+      world.settle
+    )
+  const commit = step((index) => Deferred.succeed(world.commits[index].done, undefined))
+  const write = step(world.written)
+  const fail = step((index) => Deferred.fail(world.writes[index].done, quorumNotReached(world.writes[index])))
+  return { ...world, commit, write, fail, sets: () => world.writes.map(({ bucketSet }) => bucketSet) }
+})
+
+it.effect("a request for two placements is split into two segments, and gets its outcomes in its own order", () =>
+  Effect.gen(function* () {
+    const { append, settle, sets, write, commit, commits } = yield* twoPlacements
+    const outcome = append(pending(0), ofLogs(0), pending(1))
+    yield* settle
+    assert.deepEqual(sets(), ["quorum", "local=eu"])
+    yield* Effect.all([write(1), commit(0)])
+    assert.deepEqual(
+      commits[0].command.runs.map(({ topicId }) => topicId),
+      [LOGS]
+    )
+    assert.equal(outcome.value, undefined)
+    yield* Effect.all([write(0), commit(1)])
+    assert.deepEqual(offsetsOf(outcome), [1, 0, 2])
+  })
+)
+
+it.effect("a failed write of one placement does not fail the same producer's batches of another", () =>
+  Effect.gen(function* () {
+    const { append, settle, write, commit, fail } = yield* twoPlacements
+    const [logs, payments] = [append(ofLogs(0, "create", 7, 0)), append(pending(0, "create", 7, 0))]
+    yield* settle
+    yield* Effect.all([fail(0), write(1), commit(0)])
+    assert.equal(logs.value[0]._tag, "QuorumNotReached")
+    assert.equal(payments.value[0].result, "accepted")
+  })
+)
+
+it.effect("after a change of placement, a partition's batches wait until its earlier ones are committed", () =>
+  Effect.gen(function* () {
+    const { append, place, settle, sets, write, commit } = yield* twoPlacements
+    const first = append(pending(0))
+    place(TOPIC, "local:eu")
+    const second = append(pending(0))
+    place(TOPIC, "quorum")
+    const third = append(pending(0))
+    yield* settle
+    yield* write(0)
+    assert.deepEqual(sets(), ["quorum"])
+    yield* Effect.all([commit(0), write(1)])
+    assert.deepEqual(sets(), ["quorum", "local=eu"])
+    yield* Effect.all([commit(1), write(2), commit(2)])
+    assert.deepEqual(sets(), ["quorum", "local=eu", "quorum"])
+    assert.deepEqual([first, second, third].map(offsetsOf), [[0], [1], [2]])
+  })
+)
+
+it.effect("a partition with nothing in flight changes its lane at once", () =>
+  Effect.gen(function* () {
+    const { append, place, settle, sets } = yield* twoPlacements
+    append(pending(0))
+    place(TOPIC, "local:eu")
+    append(pending(1))
+    yield* settle
+    assert.deepEqual(sets(), ["quorum", "local=eu"])
+  })
+)
+
+it.effect("a held batch is refused if its producer's earlier batch fails in the old lane", () =>
+  Effect.gen(function* () {
+    const { append, place, settle, sets, fail } = yield* twoPlacements
+    append(pending(0, "create", 7, 0))
+    place(TOPIC, "local:eu")
+    const held = append(pending(0, "create", 7, 1))
+    yield* settle
+    yield* fail(0)
+    assert.equal(held.value[0].outcome, "definite")
+    assert.deepEqual(sets(), ["quorum"])
+  })
+)
+
+it.effect("a held batch keeps its leased bytes, and releases them when it is written or the agent stops", () =>
+  Effect.gen(function* () {
+    const before = bufferPool.counters.leasedBytes
+    yield* Effect.gen(function* () {
+      const { append, place, settle, sets, write, commit } = yield* twoPlacements
+      for (const placement of ["quorum", "local:eu", "quorum"]) {
+        const batch = bufferPool.lease(BATCH.length)
+        BATCH.copy(batch)
+        place(TOPIC, placement)
+        append({ ...pending(0), batch })
+        bufferPool.release(batch)
+      }
+      yield* Effect.all([settle, write(0), commit(0)])
+      assert.deepEqual(sets(), ["quorum", "local=eu"])
+    }).pipe(Effect.scoped)
+    assert.equal(bufferPool.counters.leasedBytes, before)
+  })
+)
+
+it.effect("a lane whose buckets hang refuses new batches at once, and tries again when no write is waiting", () =>
+  Effect.gen(function* () {
+    const { append, settle, sets, fail, write, commit } = yield* twoPlacements
+    append(pending(0), ofLogs(0))
+    yield* Effect.all([settle, write(0), commit(0), TestClock.adjust(produceLimits.laneStalledMs)])
+    assert.match(append(ofLogs(1)).value[0].message, /the buckets of placement local:eu are failing/)
+    yield* fail(1)
+    const probe = append(ofLogs(1))
+    yield* settle
+    assert.equal(append(ofLogs(2)).value[0].outcome, "definite")
+    yield* Effect.all([write(2), commit(1)])
+    assert.equal(probe.value[0].result, "accepted")
+    assert.equal(append(ofLogs(2)).value, undefined)
+    yield* settle
+    assert.deepEqual(sets(), ["quorum", "local=eu", "local=eu", "local=eu"])
+  })
+)
+
+it.effect("an agent with one placement lets batches wait for slow buckets", () =>
+  Effect.gen(function* () {
+    const { append, settle } = yield* twoPlacements
+    append(pending(0))
+    yield* Effect.all([settle, TestClock.adjust(produceLimits.laneStalledMs)])
+    assert.equal(append(pending(1)).value, undefined)
+  })
+)
