@@ -22,6 +22,7 @@ import * as ClusterView from "#regions/cluster-view.ts"
 import { watchDistances } from "#regions/distance-watch.ts"
 import * as Fencing from "#regions/fencing.ts"
 import * as Leaving from "#regions/leaving.ts"
+import { placementCheckOf } from "#regions/placement-check.ts"
 import * as Membership from "#regions/membership.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
@@ -118,7 +119,8 @@ const withDerived = (parts: AgentParts) => {
   const stores = { buckets: buckets.map(({ bucket }) => bucket), bucketSets, region, zone }
   const reads = { shard: SHARD, readPreference: regions, getTimeoutMs: settings.getTimeoutMs }
   const copies = { ...stores, ...reads, isOurs, incarnationOf, exchangedAtMs }
-  return { ...parts, topology, settings, regions, stores, copies, gate: makeControlPlaneGate() }
+  const checkPlacement = placementCheckOf(topology, bucketSets)
+  return { ...parts, checkPlacement, topology, settings, regions, stores, copies, gate: makeControlPlaneGate() }
 }
 
 type Parts = ReturnType<typeof withDerived>
@@ -179,8 +181,16 @@ const backgroundWork = ({ topology, settings, stores, copies, scrubCheckMs = scr
   )
 
 /** When the agent stops, `Leaving` redirects the clients before the listeners close. */
-const kafkaListeners = ({ host, listeners, tlsIdentity, verifyToken, settings, gate: { commands } }: Parts) =>
-  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, commands }).pipe(
+const kafkaListeners = ({
+  host,
+  listeners,
+  tlsIdentity,
+  verifyToken,
+  settings,
+  checkPlacement,
+  gate: { commands }
+}: Parts) =>
+  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, checkPlacement, commands }).pipe(
     andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
   )
 

@@ -48,6 +48,7 @@ import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { type PlacementCheck } from "./placement-check.ts"
 
 interface AgentOptions {
   readonly host: string
@@ -65,6 +66,7 @@ interface AgentOptions {
   /** Required if OAUTHBEARER is enabled. */
   readonly verifyToken?: VerifyToken | undefined
   readonly settings: Settings
+  readonly checkPlacement: PlacementCheck
   /** The commands that the `meridian` program can send to this agent. By default there are none. */
   readonly commands?: ClusterCommands
 }
@@ -131,6 +133,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     metrics,
     traffic,
     authorizer,
+    checkPlacement: options.checkPlacement,
     commands: { ...options.commands, ...userCommands(log, entropy), denials: reading(() => denials) }
   })
   yield* observe(metrics, { requestBudget, fetchBudget, fetchSessions })

@@ -6,15 +6,10 @@
  * exists.
  */
 import { Effect } from "effect"
-import {
-  brokerConfigsProblem,
-  dynamicConfigByName,
-  effectiveBrokerConfigs,
-  withoutSecrets
-} from "#core/config/broker-config.ts"
+import { brokerConfigsProblem, dynamicConfigByName, withoutSecrets } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
-import { topicConfigByName, topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
+import { topicConfigByName } from "#core/config/topic-config.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
@@ -29,6 +24,9 @@ import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { DEFAULT_PLACEMENT_CONFIG, lowersDurability, withDefaultPlacement } from "#core/config/placement-config.ts"
+import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { type ConfigChange, placementProblem, topicChangeProblem } from "./placement-check.ts"
 import { configDenial } from "./access-checks.ts"
 
 type ConfigMap = ReadonlyMap<string, string>
@@ -50,7 +48,8 @@ export interface ResourceKind {
 interface Resource extends ResourceKind {
   /** The resource as the log identifies it, or undefined if it does not exist. */
   readonly logged: ConfigResource | undefined
-  readonly problemOf: (configs: ConfigMap) => Outcome | undefined
+  /** Returns the configs to store, given the current ones and those that the client asks for. */
+  readonly check: (change: ConfigChange) => ConfigMap | Outcome
 }
 
 interface AlterationResult extends Outcome {
@@ -121,12 +120,12 @@ const alter = (
 ): Effect.Effect<Outcome> => {
   const resource = resourceOf(services, alteration)
   if ("errorCode" in resource) return Effect.succeed(resource)
-  const { logged, problemOf } = resource
+  const { logged, check } = resource
   const change = (current: ConfigMap): ConfigMap | Outcome => {
     const changed = alteration.change(current, resource)
     if ("errorCode" in changed) return changed
     for (const value of changed.values()) if (Buffer.byteLength(value) > VALUE_BYTES_MAX) return TOO_LONG
-    return problemOf(changed) ?? (resource.type === "broker" ? withoutSecrets(changed) : changed)
+    return check({ before: current, after: changed })
   }
   const current = logged === undefined ? new Map<string, string>() : services.log.state.configsOf(logged)
   const changed = change(current)
@@ -160,6 +159,10 @@ const auditConfigs = Effect.fnUntraced(function* (
     set: Object.fromEntries(set),
     removed
   })
+  if (resourceType === "topic" && lowersDurability(before, after)) {
+    const [from, to] = [before, after].map((configs) => placementText(placementOf(configs)))
+    yield* auditChange("audit.lower_durability", actor, { topic: resourceName, from, to })
+  }
   const ignored = set.map(([name]) => name).filter((name) => dynamicConfigByName.get(name)?.isSecurity === true)
   if (ignored.length === 0) return
   yield* logEvent("config.security_ignored", {
@@ -179,10 +182,10 @@ const resourceOf = (services: AgentServices, { resourceType, resourceName }: Alt
         type: "group",
         configOf: (name) => groupConfigByName.get(name),
         logged: { type: "group", name: resourceName },
-        problemOf: (configs) =>
+        check: ({ after }) =>
           resourceName === ""
             ? refusal(errorCodes.INVALID_REQUEST, "Default group resources are not allowed.")
-            : invalidConfig(groupConfigsProblem(configs))
+            : (invalidConfig(groupConfigsProblem(after)) ?? after)
       }
     case RESOURCE_TYPES.clientMetrics:
       return refusal(errorCodes.INVALID_REQUEST, "client metrics subscriptions are not supported")
@@ -202,22 +205,23 @@ const topicOf = (services: AgentServices, name: string): Resource => {
     type: "topic",
     configOf: (config) => topicConfigByName.get(config),
     logged: topic === undefined ? undefined : { type: "topic", name: topic.topicId },
-    problemOf: (configs) => {
+    check: ({ before, after: requested }) => {
       if (name === "") return refusal(errorCodes.INVALID_REQUEST, "Default topic resources are not allowed.")
       const mirrored = mirrorProblem(topic)
       if (mirrored !== undefined) return refusal(errorCodes.POLICY_VIOLATION, mirrored)
       const wrongName = topicNameProblem(name)
       if (wrongName !== undefined) return refusal(errorCodes.INVALID_TOPIC_EXCEPTION, wrongName)
-      return invalidConfig(
-        topicConfigsProblem(configs, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
-          topicConfigLevelProblem(configs, services.log.state.formatLevel)
-      )
+      // A topic whose placement is deleted gets the cluster's default.
+      const cluster = dynamicConfigsOf(services).cluster
+      const after = before.has(PLACEMENT_CONFIG) ? withDefaultPlacement(requested, cluster) : requested
+      return invalidConfig(topicChangeProblem(services, { before, after })) ?? after
     }
   }
 }
 
 /** An agent can change its own configs and the cluster-wide ones. Clients send a broker's configs to that broker. */
-const brokerOf = ({ cluster, log }: AgentServices, name: string): Resource | Outcome => {
+const brokerOf = (services: AgentServices, name: string): Resource | Outcome => {
+  const { cluster, log } = services
   if (name !== "" && !/^[+-]?\d+$/.test(name)) {
     return refusal(errorCodes.INVALID_REQUEST, `Node id must be an integer, but it is: ${name}`)
   }
@@ -231,10 +235,11 @@ const brokerOf = ({ cluster, log }: AgentServices, name: string): Resource | Out
     type: "broker",
     configOf: (config) => dynamicConfigByName.get(config),
     logged: { type: "broker", name: name === "" ? "" : String(cluster.selfNodeId) },
-    problemOf: (configs) => {
+    check: (change) => {
       const scope = name === "" ? "cluster" : "broker"
-      const problem = brokerConfigsProblem(configs, { scope, formatLevel: levelOfOldestAgent(log.state) })
-      return problem === undefined ? undefined : refusal(errorCodes.INVALID_REQUEST, problem)
+      const problem = brokerConfigsProblem(change.after, { scope, formatLevel: levelOfOldestAgent(log.state) })
+      if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
+      return invalidConfig(placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? withoutSecrets(change.after)
     }
   }
 }

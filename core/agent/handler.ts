@@ -29,6 +29,7 @@ import { type Authorizer } from "#core/authorization/authorizer.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type AccessRule, type RequiredPermission } from "./access-rule.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
+import { type PlacementCheck } from "./placement-check.ts"
 
 /** The services of an agent that handlers use. */
 export interface AgentServices {
@@ -55,6 +56,7 @@ export interface AgentServices {
   readonly metrics: Metrics["Service"]
   readonly traffic: TopicTraffic
   readonly commands: ClusterCommands
+  readonly checkPlacement: PlacementCheck
   /** Undefined with `acl.mode: off`. Handlers use the `Access` of their request instead of this field. */
   readonly authorizer: Authorizer | undefined
 }

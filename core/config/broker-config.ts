@@ -7,6 +7,7 @@
  * configs are not returned.
  */
 import { limits } from "#core/model/limits.ts"
+import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
 import { atLeast, configProblem, type ConfigType, type DynamicConfig } from "./config-definition.ts"
 import { CONNECTION_CONFIGS, connectionConfigsProblem } from "./connection-limits.ts"
@@ -138,6 +139,10 @@ export const brokerConfigsProblem = (
       (name) => scope === "cluster" && dynamicConfigByName.get(name)!.scope === "broker"
     ) ??
     refuse(
+      "These configs apply to the whole cluster, so set them without a broker id (--entity-default)",
+      (name) => scope === "broker" && dynamicConfigByName.get(name)!.scope === "cluster"
+    ) ??
+    refuse(
       "Agents of an older version may be running. These configs can be set a few minutes after the last agent is upgraded",
       (name) => formatLevel < (dynamicConfigByName.get(name)!.formatLevel ?? 1)
     )
@@ -194,6 +199,7 @@ export const DYNAMIC_CONFIGS: ReadonlyArray<DynamicConfig> = [
   ...CONNECTION_CONFIGS,
   ...PRINCIPAL_CONFIGS,
   ...TRANSACTION_CONFIGS,
+  DEFAULT_PLACEMENT_DEFINITION,
   {
     name: PRODUCER_ID_EXPIRATION,
     type: "int" as const,

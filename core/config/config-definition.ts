@@ -41,8 +41,8 @@ export interface DynamicConfig extends Omit<ConfigDefinition, "defaultValue"> {
    * Marks a security config that has no effect. DescribeConfigs returns the agent's actual value, never the stored one.
    */
   readonly isSecurity?: true
-  /** `broker` means that the config can be set only for a single agent, not for the cluster. */
-  readonly scope?: "broker"
+  /** Restricts the config to single agents (`broker`), or to the whole cluster. */
+  readonly scope?: "broker" | "cluster"
   /**
    * The format level that the oldest running agent must support before this config can be set
    * (core/log/state/oldest-agent.ts). Once it is set, an older agent would reject every later config change.

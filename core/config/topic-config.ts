@@ -5,6 +5,7 @@
  * Configs that do not apply to object storage (flush.ms, index.interval.bytes, …) are stored but have no effect.
  */
 import { type CompactionConfig } from "#core/compaction/pass.ts"
+import { PLACEMENT_DEFINITION } from "./placement-config.ts"
 import {
   atLeast,
   between,
@@ -411,7 +412,11 @@ const RECORD_VALIDATION_CONFIG: TopicConfig = {
  * The configs that only Meridian has. A topic reports one only if it is set, because tools copy the reported configs to
  * Kafka.
  */
-export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [DELETE_GRACE_CONFIG, RECORD_VALIDATION_CONFIG]
+export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [
+  DELETE_GRACE_CONFIG,
+  PLACEMENT_DEFINITION,
+  RECORD_VALIDATION_CONFIG
+]
 
 export const topicConfigByName: ReadonlyMap<string, TopicConfig> = new Map(
   [...TOPIC_CONFIGS, ...MERIDIAN_TOPIC_CONFIGS].map((config) => [config.name, config])

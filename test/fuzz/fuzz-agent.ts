@@ -122,7 +122,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
     host: "127.0.0.1",
     listeners,
     settings,
-    bucketSet: "quorum"
+    checkPlacement: () => undefined
   }).pipe(
     Layer.provideMerge(log),
     Layer.provideMerge(clusterViewLayer({ regions: [PLACE.region], listeners })),

@@ -29,6 +29,8 @@ import { type ServerTls } from "#core/ports/network.ts"
 import { type ObjectStoreCounters } from "#core/ports/object-store-counters.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
+import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
+import { placementCheckOf } from "#regions/placement-check.ts"
 import { layer as fencingLayer } from "#regions/fencing.ts"
 import { layer as clusterViewLayer } from "#regions/cluster-view.ts"
 import { layer as leavingLayer } from "#regions/leaving.ts"
@@ -216,7 +218,8 @@ export const startAgent = Effect.fnUntraced(function* (options: {
     writes: 2,
     failureDomain: "region"
   }
-  const bucketSets = new Map([["quorum", { name: "quorum", ...bucketSet }]])
+  const declared = new Map([["quorum", { name: "quorum", ...bucketSet }]])
+  const bucketSets = new ActiveBucketSets({ buckets: options.stores, bucketSets: declared })
   const storage = quorumLayer({ buckets: options.stores, bucketSets, ...place, settings })
   const blocks = regionBlocksLayer({ shard: 0, cacheBytes: settings.cacheBytes, scope: "region" })
   const applied = followedLogLayer({ shard: 0, pollIntervalMs: settings.logPollIntervalMs })
@@ -243,7 +246,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
         tlsIdentity: options.tlsIdentity ?? (() => IDENTITY),
         verifyToken: (yield* watchBearerTokens(settings))?.verify,
         settings,
-        bucketSet: "quorum"
+        checkPlacement: placementCheckOf({ regions, buckets: options.stores }, bucketSets)
       })
     ),
     Layer.merge(options.isRepairing === true ? Repair.layer({ ...healing, ...repairBudgetOf(settings) }) : NO_REPAIR),
@@ -266,6 +269,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
     Layer.provideMerge(outside)
   )
   const context = yield* Layer.build(whole)
+  bucketSets.follow(Context.get(context, CommitLog).state)
   const agent: TestAgent = {
     region,
     port: Context.get(context, Agent).port,

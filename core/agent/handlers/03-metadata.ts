@@ -48,6 +48,8 @@ import { type Access } from "#core/authorization/access.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
+import { withDefaultPlacement } from "#core/config/placement-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 
@@ -92,9 +94,13 @@ const createOnDemand = (
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, context.listener)),
     name,
     partitions: settings.numPartitions,
-    configs: []
+    configs: [...withDefaultPlacement(new Map(), log.state.configsOf(ALL_BROKERS))]
   }
-  const audit = auditChange("audit.create_topic", context, { topic: name, partitions: command.partitions, configs: {} })
+  const audit = auditChange("audit.create_topic", context, {
+    topic: name,
+    partitions: command.partitions,
+    configs: Object.fromEntries(command.configs)
+  })
   return Effect.match(Effect.andThen(audit, log.submit(command)), {
     onFailure: () => errorCodes.LEADER_NOT_AVAILABLE,
     onSuccess: ({ result }) =>

@@ -13,8 +13,6 @@
  */
 import { Effect } from "effect"
 import { type CreateTopic } from "#core/log/format/command.ts"
-import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
-import { topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
 import { CLUSTER_METADATA } from "#core/model/internal-topics.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { limits } from "#core/model/limits.ts"
@@ -37,6 +35,8 @@ import { auditChange } from "#core/authorization/change-audit.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type RequestContext } from "#core/server/reply.ts"
+import { withDefaultPlacement } from "#core/config/placement-config.ts"
+import { topicChangeProblem } from "../placement-check.ts"
 import { confirmIfDenied } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 
@@ -90,19 +90,20 @@ const countProblem = ({ numPartitions, replicationFactor }: RequestedTopic): Out
 
 const configProblem = (services: AgentServices, { configs }: RequestedTopic): Outcome | undefined => {
   const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name)
-  const requested = configMapOf(configs)
+  const requested = configMapOf(services, configs)
   const problem =
     nulls.length > 0
       ? `Null value not supported for topic configs: ${nulls.join(",")}`
-      : (topicConfigsProblem(requested, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
-        topicConfigLevelProblem(requested, services.log.state.formatLevel) ??
-        sizeProblem(requested))
+      : (topicChangeProblem(services, { before: new Map(), after: requested }) ?? sizeProblem(requested))
   return problem === undefined ? undefined : refusal(errorCodes.INVALID_CONFIG, problem)
 }
 
 /** If a config is listed twice, the last value wins, as in Kafka. */
-const configMapOf = (configs: RequestedTopic["configs"]): ReadonlyMap<string, string> =>
-  new Map(configs.map(({ name, value }) => [name, value ?? ""]))
+const configMapOf = (services: AgentServices, configs: RequestedTopic["configs"]): ReadonlyMap<string, string> =>
+  withDefaultPlacement(
+    new Map(configs.map(({ name, value }) => [name, value ?? ""])),
+    dynamicConfigsOf(services).cluster
+  )
 
 const nameProblem = (name: string, access: Access): Outcome | undefined => {
   if (name === CLUSTER_METADATA) {
@@ -197,7 +198,7 @@ const create = (
     topicId: topicIdOf(services.entropy.uuid(), replicasOf(services, context.listener, requested)),
     name,
     partitions: partitionsOf(services, requested),
-    configs: [...configMapOf(requested.configs)]
+    configs: [...configMapOf(services, requested.configs)]
   })
   if (validateOnly || problem !== undefined) {
     // Kafka checks first whether the name exists.

@@ -1,14 +1,18 @@
 /**
  * AlterConfigs (key 33), v0-2. It has been deprecated since Kafka 2.3, but older clients still use it.
  *
- * Replaces all configs of a resource, so configs that the request omits return to their defaults. alter-configs.ts
- * defines what can be changed.
+ * Replaces all configs of a resource, so configs that the request omits return to their defaults. The exception is a
+ * topic's placement: a tool that does not know that config must not move the topic's records to other regions.
+ * alter-configs.ts defines what can be changed.
  */
 import { Effect } from "effect"
 import { AlterConfigs } from "#core/protocol/api/33-alter-configs.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { alterResources, type Alteration } from "../alter-configs.ts"
 import { defineHandler } from "../handler.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
+
+const keptOf = (configs: ReadonlyMap<string, string>) => [...configs].filter(([name]) => name === PLACEMENT_CONFIG)
 
 export const alterConfigs = defineHandler(
   AlterConfigs,
@@ -19,7 +23,8 @@ export const alterConfigs = defineHandler(
         resourceType,
         resourceName,
         values: configs.map(({ name, value }) => ({ name, value, mayBeNull: false })),
-        change: () => new Map(configs.map(({ name, value }) => [name, value ?? ""]))
+        change: (current) =>
+          new Map([...keptOf(current), ...configs.map(({ name, value }) => [name, value ?? ""] as const)])
       }))
       return Effect.map(alterResources(services, access, alterations, { validateOnly, actor }), (responses) => ({
         throttleTimeMs: 0,

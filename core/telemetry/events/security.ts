@@ -40,6 +40,7 @@ export const SECURITY_EVENTS = {
   "audit.delete_offsets": info("the agent is deleting committed offsets"),
   "audit.abort_transaction": info("the agent is aborting a transaction for an operator"),
   "audit.alter_configs": info("the agent is changing configs"),
+  "audit.lower_durability": warning("the agent is changing a topic to a less durable placement"),
   "audit.alter_quotas": info("the agent is changing client quotas"),
   "audit.alter_credentials": info("a change of user credentials was submitted"),
   "audit.create_acls": info("the agent is creating ACLs"),

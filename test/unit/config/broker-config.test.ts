@@ -61,6 +61,7 @@ describe("what can be changed of a broker while it runs", () => {
     assert.deepStrictEqual(unknown, [])
     const own = new Set([
       ...[...PRINCIPAL_CONFIGS, ...TRANSACTION_CONFIGS].map(({ name }) => name),
+      "meridian.default.placement",
       "meridian.delete.grace.ms"
     ])
     assert.isUndefined([...dynamicConfigByName.keys()].find((name) => !own.has(name) && !KAFKA_DYNAMIC.includes(name)))
@@ -68,8 +69,8 @@ describe("what can be changed of a broker while it runs", () => {
   })
 
   it("takes its own defaults", () => {
-    for (const { name, defaultValue } of dynamicConfigByName.values()) {
-      if (defaultValue !== undefined) assert.isUndefined(problem(name, defaultValue), name)
+    for (const { name, defaultValue, scope } of dynamicConfigByName.values()) {
+      if (defaultValue !== undefined) assert.isUndefined(problem(name, defaultValue, scope), name)
     }
   })
 
