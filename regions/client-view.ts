@@ -10,6 +10,9 @@
  * Clients never see an agent that has no listener for their protocol. They see an agent without the role `serve` only if
  * they can reach no agent with that role in any region. So a region that loses its serving agents fails over like a
  * region that is down, and its clients do not overwhelm a small sequencer or background pool.
+ *
+ * A topic that is pinned to a region is led by that region's agents, for the clients of every region. If the clients
+ * can reach none of those agents, the topic has no leaders.
  */
 import { seedOf } from "#core/model/rendezvous.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
@@ -20,14 +23,21 @@ import { regionLimits } from "./limits.ts"
 import { makeReplicasOf, type ReplicasOf } from "./replicas.ts"
 import { heaviestOf } from "./routing.ts"
 
-export interface ClientView {
+/** The brokers that lead the partitions of some topics. */
+export interface Leaders {
+  /** The brokers, by ascending node id. The list is never empty. */
+  readonly leaders: ReadonlyArray<Broker>
+  readonly replicasOf: ReplicasOf
+}
+
+/** `leaders` are the brokers that serve these clients, for all topics that are not pinned. */
+export interface ClientView extends Leaders {
   /** All brokers in the clients' metadata, by ascending node id. The list is never empty. */
   readonly brokers: ReadonlyArray<Broker>
-  /** The brokers that serve these clients, by ascending node id. The list is never empty. */
-  readonly leaders: ReadonlyArray<Broker>
   /** The regions with agents that these clients can reach. The first region in the list serves the clients. */
   readonly regions: ReadonlyArray<string>
-  readonly replicasOf: ReplicasOf
+  /** The leaders of the topics that are pinned to each region. A region without leaders is absent. */
+  readonly pinned: ReadonlyMap<string, Leaders>
 }
 
 /** The clients of a listener: their region and protocol. */
@@ -44,6 +54,8 @@ export interface ClientViewOptions extends Audience {
   readonly regions: ReadonlyArray<string>
   /** The live agents that can serve clients. */
   readonly agents: ReadonlyArray<AgentRecord>
+  /** The agents that can serve the topics that are pinned to their region. Regions without such topics have none. */
+  readonly pinnedAgents?: ReadonlyArray<AgentRecord>
   /**
    * Whether an agent has only just joined. A region whose agents are all new is listed, but leads no partitions yet.
    */
@@ -59,7 +71,8 @@ export interface ClientViewOptions extends Audience {
 export const clientViewOf = (options: ClientViewOptions): ClientView => {
   const { clientsOf, self, isNew = () => false, isServing = () => true } = options
   const serving = options.agents.filter(isServing)
-  const agents = serving.some((agent) => brokerOf(options, agent).length > 0) ? serving : options.agents
+  const isAnyServing = serving.some((agent) => brokerOf(options, agent).length > 0)
+  const agents = isAnyServing ? serving : options.agents
   const order = [clientsOf, ...options.regions.filter((region) => region !== clientsOf)]
   const reached = order
     .map((region) => {
@@ -71,17 +84,31 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
   const [leading, ...others] = isAway ? [reached[1]!, reached[0]!, ...reached.slice(2)] : reached
   const leaders = byNodeId(leading?.brokers ?? brokerOf(options, self, true))
   const named = others.flatMap(({ brokers }) => chosen(byNodeId(brokers), clientsOf))
-  const known = new Set(leaders.map(({ agentId }) => agentId))
-  const elsewhere = agents
-    .filter(({ nodeId }) => !known.has(nodeId))
-    .map((agent) => brokerOf(options, agent)[0]?.nodeId ?? agent.nodeId)
+  const withReplicas = (brokers: ReadonlyArray<Broker>): Leaders => {
+    const known = new Set(brokers.map(({ agentId }) => agentId))
+    const elsewhere = agents
+      .filter(({ nodeId }) => !known.has(nodeId))
+      .map((agent) => brokerOf(options, agent)[0]?.nodeId ?? agent.nodeId)
+    return { leaders: brokers, replicasOf: makeReplicasOf(brokers, elsewhere) }
+  }
+  const pinned = pinnedBrokersOf(options, isAnyServing ? isServing : () => true)
+  const listed = [...leaders, ...named, ...pinned.flatMap(({ brokers }) => brokers)]
   return {
-    brokers: byNodeId([...leaders, ...named]),
-    leaders,
+    brokers: byNodeId([...new Map(listed.map((broker) => [broker.nodeId, broker])).values()]),
     regions: leading === undefined ? [] : [leading, ...others].map(({ region }) => region),
-    replicasOf: makeReplicasOf(leaders, elsewhere)
+    pinned: new Map(pinned.map(({ region, brokers }) => [region, withReplicas(brokers)])),
+    ...withReplicas(leaders)
   }
 }
+
+/** Returns the brokers that these clients can reach for the pinned topics of each region. */
+const pinnedBrokersOf = (
+  options: ClientViewOptions,
+  isEligible: (agent: AgentRecord) => boolean
+): ReadonlyArray<{ readonly region: string; readonly brokers: ReadonlyArray<Broker> }> =>
+  [...Map.groupBy(options.pinnedAgents?.filter(isEligible) ?? [], ({ region }) => region)]
+    .map(([region, there]) => ({ region, brokers: byNodeId(there.flatMap((agent) => brokerOf(options, agent))) }))
+    .filter(({ brokers }) => brokers.length > 0)
 
 /**
  * Returns the broker entry under which these clients see the agent, or an empty list if they cannot reach the agent.

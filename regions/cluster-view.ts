@@ -15,16 +15,18 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { assignmentOf } from "#core/log/state/declared-replicas.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { requestAddresses } from "#core/peer/peer-addresses.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
-import { ClusterView } from "#core/ports/cluster-view.ts"
+import { ClusterView, NO_REPLICAS } from "#core/ports/cluster-view.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress, PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { addressFor, type Audience, type ClientView, clientViewOf } from "./client-view.ts"
+import { addressFor, type Audience, type ClientView, clientViewOf, type Leaders } from "./client-view.ts"
 import { drainedRegions, REGIONS_RESOURCE } from "./drained-regions.ts"
 import { regionLimits } from "./limits.ts"
 import { NEAREST_RESOURCE, nearestTo } from "./nearest-regions.ts"
+import { followPinnedRegions } from "./pinned-topics.ts"
 import { leaderAmong, readerNear } from "./routing.ts"
 
 export interface ClusterViewOptions {
@@ -50,14 +52,68 @@ const make = Effect.fnUntraced(function* ({
   PeerDirectory | PeerLinks | FollowedLog | Scope.Scope
 > {
   const directory = yield* PeerDirectory
-  const links = yield* PeerLinks
   const { state } = (yield* FollowedLog).tail
   const { self } = directory
-  const asked = new AskedAgents(self, directory.addresses, yield* monotonicMs)
+  const asked = yield* followAddresses(directory, yield* PeerLinks)
+  const viewFor = clientViews({ regions, directory, asked, state })
+  const audiences = new Map(listeners.map((listener) => [listener.name, listener]))
+  const audienceOf = (listener: string): Audience => audiences.get(listener) ?? listeners[0]!
+  const viewOf = (listener: string): ClientView => viewFor(audienceOf(listener))
+  const nodeIdAt = (listener: string): number =>
+    addressFor(directory.addresses, audienceOf(listener))?.nodeId ?? self.nodeId
+  const own = new Set([self.nodeId, ...directory.addresses.map(({ nodeId }) => nodeId)])
+  const leadersOf = (listener: string, topicId: string): Leaders | undefined => {
+    const region = pinnedRegionOf(state.configsOf({ type: "topic", name: topicId }))
+    return region === undefined ? viewOf(listener) : viewOf(listener).pinned.get(region)
+  }
+  const replicasOf: ClusterView["Service"]["replicasOf"] = (listener, topicId, partition) =>
+    leadersOf(listener, topicId)?.replicasOf(topicId, partition, assignmentOf(state, topicId).get(partition)) ??
+    NO_REPLICAS
+  const isAmong = (among: Leaders | undefined): boolean => {
+    const fenced = directory.fenced()
+    if (fenced === "leaving" || fenced === "left") return fenced === "leaving"
+    return among?.leaders.some(({ agentId }) => agentId === self.nodeId) === true
+  }
+  return ClusterView.of({
+    selfNodeId: self.nodeId,
+    nodeIdAt,
+    protocolAt: (listener) => audienceOf(listener).protocol,
+    isSelf: (nodeId) => own.has(nodeId),
+    region: self.region,
+    isAdvertised: (listener) => isAmong(viewOf(listener)),
+    servesPinned: (listener) => isAmong(viewOf(listener).pinned.get(self.region)),
+    brokers: (listener) => viewOf(listener).brokers,
+    leaders: (listener) => viewOf(listener).leaders,
+    regionsFor: (clientsOf) =>
+      listeners
+        .map(({ protocol }) => viewFor({ clientsOf, protocol }).regions)
+        .reduce((common, reached) => common.filter((region) => reached.includes(region))),
+    agentsFor: (clientsOf) =>
+      directory
+        .members()
+        .filter((agent) => agent.region === clientsOf || asked.isReached(agent, clientsOf))
+        .map(({ nodeId }) => nodeId),
+    leaderOf: (listener, topicId, partition) => leaderAmong(viewOf(listener).leaders, topicId, partition),
+    replicasOf,
+    readerNear: (listener, reader) => {
+      const leaders = leadersOf(listener, reader.topicId)?.leaders ?? []
+      const near = readerNear({ self, agents: directory.members(), leaders }, reader)
+      const { nodeIds } = replicasOf(listener, reader.topicId, reader.partition)
+      return near !== undefined && nodeIds.includes(near.nodeId) ? near : undefined
+    }
+  })
+})
+
+/** Requests the addresses of the other agents now, and those of later agents until the scope closes. */
+const followAddresses = Effect.fnUntraced(function* (
+  directory: PeerDirectory["Service"],
+  links: PeerLinks["Service"]
+): Effect.fn.Return<AskedAgents, never, Scope.Scope> {
+  const asked = new AskedAgents(directory.self, directory.addresses, yield* monotonicMs)
   const askNew = Effect.flatMap(monotonicMs, (nowMs) => {
     asked.settle(nowMs)
     return Effect.forEach(
-      asked.unknown(directory.members()),
+      asked.unknown([...directory.members(), ...directory.pinnedOnly()]),
       (agent) => Effect.map(requestAddresses(links, agent), (response) => asked.note(agent, response, nowMs)),
       { concurrency: regionLimits.addressRequestsAtOnce, discard: true }
     )
@@ -73,46 +129,7 @@ const make = Effect.fnUntraced(function* ({
   )
   yield* somethingNew.pipe(Effect.andThen(askNew), Effect.forever, Effect.forkScoped)
   yield* Effect.timeoutOption(directory.knownToAll, regionLimits.meetingMs)
-
-  const viewFor = clientViews({ regions, directory, asked, state })
-  const audiences = new Map(listeners.map((listener) => [listener.name, listener]))
-  const audienceOf = (listener: string): Audience => audiences.get(listener) ?? listeners[0]!
-  const viewOf = (listener: string): ClientView => viewFor(audienceOf(listener))
-  const nodeIdAt = (listener: string): number =>
-    addressFor(directory.addresses, audienceOf(listener))?.nodeId ?? self.nodeId
-  const own = new Set([self.nodeId, ...directory.addresses.map(({ nodeId }) => nodeId)])
-  const replicasOf: ClusterView["Service"]["replicasOf"] = (listener, topicId, partition) =>
-    viewOf(listener).replicasOf(topicId, partition, assignmentOf(state, topicId).get(partition))
-  return ClusterView.of({
-    selfNodeId: self.nodeId,
-    nodeIdAt,
-    protocolAt: (listener) => audienceOf(listener).protocol,
-    isSelf: (nodeId) => own.has(nodeId),
-    isAdvertised: (listener) => {
-      const fenced = directory.fenced()
-      if (fenced === "leaving" || fenced === "left") return fenced === "leaving"
-      return viewOf(listener).leaders.some(({ agentId }) => agentId === self.nodeId)
-    },
-    brokers: (listener) => viewOf(listener).brokers,
-    leaders: (listener) => viewOf(listener).leaders,
-    regionsFor: (clientsOf) =>
-      listeners
-        .map(({ protocol }) => viewFor({ clientsOf, protocol }).regions)
-        .reduce((common, reached) => common.filter((region) => reached.includes(region))),
-    agentsFor: (clientsOf) =>
-      directory
-        .members()
-        .filter((agent) => agent.region === clientsOf || asked.isReached(agent, clientsOf))
-        .map(({ nodeId }) => nodeId),
-    leaderOf: (listener, topicId, partition) => leaderAmong(viewOf(listener).leaders, topicId, partition),
-    replicasOf,
-    readerNear: (listener, reader) => {
-      const { leaders } = viewOf(listener)
-      const near = readerNear({ self, agents: directory.members(), leaders }, reader)
-      const { nodeIds } = replicasOf(listener, reader.topicId, reader.partition)
-      return near !== undefined && nodeIds.includes(near.nodeId) ? near : undefined
-    }
-  })
+  return asked
 })
 
 /**
@@ -128,17 +145,20 @@ const clientViews = ({
   readonly regions: ReadonlyArray<string>
   readonly directory: PeerDirectory["Service"]
   readonly asked: AskedAgents
-  readonly state: Pick<LogState, "configsOf">
+  readonly state: Pick<LogState, "configsOf" | "topics" | "usedLocalSets">
 }): ((audience: Audience) => ClientView) => {
   const { self } = directory
   const views = new Map<string, Partial<Record<Audience["protocol"], ClientView>>>()
+  const pinnedRegions = followPinnedRegions(state)
   let madeOf: ReadonlyArray<unknown> = []
   return ({ clientsOf, protocol }) => {
     const members = directory.members()
     const fenced = directory.fenced()
     const silent = directory.silentRegions()
     const nearest = state.configsOf(NEAREST_RESOURCE)
-    const basis = [members, fenced, silent, asked.version, nearest, state.configsOf(REGIONS_RESOURCE)]
+    const [pinned, pinnedOnly, isPinnedOnly] = [pinnedRegions(), directory.pinnedOnly(), directory.isPinnedOnly()]
+    const drains = state.configsOf(REGIONS_RESOURCE)
+    const basis = [members, fenced, silent, asked.version, nearest, drains, pinned, pinnedOnly, isPinnedOnly]
     if (basis.some((part, index) => part !== madeOf[index])) {
       madeOf = basis
       views.clear()
@@ -159,11 +179,15 @@ const clientViews = ({
     // If only agents of drained regions are working, list them instead of listing no agent.
     const agents = undrained.length === 0 ? working : undrained
     const hasRoles = areRolesInEffect(members)
+    const servesPinned = (agent: AgentRecord): boolean =>
+      pinned.includes(agent.region) &&
+      (agent.nodeId === self.nodeId ? fenced === "no" || isPinnedOnly : asked.has(agent))
     const view = clientViewOf({
       clientsOf,
       protocol,
       regions: nearestTo(clientsOf, regions, nearest),
       agents,
+      pinnedAgents: [...members, ...pinnedOnly].filter(servesPinned),
       // The wait for `clientsHomeAfterMs` does not apply to a client that has already connected to an agent of its own
       // region.
       isNew: (agent) => clientsOf !== self.region && asked.isNew(agent),

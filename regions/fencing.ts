@@ -12,6 +12,9 @@
  * soon afterwards, it waits longer before it rejoins.
  *
  * The agents of a drained region (drained-regions.ts) are fenced in the same way, although they can work.
+ *
+ * No other region can take over the topics that are pinned to this region. So an agent that has sent its clients to
+ * other regions keeps serving those topics, for as long as it reaches the log and the region's own buckets.
  */
 import { Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -19,6 +22,7 @@ import { LogCheck } from "#core/log/log-check.ts"
 import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
+import { localSetOf } from "#core/model/topic-placement.ts"
 import { canAnyWork, canWork, findWorkingAgents } from "#core/peer/peer-work-check.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
@@ -29,6 +33,7 @@ import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { drainedRegions } from "./drained-regions.ts"
 import { regionLimits } from "./limits.ts"
 import { Membership } from "./membership.ts"
+import { followPinnedRegions } from "./pinned-topics.ts"
 
 /** The fencing state of one agent [pure]. */
 export interface Fencing {
@@ -96,7 +101,20 @@ export const layer: Layer.Layer<
   never,
   never,
   Membership | PeerDirectory | PeerLinks | ClusterView | WriteCheck | CommitLog | LogCheck
-> = Layer.effectDiscard(Effect.suspend(() => Effect.forkScoped(watch)))
+> = Layer.effectDiscard(Effect.suspend(() => Effect.andThen(servePinnedTopics, Effect.forkScoped(watch))))
+
+const servePinnedTopics = Effect.gen(function* () {
+  const { self, servePinnedWhile } = yield* Membership
+  const { isWritable } = yield* WriteCheck
+  const { silentMs } = yield* LogCheck
+  const pinnedRegions = followPinnedRegions((yield* CommitLog).state)
+  servePinnedWhile(
+    () =>
+      pinnedRegions().includes(self.region) &&
+      silentMs() < regionLimits.logSilentMs &&
+      isWritable(localSetOf(self.region))
+  )
+})
 
 /** Where the agents that can take over this agent's clients are: in its own region, in other regions, or nowhere. */
 type Helpers = "region" | "elsewhere" | "nobody"

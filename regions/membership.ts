@@ -14,7 +14,8 @@
  * outage stay in the list until they have had time to renew.
  *
  * A fenced agent (fencing.ts) lets its membership expire, so that agents of any version send clients elsewhere. It
- * renews the membership when it is no longer fenced. A stopping agent (leaving.ts) ends its membership permanently.
+ * renews the membership when it is no longer fenced. In the meantime it may renew a lease for its region's pinned
+ * topics (pinned-lease.ts). A stopping agent (leaving.ts) ends its membership permanently.
  */
 import { Context, Deferred, Effect, Latch, Layer, type Scope, Semaphore } from "effect"
 import { type AgentProfile, sessionWith } from "#core/model/agent-profile.ts"
@@ -31,6 +32,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { registerAgent, type NameTaken } from "./agent-name.ts"
 import { type AdvertisedAddress, registerOwnAddress, registerAddress } from "./broker-ids.ts"
 import { regionLimits } from "./limits.ts"
+import { pinnedLeaseOf, splitRows } from "./pinned-lease.ts"
 
 export interface MembershipOptions {
   /** This agent's registration, without the session, which this layer generates. */
@@ -53,6 +55,8 @@ export class Membership extends Context.Service<
     readonly superseded: Effect.Effect<void>
     /** A fenced agent does not renew its membership. See PeerDirectory for `silentRegions`. */
     readonly setFenced: (fenced: "no" | "agent" | "region", silentRegions?: ReadonlySet<string>) => void
+    /** Sets the condition under which this agent serves its region's pinned topics while the region is fenced. */
+    readonly servePinnedWhile: (canServePinned: () => boolean) => void
     /** Reads the other agents from the database. If the database does not respond, it returns the last known list. */
     readonly others: Effect.Effect<ReadonlyArray<AgentRecord>>
     /**
@@ -102,6 +106,8 @@ export const make = Effect.fnUntraced(function* (
     left,
     memberUntilMs: enteredAtMs + options.ttlMs,
     agents: [self],
+    canServePinned: () => false,
+    pinnedOnly: [],
     askedAtMs: Number.NEGATIVE_INFINITY,
     listed: [],
     awaited: [],
@@ -122,12 +128,17 @@ export const make = Effect.fnUntraced(function* (
       state.fenced = fenced
       state.silentRegions = silentRegions
     },
+    servePinnedWhile: (canServePinned) => {
+      state.canServePinned = canServePinned
+    },
     ...departureOf(store, state, options.ttlMs)
   })
   const directory = PeerDirectory.of({
     self,
     addresses,
     members: () => state.agents,
+    pinnedOnly: () => state.pinnedOnly,
+    isPinnedOnly: () => isPinnedOnly(state),
     askedAtMs: () => state.askedAtMs,
     memberUntilMs: () => state.memberUntilMs,
     ...meetingsOf(state),
@@ -156,6 +167,9 @@ interface State {
   memberUntilMs: number
   /** The agents of all regions by ascending node id, including this one. */
   agents: ReadonlyArray<AgentRecord>
+  canServePinned: () => boolean
+  /** The other agents that have a pinned lease instead of a membership. */
+  pinnedOnly: ReadonlyArray<AgentRecord>
   /** The time at which the current list of agents was requested from the database. */
   askedAtMs: number
   /** The list of agents as the database returned it. */
@@ -181,6 +195,9 @@ type Store = MetadataStore["Service"]
 /** Whether the metadata should list other agents instead of this one. */
 const isAway = (state: State): boolean => fencedOf(state) !== "no"
 
+const isPinnedOnly = ({ fenced, stage, canServePinned }: State): boolean =>
+  fenced === "region" && stage === "member" && canServePinned()
+
 /** A stopping agent still serves clients that connect, unless it was already fenced. */
 const fencedOf = ({ fenced, stage }: State): Fenced => {
   if (stage === "member" || fenced === "region") return fenced
@@ -196,9 +213,10 @@ const departureOf = (
     state.agents.filter(({ name }) => name !== state.self.name)
   ),
   leave: Effect.suspend(() => {
+    const row = isPinnedOnly(state) ? pinnedLeaseOf(state.self) : state.self
     state.stage = "leaving"
     state.left.isDone = true
-    return leave(store, state.self, regionLimits.leaveQueryMs)
+    return leave(store, row, regionLimits.leaveQueryMs)
   }),
   refuseClients: () => {
     state.stage = "left"
@@ -251,7 +269,13 @@ const keepAlive = Effect.fnUntraced(function* (membership: {
     renewals.withPermitsIfAvailable(1)
   )
   const pause = Effect.sleep(intervalMsOf(ttlMs))
-  const renewalUnlessFenced = Effect.suspend(() => (isAway(state) ? Effect.void : renewal))
+  // A failure needs no report of its own, because `refresh` reports that the database is unavailable.
+  const pinnedRenewal = store
+    .register(pinnedLeaseOf(state.self), ttlMs)
+    .pipe(Effect.timeoutOption(ttlMs), Effect.ignore, renewals.withPermitsIfAvailable(1))
+  const renewalUnlessFenced = Effect.suspend(() =>
+    isPinnedOnly(state) ? pinnedRenewal : isAway(state) ? Effect.void : renewal
+  )
   yield* pause.pipe(Effect.andThen(Effect.forkChild(renewalUnlessFenced)), Effect.forever, Effect.forkChild)
   yield* pause.pipe(Effect.andThen(refresh(store, state, ttlMs)), Effect.forever, Effect.forkChild)
   yield* Deferred.await(taken)
@@ -290,14 +314,17 @@ const refreshAsked = (
       if (response._tag === "None") return noteFailure(state, "agents", "no response in time")
       // Several reads may be in flight, and an older one may finish last.
       if (askedAtMs < state.askedAtMs) return Effect.void
-      awaitMissing(state, response.value, { ttlMs, askedAtMs })
+      const { members, leased } = splitRows(response.value)
+      awaitMissing(state, members, { ttlMs, askedAtMs })
       state.askedAtMs = askedAtMs
-      state.listed = response.value
-      const known = [...response.value, ...state.awaited.map(({ agent }) => agent)]
+      state.listed = members
+      const known = [...members, ...state.awaited.map(({ agent }) => agent)]
       const others = known.filter((agent) => agent.name !== state.self.name)
       const agents = [...others, state.self].toSorted((left, right) => left.nodeId - right.nodeId)
       // An unchanged list keeps its objects, so that values derived from it are not recomputed every second.
       if (!isEqualList(state.agents, agents)) state.agents = agents
+      const pinnedOnly = leased.filter(({ nodeId }) => !agents.some((agent) => agent.nodeId === nodeId))
+      if (!isEqualList(state.pinnedOnly, pinnedOnly)) state.pinnedOnly = pinnedOnly
       if (state.metBy.size > regionLimits.metMax) {
         state.metBy = new Set(agents.flatMap(({ session }) => (state.metBy.has(session) ? [session] : [])))
       }

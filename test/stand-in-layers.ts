@@ -37,6 +37,7 @@ export const closedBlockServer: Layer.Layer<BlockServer> = Layer.succeed(BlockSe
 /** The layer for agents without buckets. */
 export const passingWriteCheck: Layer.Layer<WriteCheck> = Layer.succeed(WriteCheck, {
   isWriting: () => true,
+  isWritable: () => true,
   ask: Effect.succeed(true)
 })
 

@@ -33,12 +33,14 @@ import {
   refusedAsInvalid,
   type TopicResponses
 } from "./produce-response.ts"
+import { isPinnedElsewhere, ServedTopics } from "./replicas.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
 import { isProducerOf, unknownProducerRefusal } from "./transactional-batches.ts"
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]
 
 const FENCED = "this agent is stopping or cannot write: produce to another agent of the region"
+const PINNED = "this topic is pinned to another region: produce to the partition's leader"
 const TOO_MANY =
   "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
 
@@ -87,7 +89,7 @@ const rulesOf = ({ services, validator }: PendingProduce, topic: TopicState): Ba
 /** The values that are the same for all batches of a request, and the batches that were admitted so far. */
 interface Admission {
   readonly pending: PendingProduce
-  readonly isAdvertised: boolean
+  readonly served: ServedTopics
   readonly owner: ProducerOwner
   /** The role of the request's transactional batches. */
   readonly transaction: TransactionRole
@@ -105,7 +107,7 @@ export const admitBatches = (
   const { apiVersion, listener, principal, seenSeq } = pending.context
   const admission: Admission = {
     pending,
-    isAdvertised: services.cluster.isAdvertised(listener),
+    served: new ServedTopics(services.cluster, listener),
     owner: services.producerAdmission.ownerOf(principal),
     transaction: { kind: "records", seenSeq, addsPartition: apiVersion >= PROTOCOL_2_SINCE },
     accepted: []
@@ -179,16 +181,16 @@ const summaryOf = (
 
 /** Returns the reason why a valid batch may not join the segment, or undefined if it may. */
 const admissionRefusal = (
-  { pending: { services, request, certainty }, isAdvertised }: Admission,
+  { pending: { services, request, certainty }, served }: Admission,
   batch: SegmentBatch,
   { topic }: PartitionState
 ): readonly [errorCode: number, text: string] | undefined => {
-  const { log, buffer, producerAdmission } = services
+  const { log, buffer, cluster, producerAdmission } = services
   const { transactionalId } = request
   const { transaction, producerId } = batch.summary
-  if (!isAdvertised) {
+  if (!served.has(topic)) {
     buffer.refuse(batch)
-    return [errorCodes.NOT_LEADER_OR_FOLLOWER, FENCED]
+    return [errorCodes.NOT_LEADER_OR_FOLLOWER, isPinnedElsewhere(cluster, topic) ? PINNED : FENCED]
   }
   if (isMirrored(topic)) {
     buffer.refuse(batch)

@@ -1,11 +1,47 @@
 /**
- * The replicas of a partition as clients see them. Any agent serves any partition, so the replica list only tells
- * clients where to connect.
+ * The replicas of a partition as clients see them. The replica list only tells clients where to connect. Any agent can
+ * serve any partition, except that a pinned topic is served only in its region.
  */
+import { type TopicState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type ClusterView, NO_REPLICAS } from "#core/ports/cluster-view.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type AgentServices } from "./handler.ts"
+
+/** Whether the topic is pinned to another region, so that this agent must neither read nor write its records. */
+export const isPinnedElsewhere = (cluster: Pick<ClusterView["Service"], "region">, { configs }: TopicState): boolean =>
+  (pinnedRegionOf(configs) ?? cluster.region) !== cluster.region
+
+/** The topics that this agent serves to the clients of a listener. For other topics they get NOT_LEADER_OR_FOLLOWER. */
+export class ServedTopics {
+  /** Whether the agent serves the topics that are not pinned. */
+  readonly isAdvertised: boolean
+  readonly #cluster: ClusterView["Service"]
+  readonly #listener: string
+  #servesPinned: boolean | undefined
+
+  /** The object does not follow later changes of the cluster, so it must not be kept across a wait. */
+  constructor(cluster: ClusterView["Service"], listener: string) {
+    this.isAdvertised = cluster.isAdvertised(listener)
+    this.#cluster = cluster
+    this.#listener = listener
+  }
+
+  get isEmpty(): boolean {
+    return !this.isAdvertised && !this.#hasPinned()
+  }
+
+  has({ configs }: TopicState): boolean {
+    const region = pinnedRegionOf(configs)
+    return region === undefined ? this.isAdvertised : region === this.#cluster.region && this.#hasPinned()
+  }
+
+  #hasPinned(): boolean {
+    return (this.#servesPinned ??= this.#cluster.servesPinned(this.#listener))
+  }
+}
 
 /** Describes a partition for Metadata and DescribeTopicPartitions responses. */
 export const describePartition = (
@@ -16,7 +52,7 @@ export const describePartition = (
 ) => {
   const { leader, nodeIds, inSync, offline } = cluster.replicasOf(listener, topicId, partitionIndex)
   return {
-    errorCode: errorCodes.NONE,
+    errorCode: leader === NO_REPLICAS.leader ? errorCodes.LEADER_NOT_AVAILABLE : errorCodes.NONE,
     partitionIndex,
     leaderId: leader,
     leaderEpoch: 0,

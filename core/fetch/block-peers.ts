@@ -54,8 +54,9 @@ export class BlockPeers extends Context.Service<
     ) => Effect.Effect<OwnerResponse, BlockRequestFailed>
     /** Reports that the owner returned corrupt bytes. This agent then sends that owner no requests for a while. */
     readonly distrust: (owner: BlockOwner) => void
-    /** The session and the zone of this agent. */
+    /** The session, region and zone of this agent. */
     readonly session: Uuid
+    readonly region: string
     readonly zone: string
   }
 >()("meridian/core/fetch/BlockPeers") {}

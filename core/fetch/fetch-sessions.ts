@@ -110,6 +110,7 @@ export class FetchSession {
   usedMs = 0
   #places = 0
   #permissionsKey = ""
+  #isAdvertised = true
 
   constructor(options: Pick<FetchSession, "principal" | "usesTopicIds" | "wantsSession">) {
     this.principal = options.principal
@@ -122,11 +123,12 @@ export class FetchSession {
   }
 
   /**
-   * Makes all partitions due if the principal's permissions have changed. A consumer must learn about a denial even for
-   * an idle partition.
+   * Makes all partitions due if the principal's permissions have changed, or whether this agent is advertised to it. A
+   * consumer must learn about a denial or a redirect even for an idle partition.
    */
-  notePermissions(permissionsKey: string): void {
-    if (permissionsKey === this.#permissionsKey) return
+  noteConditions(permissionsKey: string, isAdvertised: boolean): void {
+    if (permissionsKey === this.#permissionsKey && isAdvertised === this.#isAdvertised) return
+    this.#isAdvertised = isAdvertised
     this.#permissionsKey = permissionsKey
     for (const partition of this.partitions.values()) this.due.add(partition)
   }

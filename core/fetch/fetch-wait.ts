@@ -4,7 +4,7 @@ import { hasEnough } from "./fetch-plan.ts"
 import { type FetchSession } from "./fetch-sessions.ts"
 import { type Waiter } from "./partition-watches.ts"
 
-/** Waits until at least `minBytes` can be read, one of the session's topics is deleted, or `waitMs` has passed. */
+/** Waits until at least `minBytes` can be read, one of the session's topics is deleted or moved, or `waitMs` has passed. */
 export const waitForBytes = (
   session: FetchSession,
   { minBytes, waitMs }: { readonly minBytes: number; readonly waitMs: number }

@@ -3,11 +3,12 @@
  * partitions that the entry changed, not on the total number of watchers.
  *
  * After an entry is applied, the affected watchers are told that a partition received records, that its log start
- * moved, or that its topic was deleted (which also ends the watch). Each waiter is then checked once. Watchers are
- * indexed by topic id and partition, because deleted topics are no longer in the log state.
+ * moved, or that it is gone: its topic was deleted or has new leaders, which also ends the watch. Each waiter is then
+ * checked once. Watchers are indexed by topic id and partition, because deleted topics are no longer in the log state.
  */
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type AppliedEntry, type PartitionState } from "#core/log/state/log-state.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 
 export interface Waiter {
   /** Ends the wait if there is enough data for a response. */
@@ -21,8 +22,14 @@ export interface PartitionWatcher {
 
 type Watchers = PartitionWatcher | Set<PartitionWatcher>
 
+interface WatchedTopic {
+  readonly partitions: Map<number, Watchers>
+  /** The region that the topic was pinned to when the watch started. */
+  readonly pinnedRegion: string | undefined
+}
+
 export class PartitionWatches {
-  readonly #topics = new Map<string, Map<number, Watchers>>()
+  readonly #topics = new Map<string, WatchedTopic>()
 
   constructor(log: Pick<CommitLog["Service"], "onApplied">) {
     log.onApplied((applied) => this.#notify(applied))
@@ -31,15 +38,17 @@ export class PartitionWatches {
   /** The total number of watchers. Tests use it to detect leaks. */
   get count(): number {
     let count = 0
-    for (const partitions of this.#topics.values()) {
+    for (const { partitions } of this.#topics.values()) {
       for (const watchers of partitions.values()) count += watchers instanceof Set ? watchers.size : 1
     }
     return count
   }
 
   add({ topic, partition }: PartitionState, watcher: PartitionWatcher): void {
-    let partitions = this.#topics.get(topic.topicId)
-    if (partitions === undefined) this.#topics.set(topic.topicId, (partitions = new Map()))
+    if (!this.#topics.has(topic.topicId)) {
+      this.#topics.set(topic.topicId, { partitions: new Map(), pinnedRegion: pinnedRegionOf(topic.configs) })
+    }
+    const { partitions } = this.#topics.get(topic.topicId)!
     const known = partitions.get(partition)
     if (known === undefined) partitions.set(partition, watcher)
     else if (known instanceof Set) known.add(watcher)
@@ -47,7 +56,7 @@ export class PartitionWatches {
   }
 
   remove({ topic, partition }: PartitionState, watcher: PartitionWatcher): void {
-    const partitions = this.#topics.get(topic.topicId)
+    const partitions = this.#topics.get(topic.topicId)?.partitions
     const known = partitions?.get(partition)
     if (partitions === undefined || known === undefined) return
     if (known instanceof Set) {
@@ -62,18 +71,26 @@ export class PartitionWatches {
     if (this.#topics.size === 0) return
     const waiters = new Set<Waiter>()
     for (const { topic, partition } of grown) {
-      notice(this.#topics.get(topic.topicId)?.get(partition), "changed", waiters)
+      notice(this.#topics.get(topic.topicId)?.partitions.get(partition), "changed", waiters)
     }
     for (const effect of effects) {
       if (effect.kind === "log-start-moved") {
-        notice(this.#topics.get(effect.topicId)?.get(effect.partition), "changed", waiters)
+        notice(this.#topics.get(effect.topicId)?.partitions.get(effect.partition), "changed", waiters)
       } else if (effect.kind === "topic-deleted") {
-        const gone = this.#topics.get(effect.topicId)
-        this.#topics.delete(effect.topicId)
-        for (const watchers of gone?.values() ?? []) notice(watchers, "gone", waiters)
+        this.#endWatches(effect.topicId, waiters)
+      } else if (effect.kind === "configured" && effect.resource.type === "topic") {
+        const topicId = effect.resource.name
+        const isMoved = this.#topics.get(topicId)?.pinnedRegion !== pinnedRegionOf(new Map(effect.configs))
+        if (isMoved) this.#endWatches(topicId, waiters)
       }
     }
     for (const waiter of waiters) waiter.check()
+  }
+
+  #endWatches(topicId: string, waiters: Set<Waiter>): void {
+    const gone = this.#topics.get(topicId)
+    this.#topics.delete(topicId)
+    for (const watchers of gone?.partitions.values() ?? []) notice(watchers, "gone", waiters)
   }
 }
 

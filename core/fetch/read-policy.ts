@@ -16,8 +16,12 @@
  * To learn whether old blocks are shared, the policy simulates a cache of whole blocks, without their bytes. A block
  * counts as shared if readers needed most of it while the simulated cache held it. The simulation is the same whichever
  * way the blocks are actually read, so the policy notices when the readers change.
+ *
+ * Outside its region, a segment of a local bucket set is read only for a topic that is no longer pinned. The other runs
+ * of the block may belong to topics that still are, so exactly the needed runs are read.
  */
 import { BoundedMap } from "#core/model/bounded-map.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type BlockAddress, blockKeyOf, type ByteRange, endOf, type NeededRun, totalBytesOf } from "./blocks.ts"
 import { fetchLimits } from "./limits.ts"
 
@@ -52,6 +56,7 @@ interface SimulatedBlock {
 export class ReadPolicy {
   readonly #cacheBytes: number
   readonly #wallClockMs: () => number
+  readonly #region: string
   /** The keys of the new blocks that have been in the cache. */
   readonly #loadedNew = new BoundedMap<string, true>(fetchLimits.blocksTrackedMax)
   /** The simulated cache. The least recently used block is first. */
@@ -59,19 +64,21 @@ export class ReadPolicy {
   #simulatedBytes = 0
   #sharedFraction = SHARED_INITIALLY
 
-  constructor(cacheBytes: number, wallClockMs: () => number) {
+  constructor(cacheBytes: number, wallClockMs: () => number, region: string) {
+    this.#region = region
     this.#cacheBytes = cacheBytes
     this.#wallClockMs = wallClockMs
   }
 
   /** Returns the ranges to read for a cache miss, or undefined to read the whole block. The caller must do so. */
   chooseRanges(block: BlockAddress, runs: ReadonlyArray<NeededRun>): ReadonlyArray<RunRange> | undefined {
+    if (this.#isForeign(block)) return totalBytesOf(runs) === block.byteLength ? undefined : rangesOf(runs, 0)
     const key = blockKeyOf(block)
     if (this.#isAwaitedAtTail(block, key)) {
       this.noteLoadedNew(key)
       return undefined
     }
-    const ranges = rangesOf(runs)
+    const ranges = rangesOf(runs, fetchLimits.getWorthBytes - 1)
     if (totalBytesOf(ranges) >= MOST * block.byteLength) return undefined
     const isWholeExpected = this.#isSharingExpected(key)
     const simulated = this.#simulated.get(key) ?? this.#simulate(key, block)
@@ -87,6 +94,7 @@ export class ReadPolicy {
 
   /** Returns whether a miss of runs of this total size would probably read the whole block. It changes nothing. */
   expectsWhole(block: BlockAddress, runBytes: number): boolean {
+    if (this.#isForeign(block)) return runBytes === block.byteLength
     const key = blockKeyOf(block)
     return runBytes >= MOST * block.byteLength || this.#isAwaitedAtTail(block, key) || this.#isSharingExpected(key)
   }
@@ -109,6 +117,10 @@ export class ReadPolicy {
       simulated.isCellNeeded[cell] = 1
     }
     if (simulated.cellsNeeded >= MOST * CELLS) this.#count(simulated, true)
+  }
+
+  #isForeign({ segment }: BlockAddress): boolean {
+    return (regionOfLocalSet(segment.bucketSet) ?? this.#region) !== this.#region
   }
 
   #isAwaitedAtTail({ segment }: BlockAddress, key: string): boolean {
@@ -141,12 +153,12 @@ export class ReadPolicy {
   }
 }
 
-/** Groups runs into ranges. A range includes the gap between two runs if that is cheaper than another GET. */
-const rangesOf = (runs: ReadonlyArray<NeededRun>): ReadonlyArray<RunRange> => {
+/** Groups runs into ranges. A range includes the gap between two runs if it is at most `gapBytesMax`. */
+const rangesOf = (runs: ReadonlyArray<NeededRun>, gapBytesMax: number): ReadonlyArray<RunRange> => {
   const ranges: Array<{ readonly byteOffset: number; byteLength: number; readonly runs: Array<NeededRun> }> = []
   for (const run of runs.toSorted((left, right) => left.byteOffset - right.byteOffset)) {
     const last = ranges.at(-1)
-    if (last === undefined || run.byteOffset - endOf(last) >= fetchLimits.getWorthBytes) {
+    if (last === undefined || run.byteOffset - endOf(last) > gapBytesMax) {
       ranges.push({ byteOffset: run.byteOffset, byteLength: run.byteLength, runs: [run] })
     } else {
       last.byteLength = Math.max(last.byteLength, endOf(run) - last.byteOffset)

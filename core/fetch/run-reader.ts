@@ -97,7 +97,7 @@ const make = Effect.fnUntraced(function* ({
   const cache = new ReadCache(cacheBytes, nowMs)
   yield* Effect.addFinalizer(() => Effect.sync(() => cache.close()))
   const counters = makeReadCounters(cache.counters)
-  const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe())
+  const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe(), peers.region)
   const bucketLimiter = new ReadLimiter(cache, { reads: limits.blockReadsInFlight, bytes: cacheBytes / 2 })
   const peerLimiter = new ReadLimiter(cache, { reads: fetchLimits.ownerRequestsInFlight, bytes: cacheBytes / 4 })
   const buckets = new BucketReads({

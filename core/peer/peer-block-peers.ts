@@ -49,6 +49,7 @@ const make = Effect.fnUntraced(function* ({
   const avoid = ({ session }: Pick<BlockOwner, "session">): void => avoided.add(session, peerLimits.peerBlockAvoidMs)
   return BlockPeers.of({
     session: self.session,
+    region: self.region,
     zone: self.zone,
     ownerCount: () => neighbours.of(members()).length,
     ownerOf: ({ segment, byteOffset }) => {

@@ -32,11 +32,16 @@ export interface Replicas {
   readonly offline: ReadonlyArray<number>
 }
 
+/** The replicas of a partition that has no leader. */
+export const NO_REPLICAS: Replicas = { leader: -1, nodeIds: [], inSync: [], offline: [] }
+
 export class ClusterView extends Context.Service<
   ClusterView,
   {
     /** This agent's own node id, under which its settings are stored. */
     readonly selfNodeId: number
+    /** This agent's region. */
+    readonly region: string
     /** Returns the node id by which clients of the listener know this agent. */
     readonly nodeIdAt: (listener: string) => number
     readonly protocolAt: (listener: string) => SecurityProtocol
@@ -48,10 +53,15 @@ export class ClusterView extends Context.Service<
      */
     readonly isAdvertised: (listener: string) => boolean
     /**
+     * Returns whether this agent serves the topics that are pinned to its region to the listener's clients. That does
+     * not depend on `isAdvertised`, which applies to all other topics.
+     */
+    readonly servesPinned: (listener: string) => boolean
+    /**
      * Returns the live agents that are advertised to clients of this listener, in node id order. The list is never
      * empty. Besides the agents in `leaders`, it includes some agents from every other region, which clients fall back
-     * to if their own region fails. The function does no I/O, and returns the same array until the list of any listener
-     * changes. An empty listener name means the clients of the agent's own region.
+     * to if their own region fails, and the leaders of pinned topics. The function does no I/O, and returns the same
+     * array until the list of any listener changes. An empty listener name means the clients of the agent's own region.
      */
     readonly brokers: (listener: string) => ReadonlyArray<Broker>
     /** Returns the agents that serve clients of this listener. The list is never empty. */
@@ -76,6 +86,9 @@ export class ClusterView extends Context.Service<
      * for the consumers in that zone. Java consumers read only from replicas, so `readerNear` returns one of these
      * agents. The list is shortened or extended to match the topic's declared replication factor (model/topic-id.ts).
      * If a client declared a replica assignment that contains the leader, that assignment is returned unchanged.
+     *
+     * For a pinned topic, the agents of its region take the place of `leaders`. If the listener's clients can reach
+     * none of those agents, the result is `NO_REPLICAS`.
      */
     readonly replicasOf: (listener: string, topicId: string, partition: number) => Replicas
     /**

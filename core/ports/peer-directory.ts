@@ -33,6 +33,13 @@ export class PeerDirectory extends Context.Service<
     /** Returns the live agents, including this agent, in node id order. It does no I/O. */
     readonly members: () => ReadonlyArray<AgentRecord>
     /**
+     * Returns the other agents that are not members, but serve the topics that are pinned to their region
+     * (regions/pinned-lease.ts). The array is replaced, never modified.
+     */
+    readonly pinnedOnly: () => ReadonlyArray<AgentRecord>
+    /** Returns whether this agent is fenced, but serves the topics that are pinned to its region. */
+    readonly isPinnedOnly: () => boolean
+    /**
      * Returns the time at which this agent requested the current member list from the database. Agents that had left
      * the cluster by then are not in the list, except right after an outage.
      */

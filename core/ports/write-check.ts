@@ -6,6 +6,8 @@ export class WriteCheck extends Context.Service<
   {
     /** Returns the last known state without I/O. The state is kept up to date even without traffic. */
     readonly isWriting: () => boolean
+    /** Returns whether enough buckets of another bucket set are healthy. It does no I/O. */
+    readonly isWritable: (bucketSet: string) => boolean
     /** Determines the current state, from a write in the last few seconds or from a new test write. */
     readonly ask: Effect.Effect<boolean>
   }

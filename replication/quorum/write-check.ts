@@ -86,6 +86,7 @@ export const make = Effect.fnUntraced(function* ({
       noteSegments(state)
       return state.isWriting
     },
+    isWritable: state.quorum.isWritable,
     ask: Effect.suspend(() => {
       noteSegments(state)
       const isFresh = state.isWriting && monotonicMsOf(clock) - state.provenAtMs < quorumLimits.writeCheckFreshMs

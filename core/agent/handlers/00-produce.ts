@@ -12,8 +12,8 @@
  * acks=0 there is no response, and any error closes the connection, as in Kafka.
  *
  * - v8+ identifies invalid records (KIP-467).
- * - v10+ has CurrentLeader, which is never set because any agent serves any partition. An agent that is fenced
- *   (regions/fencing.ts) or leaving (regions/leaving.ts) returns NOT_LEADER_OR_FOLLOWER.
+ * - v10+ has CurrentLeader, which is never set. An agent returns NOT_LEADER_OR_FOLLOWER only if it is fenced
+ *   (regions/fencing.ts) or leaving (regions/leaving.ts), or if the topic is pinned to another region.
  * - v11+ has TRANSACTION_ABORTABLE.
  * - v12+ selects transaction protocol 2, in which a batch adds its partition to the transaction (KIP-890).
  * - v13 uses topic ids.

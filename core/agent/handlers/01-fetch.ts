@@ -15,7 +15,7 @@
  *
  * The handler never returns OFFSET_OUT_OF_RANGE from local state alone. While the database is unavailable, it returns
  * NOT_LEADER_OR_FOLLOWER instead. Replicas (replicaId >= 0) get that error too, as do all clients while this agent is
- * fenced (regions/fencing.ts).
+ * fenced (regions/fencing.ts), and the consumers of a topic that is pinned to another region.
  *
  * Permissions are checked again after the wait, so a client gets no record written after it lost its permission.
  *
@@ -43,6 +43,7 @@ import { type Access } from "#core/authorization/access.ts"
 import { allowsTopic, authorizeTopic } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { CLUSTER } from "#core/security/acl.ts"
+import { ServedTopics } from "../replicas.ts"
 
 type Request = RequestOf<typeof Fetch>
 type Response = ResponseInput<typeof Fetch>
@@ -91,6 +92,7 @@ interface Fetching {
 const resolve = (
   { services, session, access }: Fetching,
   requested: FetchedPartition,
+  served: ServedTopics,
   certainty: Certainty
 ): WantedPartition | number => {
   const { topic: reference, partition, fetchOffset, bytesMax } = requested
@@ -105,8 +107,9 @@ const resolve = (
     // Kafka returns UNKNOWN_TOPIC_OR_PARTITION for an unknown id if the session has seen the topic before.
     return state === errorCodes.UNKNOWN_TOPIC_ID && requested.wasFound ? errorCodes.UNKNOWN_TOPIC_OR_PARTITION : state
   }
-  requested.state = state
   requested.wasFound = true
+  requested.state = served.has(state.topic) ? state : undefined
+  if (requested.state === undefined) return TRY_ELSEWHERE
   if (state.highWatermark === 0 && isInternalTopic(state.topic.name)) return INTERNAL_TOPIC
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError !== errorCodes.NONE) return epochError
@@ -117,9 +120,11 @@ const resolve = (
 }
 
 const resolveDue = (fetching: Fetching, certainty: Certainty): ReadonlyArray<Resolved> => {
-  fetching.session.notePermissions(fetching.access.permissionsKey())
-  return fetching.session.dueInOrder().map((requested) => {
-    const wanted = resolve(fetching, requested, certainty)
+  const { services, context, session, access } = fetching
+  const served = new ServedTopics(services.cluster, context.listener)
+  session.noteConditions(access.permissionsKey(), served.isAdvertised)
+  return session.dueInOrder().map((requested) => {
+    const wanted = resolve(fetching, requested, served, certainty)
     return { requested, wanted, reader: typeof wanted === "number" ? NO_REPLICA : readerOf(fetching, wanted) }
   })
 }
@@ -288,11 +293,11 @@ const waited = Effect.fnUntraced(function* (fetching: Fetching, bytesMax: number
 
 /**
  * Resolves the partitions that must be checked. If any has an error, the function waits for a log barrier and resolves
- * them again, because the log state may be stale. A redirect to another agent is the only error that needs no barrier.
+ * them again, because the log state may be stale. Only a redirect of all partitions needs no barrier.
  */
 const confirmed = (fetching: Fetching): Effect.Effect<ReadonlyArray<Resolved>> => {
   const { services, context } = fetching
-  if (!services.cluster.isAdvertised(context.listener)) return Effect.succeed(redirectAll(fetching))
+  if (new ServedTopics(services.cluster, context.listener).isEmpty) return Effect.succeed(redirectAll(fetching))
   const resolved = resolveDue(fetching, "confirmed")
   return resolved.every(isWanted)
     ? Effect.succeed(resolved)

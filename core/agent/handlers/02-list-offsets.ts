@@ -10,6 +10,7 @@
  * - 0 or more: the first record with at least this timestamp, or (-1, -1) without an error if there is none.
  *
  * With read_committed, a search by timestamp returns (-1, -1) if its record is not below the last stable offset.
+ * A search reads records, so it gets NOT_LEADER_OR_FOLLOWER if the topic is pinned to another region.
  *
  * A special timestamp that the request's version does not define gets UNSUPPORTED_VERSION. A partition that is listed
  * twice gets a single INVALID_REQUEST, as in Kafka.
@@ -35,6 +36,7 @@ import {
 } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
+import { isPinnedElsewhere } from "../replicas.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
 type PartitionResponse = ResponseInput<typeof ListOffsets>["topics"][number]["partitions"][number]
@@ -111,6 +113,8 @@ const buildPartitionResponse = (
   const state = findPartition(findTopic(services.log.state, reference), reference, partitionIndex, options.certainty)
   if (typeof state === "number") return refuse(state)
   if (!isOffered(timestamp, options.apiVersion)) return refuse(errorCodes.UNSUPPORTED_VERSION)
+  const readsRecords = timestamp >= 0 || timestamp === MAX_TIMESTAMP
+  if (readsRecords && isPinnedElsewhere(services.cluster, state.topic)) return refuse(errorCodes.NOT_LEADER_OR_FOLLOWER)
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError !== errorCodes.NONE) return refuse(epochError)
   // While the database is unavailable, the log state may be stale, so only requests for the log start offset are

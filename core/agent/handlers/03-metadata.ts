@@ -3,6 +3,7 @@
  *
  * The brokers are the agents that this listener's clients should use, and one of them leads each partition. Any agent
  * serves any partition, so leaders only spread the load and keep clients in their region. The leader epoch is always 0.
+ * A pinned topic is the exception: the agents of its region lead it, and it has no leaders while that region is down.
  *
  * - In v0, an empty list requests all topics. In v1+, null requests all topics.
  * - v4+ has allowAutoTopicCreation. Older versions always allow it.

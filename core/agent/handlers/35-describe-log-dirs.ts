@@ -25,7 +25,7 @@ export const describeLogDirs = defineHandler(
     Effect.fnUntraced(function* (request, { listener }) {
       yield* confirmState(log)
       const isOurs = (topic: TopicState, partition: number): boolean =>
-        cluster.leaderOf(listener, topic.topicId, partition).nodeId === cluster.nodeIdAt(listener)
+        cluster.replicasOf(listener, topic.topicId, partition).leader === cluster.nodeIdAt(listener)
       const wanted =
         request.topics === null
           ? undefined

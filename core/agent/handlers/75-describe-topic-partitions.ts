@@ -39,6 +39,8 @@ const described = (
   isInternal: isInternalTopic(topic.name),
   partitions: topic.partitions.slice(first, end).map(({ partition }) => ({
     ...describePartition(services, listener, topic.topicId, partition),
+    // As in Kafka, this API reports a missing leader only by its id.
+    errorCode: errorCodes.NONE,
     eligibleLeaderReplicas: [],
     lastKnownElr: []
   })),

@@ -134,8 +134,8 @@ export interface LogState {
   /** Looks up a topic by its collisionKey, which is unique among live topics. */
   readonly topicByCollisionKey: (key: string) => TopicState | undefined
   /**
-   * Returns the live topics, sorted by name. The array is replaced, never modified, when a topic is created, deleted or
-   * grown.
+   * Returns the live topics, sorted by name. The array is replaced, never modified, when a topic is created, deleted,
+   * grown or configured.
    */
   readonly topics: () => ReadonlyArray<TopicState>
   /** The deleted topics that have not been purged yet, by id, in order of deletion. */
@@ -503,6 +503,7 @@ export class MutableLogState implements LogState {
     if (resource.type !== "topic") return this.configs.set(resource, configMapOf(configs))
     const topic = this.byId.get(resource.name)!
     topic.configure(configs)
+    this.liveByName.set(topic.name, topic)
     this.noteUseOf(bucketSetOf(placementOf(topic.configs)))
   }
 

@@ -21,16 +21,19 @@ const startListener = Effect.gen(function* () {
     set.accept(transport, policy)
     return transport
   }
-  const routing = { isServing: false }
+  const routing = { isServing: false, servesPinned: false }
   const isAdvertised = (name: string) => name === "kafka" && routing.isServing
   yield* Effect.forkChild(
-    redirectClientsWhenUnadvertised({ isAdvertised }, { name: "kafka", redirectClients: set.redirectClients })
+    redirectClientsWhenUnadvertised(
+      { isAdvertised, servesPinned: () => routing.servesPinned },
+      { name: "kafka", redirectClients: set.redirectClients }
+    )
   )
   const serve = Effect.fnUntraced(function* (isServing: boolean) {
     routing.isServing = isServing
     yield* TestClock.adjust(agentLimits.redirectCheckMs)
   })
-  return { connect, serve }
+  return { connect, serve, routing }
 })
 
 const request = framed(fetchFrame({ sessionId: 0, sessionEpoch: -1, topics: partitionsAt([0, 0]) }))
@@ -54,6 +57,21 @@ describe("a client of an agent that steps aside", () => {
       assert.isFalse(waiting.destroyed, "a request is answered before")
       yield* TestClock.adjust(serverLimits.redirectAttemptMs * serverLimits.redirectAttemptsMax)
       assert.isFalse(late.destroyed)
+    })
+  )
+
+  it.effect("stays as the guest of a pinned topic until the agent stops serving pinned topics", () =>
+    Effect.gen(function* () {
+      const { connect, serve, routing } = yield* startListener
+      routing.servesPinned = true
+      yield* serve(true)
+      yield* serve(false)
+      const guest = connect()
+      yield* TestClock.adjust(60_000)
+      assert.isFalse(guest.destroyed)
+      routing.servesPinned = false
+      yield* TestClock.adjust(agentLimits.redirectCheckMs + serverLimits.redirectMs)
+      assert.isTrue(guest.destroyed)
     })
   )
 

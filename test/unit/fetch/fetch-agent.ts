@@ -45,7 +45,7 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
   let ids = 0
   const clock = { nowMs: 0 }
   const database = { isAway: false, isSilent: false }
-  const routing = { isAdvertised: true }
+  const routing = { isAdvertised: true, servesPinned: false }
   const lost = new Set<number>()
   const log = {
     state,
@@ -75,7 +75,12 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
       noteServed: () => {},
       fetchSpanBytes: () => 0
     },
-    cluster: { readerNear: () => undefined, isAdvertised: () => routing.isAdvertised },
+    cluster: {
+      readerNear: () => undefined,
+      region: "here",
+      isAdvertised: () => routing.isAdvertised,
+      servesPinned: () => routing.servesPinned
+    },
     refusals: new RefusalLog({ monotonicTimeNanosUnsafe: () => 0n } as Clock.Clock),
     traffic: new TopicTraffic(1, () => true),
     metrics: { counters: {}, record: { fetchLatencyMs: () => {}, produceLatencyMs: () => {} } },

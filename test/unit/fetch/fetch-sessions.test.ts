@@ -10,6 +10,7 @@ import { agentLimits } from "#core/agent/limits.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { walkBatches, baseOffset } from "#core/records/batch-header.ts"
+import { applyEffects } from "../log/log-builders.ts"
 import {
   fetchFrame,
   type FetchAnswer,
@@ -88,6 +89,45 @@ describe("an agent that sends its clients away", () => {
       agent.routing.isAdvertised = true
       agent.notify(agent.append(1))
       assert.deepEqual(offsetsIn(yield* ask(agent, { sessionId, sessionEpoch: 3, maxWaitMs: 0 })), { 0: [], 1: [0] })
+    })
+  )
+})
+
+describe("a change of a topic's placement", () => {
+  const configure = (agent: Agent, configs: ReadonlyArray<[string, string]>) =>
+    agent.notify(
+      applyEffects(agent.state, [{ kind: "configured", resource: { type: "topic", name: TOPIC_ID }, configs }])
+    )
+
+  it.effect("ends the wait of an idle session if the leaders move, and only then", () =>
+    Effect.gen(function* () {
+      const agent = makeFetchAgent(1)
+      const sessionId = yield* open(agent, 1)
+      const waiting = yield* start(ask(agent, { sessionId, sessionEpoch: 1 }))
+      configure(agent, [["meridian.placement", "async"]])
+      yield* TestClock.adjust(agentLimits.fetchErrorPauseMs)
+      assert.isUndefined(waiting.pollUnsafe())
+      configure(agent, [["meridian.placement", "local:there"]])
+      yield* TestClock.adjust(agentLimits.fetchErrorPauseMs)
+      assert.isDefined(waiting.pollUnsafe())
+      assert.equal(partitionsOf(yield* Fiber.join(waiting))[0]!.errorCode, errorCodes.NOT_LEADER_OR_FOLLOWER)
+      assert.equal(agent.watches.count, 0)
+    })
+  )
+
+  it.effect("decides whether an agent that serves only pinned topics redirects an idle partition", () =>
+    Effect.gen(function* () {
+      const agent = makeFetchAgent(1)
+      const sessionId = yield* open(agent, 1)
+      Object.assign(agent.routing, { isAdvertised: false, servesPinned: true })
+      const codeAt = (sessionEpoch: number) =>
+        Effect.map(
+          ask(agent, { sessionId, sessionEpoch, maxWaitMs: 0 }),
+          (answer) => partitionsOf(answer)[0]?.errorCode
+        )
+      assert.equal(yield* codeAt(1), errorCodes.NOT_LEADER_OR_FOLLOWER)
+      configure(agent, [["meridian.placement", "local:here"]])
+      assert.equal(yield* codeAt(2), errorCodes.NONE)
     })
   )
 })

@@ -2,6 +2,7 @@
 import { Context, Effect, Exit, Layer, Scope } from "effect"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { ROLES } from "#core/model/agent-profile.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
 import { Entropy } from "#core/ports/entropy.ts"
@@ -38,6 +39,19 @@ export const setRegions = (configs) => {
   regionConfigs = new Map(configs)
 }
 
+let topics = []
+/** Sets the topics of all agents, as pairs of a topic id and a placement. */
+export const setTopics = (placements) => {
+  topics = placements.map(([topicId, placement]) => ({ topicId, configs: new Map([[PLACEMENT_CONFIG, placement]]) }))
+}
+
+export const state = {
+  usedLocalSets: new Set(["local=r1"]),
+  topics: () => topics,
+  configsOf: ({ type, name }) =>
+    type === "topic" ? (topics.find(({ topicId }) => topicId === name)?.configs ?? new Map()) : regionConfigs
+}
+
 /** The listener for clients of a region. */
 export const listenerOf = (region) => `for ${region}`
 
@@ -69,7 +83,7 @@ export const startAgent = Effect.fnUntraced(function* (
   ).pipe(
     Effect.provideService(PeerDirectory, directory),
     Effect.provideService(PeerLinks, linksOf(directory)),
-    Effect.provideService(FollowedLog, { tail: { state: { configsOf: () => regionConfigs } } }),
+    Effect.provideService(FollowedLog, { tail: { state } }),
     Scope.provide(scope)
   )
   return {
