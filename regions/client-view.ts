@@ -20,8 +20,9 @@ import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type ClientAddress } from "#core/ports/peer-directory.ts"
 import { NO_PLAINTEXT_PORT } from "./topology/listeners.ts"
 import { regionLimits } from "./limits.ts"
-import { makeReplicasOf, type ReplicasOf } from "./replicas.ts"
+import { makeReplicasOf, type ReplicasOf, withoutOffline } from "./replicas.ts"
 import { heaviestOf } from "./routing.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 
 /** The brokers that lead the partitions of some topics. */
 export interface Leaders {
@@ -89,7 +90,8 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
     const elsewhere = agents
       .filter(({ nodeId }) => !known.has(nodeId))
       .map((agent) => brokerOf(options, agent)[0]?.nodeId ?? agent.nodeId)
-    return { leaders: brokers, replicasOf: makeReplicasOf(brokers, elsewhere) }
+    const replicasOf = makeReplicasOf(brokers, elsewhere)
+    return { leaders: brokers, replicasOf: isProduction(self) ? replicasOf : withoutOffline(replicasOf) }
   }
   const pinned = pinnedBrokersOf(options, isAnyServing ? isServing : () => true)
   const listed = [...leaders, ...named, ...pinned.flatMap(({ brokers }) => brokers)]

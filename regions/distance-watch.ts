@@ -9,6 +9,7 @@ import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_DISTANCES } from "#core/log/format/format-level.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { isOwner, ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { PeerPing } from "#core/peer/api/10003-peer-ping.ts"
 import { type PeerLink, PeerLinks } from "#core/peer/peer-links.ts"
@@ -26,6 +27,7 @@ export const watchDistances = Effect.fnUntraced(function* (regions: ReadonlyArra
   const log = yield* CommitLog
   const links = yield* PeerLinks
   const { self, members } = yield* PeerDirectory
+  if (!isProduction(self)) return
   const agentsIn = (region: string) => members().filter((agent) => agent.region === region)
   const measure = Effect.gen(function* () {
     if (!isOwner(self, agentsIn(self.region), TASK)) return

@@ -18,7 +18,7 @@
  * topics (pinned-lease.ts). A stopping agent (leaving.ts) ends its membership permanently.
  */
 import { Context, Deferred, Effect, Latch, Layer, type Scope, Semaphore } from "effect"
-import { type AgentProfile, sessionWith } from "#core/model/agent-profile.ts"
+import { agentGroupOf, type AgentProfile, sessionWith } from "#core/model/agent-profile.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import {
   type AgentRecord,
@@ -57,7 +57,10 @@ export class Membership extends Context.Service<
     readonly setFenced: (fenced: "no" | "agent" | "region", silentRegions?: ReadonlySet<string>) => void
     /** Sets the condition under which this agent serves its region's pinned topics while the region is fenced. */
     readonly servePinnedWhile: (canServePinned: () => boolean) => void
-    /** Reads the other agents from the database. If the database does not respond, it returns the last known list. */
+    /**
+     * Reads the other agents of this agent's agent group from the database. If the database does not respond, it returns
+     * the last known list.
+     */
     readonly others: Effect.Effect<ReadonlyArray<AgentRecord>>
     /**
      * Ends the membership before the process exits. From then on, the metadata lists only other agents. Clients that
@@ -108,6 +111,7 @@ export const make = Effect.fnUntraced(function* (
     agents: [self],
     canServePinned: () => false,
     pinnedOnly: [],
+    members: [self],
     askedAtMs: Number.NEGATIVE_INFINITY,
     listed: [],
     awaited: [],
@@ -136,9 +140,10 @@ export const make = Effect.fnUntraced(function* (
   const directory = PeerDirectory.of({
     self,
     addresses,
-    members: () => state.agents,
     pinnedOnly: () => state.pinnedOnly,
     isPinnedOnly: () => isPinnedOnly(state),
+    members: () => state.members,
+    allMembers: () => state.agents,
     askedAtMs: () => state.askedAtMs,
     memberUntilMs: () => state.memberUntilMs,
     ...meetingsOf(state),
@@ -168,8 +173,10 @@ interface State {
   /** The agents of all regions by ascending node id, including this one. */
   agents: ReadonlyArray<AgentRecord>
   canServePinned: () => boolean
-  /** The other agents that have a pinned lease instead of a membership. */
+  /** The other agents of this agent's agent group that have a pinned lease instead of a membership. */
   pinnedOnly: ReadonlyArray<AgentRecord>
+  /** The part of `agents` that is in the same agent group as this agent. */
+  members: ReadonlyArray<AgentRecord>
   /** The time at which the current list of agents was requested from the database. */
   askedAtMs: number
   /** The list of agents as the database returned it. */
@@ -210,7 +217,7 @@ const departureOf = (
   ttlMs: number
 ): Pick<Membership["Service"], "others" | "leave" | "refuseClients"> => ({
   others: Effect.map(Effect.timeoutOption(refresh(store, state, ttlMs), regionLimits.leaveQueryMs), () =>
-    state.agents.filter(({ name }) => name !== state.self.name)
+    state.members.filter(({ name }) => name !== state.self.name)
   ),
   leave: Effect.suspend(() => {
     const row = isPinnedOnly(state) ? pinnedLeaseOf(state.self) : state.self
@@ -237,8 +244,8 @@ const meetingsOf = (state: State): Pick<PeerDirectory["Service"], "met" | "meeti
   })
 })
 
-const noteKnown = ({ agents, self, metBy, known }: State): void => {
-  const isKnown = agents.every(({ session }) => session === self.session || metBy.has(session))
+const noteKnown = ({ members, self, metBy, known }: State): void => {
+  const isKnown = members.every(({ session }) => session === self.session || metBy.has(session))
   if (isKnown) known.openUnsafe()
   else known.closeUnsafe()
 }
@@ -323,8 +330,13 @@ const refreshAsked = (
       const agents = [...others, state.self].toSorted((left, right) => left.nodeId - right.nodeId)
       // An unchanged list keeps its objects, so that values derived from it are not recomputed every second.
       if (!isEqualList(state.agents, agents)) state.agents = agents
-      const pinnedOnly = leased.filter(({ nodeId }) => !agents.some((agent) => agent.nodeId === nodeId))
+      const isInOwnGroup = (agent: AgentRecord): boolean => agentGroupOf(agent)?.name === agentGroupOf(state.self)?.name
+      const pinnedOnly = leased
+        .filter(isInOwnGroup)
+        .filter(({ nodeId }) => !agents.some((agent) => agent.nodeId === nodeId))
       if (!isEqualList(state.pinnedOnly, pinnedOnly)) state.pinnedOnly = pinnedOnly
+      const members = state.agents.filter(isInOwnGroup)
+      if (!isEqualList(state.members, members)) state.members = members
       if (state.metBy.size > regionLimits.metMax) {
         state.metBy = new Set(agents.flatMap(({ session }) => (state.metBy.has(session) ? [session] : [])))
       }

@@ -100,6 +100,17 @@ export const makeReplicasOf = (brokers: ReadonlyArray<Broker>, elsewhere: Readon
   }
 }
 
+/**
+ * Leaves out the offline replicas. An agent group may have fewer agents than a topic's replication factor, and the ids
+ * that would fill the list belong to other agents.
+ */
+export const withoutOffline =
+  (replicasOf: ReplicasOf): ReplicasOf =>
+  (topicId, partition, assigned) => {
+    const replicas = replicasOf(topicId, partition, assigned)
+    return replicas.offline.length === 0 ? replicas : { ...replicas, nodeIds: replicas.inSync, offline: [] }
+  }
+
 /** Rotates the list so that it starts at the index `first`. */
 const rotated = (list: ReadonlyArray<number>, first: number): ReadonlyArray<number> => [
   ...list.slice(first),

@@ -25,5 +25,12 @@ export const memberOf = (nodeId: number, region: string, roles: ReadonlyArray<Ro
   }
 }
 
+/** Returns the record of the agent `a<nodeId>` in an agent group. */
+export const groupMemberOf = (nodeId: number, region: string, name = "analytics"): AgentRecord => {
+  const profile = { ...profileWith("serve"), agentGroup: { name, isReadOnly: false } }
+  const random = nodeId.toString(16).padStart(12, "0").padEnd(32, "0")
+  return { ...memberOf(nodeId, region, ["serve"]), session: sessionWith(random, profile) }
+}
+
 export const nodeIdsOf = (agents: ReadonlyArray<{ readonly nodeId: number }>): ReadonlyArray<number> =>
   agents.map(({ nodeId }) => nodeId)

@@ -9,6 +9,7 @@ import { agentPlace } from "#regions/topology/topology.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type TopologySource } from "../process/topology-source.ts"
 import { advertisedHost, type HostFlags } from "./ports.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 
 export interface AgentFlags extends HostFlags {
   readonly config: TopologySource
@@ -20,6 +21,8 @@ export interface AgentFlags extends HostFlags {
   readonly settings: ReadonlyArray<string>
   readonly name: string | undefined
   readonly roles: ReadonlyArray<Role>
+  /** Undefined for a production agent. */
+  readonly agentGroup: AgentGroup | undefined
   readonly port: number
   readonly portOffset: number
   /** The port for the clients of each other region. */

@@ -46,6 +46,8 @@ import * as Tiering from "#replication/tiering/layer.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { IndexPageCacheBytes } from "#core/fetch/index-pages.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
+import * as AgentGroupJoin from "#regions/agent-group-join.ts"
 import { makeControlPlaneGate } from "./control-plane.ts"
 
 const SHARD = 0
@@ -54,6 +56,8 @@ export interface AgentParts extends AgentStatus.StatusParts {
   /** The agent's name, region and zone, and the address at which other agents reach it. */
   readonly agent: Omit<Membership.MembershipOptions["agent"], "host" | "port">
   readonly roles: ReadonlyArray<Role>
+  /** Undefined for a production agent. */
+  readonly agentGroup?: AgentGroup | undefined
   /** The addresses to bind, for clients and for other agents. */
   readonly host: string
   readonly peerHost: string
@@ -140,10 +144,11 @@ const checkBuckets = ({ ownership, stores }: Parts) =>
     })
   )
 
-const membership = ({ agent, roles, listeners, settings }: Parts) => {
+const membership = ({ agent, roles, agentGroup, listeners, settings }: Parts) => {
   const { row, addresses } = registeredAddresses(listeners)
-  const profile = { roles, memoryBytes: settings.memoryBytes }
-  return Membership.layer({ agent: { ...agent, ...row }, addresses, profile, ttlMs: settings.membershipTtlMs })
+  const profile = { roles, memoryBytes: settings.memoryBytes, agentGroup }
+  const joined = Membership.layer({ agent: { ...agent, ...row }, addresses, profile, ttlMs: settings.membershipTtlMs })
+  return agentGroup === undefined ? joined : AgentGroupJoin.checked(joined)
 }
 
 /** The commit log with its sequencer, and the listener for other agents. */
@@ -188,9 +193,10 @@ const kafkaListeners = ({
   verifyToken,
   settings,
   checkPlacement,
+  agentGroup,
   gate: { commands }
 }: Parts) =>
-  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, checkPlacement, commands }).pipe(
+  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, checkPlacement, agentGroup, commands }).pipe(
     andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
   )
 

@@ -22,7 +22,8 @@ import { openKeySet } from "../security/key-set.ts"
 import { readTopologyFile } from "../process/topology-file.ts"
 import { programLimits } from "../limits.ts"
 import { type AgentFlags, type AgentPlan, planAgent } from "./agent-plan.ts"
-import { parseRoles, ROLES_VARIABLE } from "./roles-flag.ts"
+import { type GroupFlags, parseAgentGroup } from "./group-flag.ts"
+import { parseAgentGroupRoles, parseRoles, ROLES_VARIABLE } from "./roles-flag.ts"
 import { EndDeadline } from "./end-deadline.ts"
 import { HttpState } from "./http-state.ts"
 import * as HttpServer from "./http-server.ts"
@@ -40,12 +41,15 @@ import { openTracing } from "./traces.ts"
 
 /** Runs until interrupted. */
 export const run = (
-  given: Omit<AgentFlags, "roles"> & { readonly roles: string | undefined }
+  given: Omit<AgentFlags, "roles" | "agentGroup"> & GroupFlags & { readonly roles: string | undefined }
 ): Effect.Effect<void, CommandFailed> =>
   Effect.gen(function* () {
-    const roles = parseRoles(given.roles, process.env[ROLES_VARIABLE])
+    const agentGroup = parseAgentGroup(given, process.env)
+    if (typeof agentGroup === "string") return yield* invalid(agentGroup)
+    const parse = agentGroup === undefined ? parseRoles : parseAgentGroupRoles
+    const roles = parse(given.roles, process.env[ROLES_VARIABLE])
     if (typeof roles === "string") return yield* invalid(roles)
-    const written = { ...given, roles }
+    const written = { ...given, roles, agentGroup }
     const file = yield* readTopologyFile(written.config, written.settings)
     const place = placeBySubnets(written, file.topology, written.subnets.length === 0 ? [] : ownAddresses())
     if (typeof place === "string") return yield* invalid(place)

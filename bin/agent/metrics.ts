@@ -12,6 +12,7 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
+import { agentGroupOf, isProduction } from "#core/model/agent-profile.ts"
 import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type Mirrors } from "#replication/mirror/mirrors.ts"
@@ -109,9 +110,15 @@ export const observeAgent = Effect.fnUntraced(function* (
 })
 
 const observeMembers = Effect.gen(function* () {
-  const { members } = yield* PeerDirectory
-  yield* (yield* Metrics).observe("members", () => {
-    const byRegion = Map.groupBy(members(), ({ region }) => region)
+  const { self, allMembers } = yield* PeerDirectory
+  const { observe } = yield* Metrics
+  const agentGroup = agentGroupOf(self)
+  if (agentGroup !== undefined) {
+    const attributes = { agent_group: agentGroup.name, read_only: String(agentGroup.isReadOnly) }
+    yield* observe("agentGroupInfo", () => [{ value: 1, attributes }])
+  }
+  yield* observe("members", () => {
+    const byRegion = Map.groupBy(allMembers().filter(isProduction), ({ region }) => region)
     return [...byRegion].map(([region, { length }]) => ({ value: length, attributes: { member_region: region } }))
   })
 })

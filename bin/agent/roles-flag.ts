@@ -17,3 +17,9 @@ export const parseRoles = (flag: string | undefined, variable = ""): OrProblem<R
     `${didYouMean(unknown, ROLES)}: write one or more of ${ROLES.join(", ")}, separated by commas`
   )
 }
+
+/** The agents of an agent group only serve clients, so any other role is a mistake. */
+export const parseAgentGroupRoles = (flag: string | undefined, variable = ""): OrProblem<ReadonlyArray<Role>> =>
+  ["", "serve"].includes((flag ?? variable).trim())
+    ? ["serve"]
+    : `${flag === undefined ? ROLES_VARIABLE : "--roles"}: the agents of an agent group have only the role serve: remove the roles or --group`

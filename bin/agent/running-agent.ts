@@ -54,6 +54,7 @@ import { reportToSupervisor } from "./supervisor-message.ts"
 import * as Telemetry from "./telemetry.ts"
 import { configureBufferPool, observeBufferPool, observeThreads, threadsLayer } from "./threads.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { type AgentGroupTooEarly } from "#regions/agent-group-join.ts"
 
 /** The parts of the process that survive a restart of the agent. */
 export interface AgentProcess {
@@ -106,6 +107,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
   const composition = Composition.layer({
     ...listenerParts(options),
     roles: options.roles,
+    agentGroup: options.agentGroup,
     file: options.file,
     changes: options.changes,
     ownership,
@@ -220,7 +222,7 @@ const READY_LOG_MS = 5_000
 
 const explain = (
   plan: AgentPlan,
-  error: CommandFailed | MetadataError | NameTaken | CommitLogError | ListenError
+  error: CommandFailed | MetadataError | NameTaken | AgentGroupTooEarly | CommitLogError | ListenError
 ): CommandFailed => {
   switch (error._tag) {
     case "CommandFailed":
@@ -229,6 +231,8 @@ const explain = (
       return explainListenError(plan, error)
     case "NameTaken":
       return invalid(error.message)
+    case "AgentGroupTooEarly":
+      return failed(error.message)
     case "MetadataError":
       return explainMetadata(error)
     case "CommitLogError":

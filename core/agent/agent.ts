@@ -47,6 +47,7 @@ import { RunReader } from "#core/fetch/run-reader.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type PlacementCheck } from "./placement-check.ts"
 
@@ -69,6 +70,8 @@ interface AgentOptions {
   readonly checkPlacement: PlacementCheck
   /** The commands that the `meridian` program can send to this agent. By default there are none. */
   readonly commands?: ClusterCommands
+  /** Undefined for a production agent. */
+  readonly agentGroup?: AgentGroup | undefined
 }
 
 export class Agent extends Context.Service<
@@ -134,6 +137,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     traffic,
     authorizer,
     checkPlacement: options.checkPlacement,
+    agentGroup: options.agentGroup,
     commands: { ...options.commands, ...userCommands(log, entropy), denials: reading(() => denials) }
   })
   yield* observe(metrics, { requestBudget, fetchBudget, fetchSessions })

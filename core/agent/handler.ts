@@ -30,6 +30,8 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { type AccessRule, type RequiredPermission } from "./access-rule.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
 import { type PlacementCheck } from "./placement-check.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
+import { ReadOnlyAccess, withReadOnlyCause } from "./read-only.ts"
 
 /** The services of an agent that handlers use. */
 export interface AgentServices {
@@ -59,6 +61,8 @@ export interface AgentServices {
   readonly checkPlacement: PlacementCheck
   /** Undefined with `acl.mode: off`. Handlers use the `Access` of their request instead of this field. */
   readonly authorizer: Authorizer | undefined
+  /** Undefined on a production agent. */
+  readonly agentGroup: AgentGroup | undefined
 }
 
 export interface Handler<A extends Api> {
@@ -83,13 +87,25 @@ export const defineHandler = <const A extends Api>(
   api,
   rule,
   make: (services) => {
-    const { authorizer } = services
+    const { authorizer, agentGroup } = services
     const handle = make(services)
-    if (authorizer === undefined) return (request, context) => handle(request, context, FULL_ACCESS)
     const guarded = typeof rule === "string" ? handle : requiring(services, rule, handle)
-    return (request, context) => guarded(request, context, authorizer.accessOf(context, api.name))
+    const served = agentGroup?.isReadOnly === true ? refusingChanges(services, api, agentGroup, guarded) : guarded
+    return (request, context) => served(request, context, authorizer?.accessOf(context, api.name) ?? FULL_ACCESS)
   }
 })
+
+/** Wraps a handler of a read-only agent (see read-only.ts). */
+const refusingChanges =
+  <A extends Api>({ refusals }: AgentServices, api: A, { name }: AgentGroup, handle: Handle<A>): Handle<A> =>
+  (request, context, granted) => {
+    const access = new ReadOnlyAccess(granted)
+    return Effect.flatMap(handle(request, context, access), (reply) =>
+      access.hasRefused
+        ? Effect.as(refusals.changeOnReadOnlyAgent(context, api.name), withReadOnlyCause(reply, name))
+        : Effect.succeed(reply)
+    )
+  }
 
 /** Wraps a handler in a permission check. A denial is confirmed with a log barrier (see access-checks.ts). */
 const requiring =

@@ -102,7 +102,7 @@ export class LogPeers extends Context.Service<
   LogPeers,
   {
     readonly self: LogMember
-    /** Returns the live agents of all regions, including this agent, in node id order. */
+    /** Returns the live agents of all regions and agent groups, including this agent, in node id order. */
     readonly members: () => ReadonlyArray<LogMember>
     /** The region in which the sequencer prefers to run. */
     readonly homeRegion: string

@@ -1,10 +1,11 @@
 /**
- * An agent's profile: its roles and its memory [pure].
+ * An agent's profile: its roles, its memory and its agent group [pure].
  *
  * A profile is fixed for the lifetime of a process, so it is stored in the agent's session id. Every agent therefore
  * learns a member's profile together with the member itself, without a request and without a new database column.
  *
- *     session  12 random digits · version 8 · one digit of role bits · two digits of memory · 16 random digits
+ *     production agent  12 random digits · version 8 · a digit of role bits · two digits of memory · 16 random digits
+ *     in an agent group 12 random digits · version 9 · a digit of role bits · two digits of memory · the agent group
  *
  * Agents of older versions have version 4 sessions, and treat every session as opaque. They divide work among all
  * members, so roles take effect only once no such agent is left. Otherwise two agents could each consider the other
@@ -12,6 +13,7 @@
  */
 import { GiB, MiB } from "./byte-units.ts"
 import { type OwnerCandidate } from "./rendezvous.ts"
+import { AGENT_GROUP_DIGITS, type AgentGroup, decodeAgentGroup, encodeAgentGroup } from "./agent-group.ts"
 import { type Uuid, VERSION_DIGIT, versionOf, withVersion } from "./uuid.ts"
 
 /** A role's index is its bit in the session id, so the order must not change. */
@@ -23,15 +25,21 @@ export interface AgentProfile {
   readonly roles: ReadonlyArray<Role>
   /** The memory that the process may use. A session id stores it rounded down, by less than 9 %. */
   readonly memoryBytes: number
+  /** Undefined for a production agent. */
+  readonly agentGroup?: AgentGroup | undefined
 }
 
-const VERSION = "8"
+const PRODUCTION_VERSION = "8"
+const AGENT_GROUP_VERSION = "9"
 const STEPS_PER_DOUBLING = 8
 
-export const sessionWith = (random: Uuid, { roles, memoryBytes }: AgentProfile): Uuid => {
+export const sessionWith = (random: Uuid, { roles, memoryBytes, agentGroup }: AgentProfile): Uuid => {
   const bits = roles.reduce((all, role) => all | bitOf(role), 0)
   const steps = Math.min(Math.floor(STEPS_PER_DOUBLING * Math.log2(Math.max(1, memoryBytes / MiB))), 0xff)
-  return withVersion(random, VERSION + bits.toString(16) + steps.toString(16).padStart(2, "0"))
+  const digits = bits.toString(16) + steps.toString(16).padStart(2, "0")
+  return agentGroup === undefined
+    ? withVersion(random, PRODUCTION_VERSION + digits)
+    : withVersion(random, AGENT_GROUP_VERSION + digits + encodeAgentGroup(agentGroup))
 }
 
 /** Returns undefined for an agent of an older version. */
@@ -41,6 +49,13 @@ export const profileOf = (agent: OwnerCandidate): AgentProfile | undefined => {
   const memoryBytes = Math.floor(2 ** (steps / STEPS_PER_DOUBLING)) * MiB
   return { roles: ROLES.filter((role) => hasRole(agent, role)), memoryBytes }
 }
+
+/** Whether the agent belongs to no agent group. Only such agents do work for the whole cluster. */
+export const isProduction = ({ session }: OwnerCandidate): boolean => versionOf(session) !== AGENT_GROUP_VERSION
+
+/** Returns undefined for a production agent. */
+export const agentGroupOf = (agent: OwnerCandidate): AgentGroup | undefined =>
+  isProduction(agent) ? undefined : decodeAgentGroup(agent.session.slice(-AGENT_GROUP_DIGITS))
 
 /** An agent of an older version has all roles. */
 export const hasRole = (agent: OwnerCandidate, role: Role): boolean =>
@@ -53,16 +68,18 @@ export const areRolesInEffect = (members: ReadonlyArray<OwnerCandidate>): boolea
  * Returns the candidates that perform a role. `members` is the whole cluster, which includes the candidates.
  *
  * A missing pool of agents never stops any work. If no candidate has the role, the serving agents perform it, as they do
- * in a cluster without roles. Other agents, such as a dedicated sequencer, are the last resort.
+ * in a cluster without roles. Other agents, such as a dedicated sequencer, are the last resort. The agents of an agent
+ * group only serve, so for them the result of any other role is empty.
  */
 export const agentsForRole = <Agent extends OwnerCandidate>(
   role: Role,
   members: ReadonlyArray<Agent>,
   candidates: ReadonlyArray<Agent> = members
 ): ReadonlyArray<Agent> => {
-  if (!areRolesInEffect(members)) return candidates
-  const having = candidates.filter((agent) => hasRole(agent, role))
-  return having.length > 0 ? having : preferring(candidates, (agent) => hasRole(agent, "serve"))
+  const eligible = role === "serve" ? candidates : candidates.filter(isProduction)
+  if (!areRolesInEffect(members)) return eligible
+  const having = eligible.filter((agent) => hasRole(agent, role))
+  return having.length > 0 ? having : preferring(eligible, (agent) => hasRole(agent, "serve"))
 }
 
 /** Returns the items that match, or all items if none does. */
@@ -71,12 +88,16 @@ export const preferring = <Item>(items: ReadonlyArray<Item>, matches: (item: Ite
   return matching.length > 0 ? matching : items
 }
 
-/** Returns the memory of the smallest member. An agent of an older version, or with less memory, counts as 1 GiB. */
+/** Returns an agent's memory. An agent of an older version, or with less memory, counts as 1 GiB. */
+export const memoryOf = (agent: OwnerCandidate): number => Math.max(GiB, profileOf(agent)?.memoryBytes ?? 0)
+
+/** Returns the memory of the smallest production agent, so that an agent group cannot lower production's limits. */
 export const smallestMemoryOf = (members: ReadonlyArray<OwnerCandidate>): number => {
-  const sizes = members.map((member) => Math.max(GiB, profileOf(member)?.memoryBytes ?? 0))
+  const sizes = members.filter(isProduction).map(memoryOf)
   return sizes.length === 0 ? GiB : Math.min(...sizes)
 }
 
-const hasProfile = ({ session }: OwnerCandidate): boolean => versionOf(session) === VERSION
+const hasProfile = (agent: OwnerCandidate): boolean =>
+  versionOf(agent.session) === PRODUCTION_VERSION || !isProduction(agent)
 
 const bitOf = (role: Role): number => 1 << ROLES.indexOf(role)

@@ -2,7 +2,7 @@
  * Chooses the agents that lead background work [pure]. Leaders of merging, compaction and garbage collection exchange
  * many statements with the database, so they run in the sequencer's region, which follows the database's leaders.
  */
-import { agentsForRole, areRolesInEffect, preferring } from "./agent-profile.ts"
+import { agentsForRole, areRolesInEffect, isProduction, preferring } from "./agent-profile.ts"
 import { type OwnerCandidate } from "./rendezvous.ts"
 
 export interface PlacedAgent extends OwnerCandidate {
@@ -19,6 +19,6 @@ export const agentsNearDatabase = <Agent extends PlacedAgent>(
   sequencer: PlacedAgent | undefined
 ): ReadonlyArray<Agent> => {
   if (!areRolesInEffect(members)) return members
-  const near = preferring(members, ({ region }) => region === sequencer?.region)
+  const near = preferring(members.filter(isProduction), ({ region }) => region === sequencer?.region)
   return preferring(agentsForRole("background", members, near), ({ session }) => session !== sequencer?.session)
 }

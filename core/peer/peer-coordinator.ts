@@ -24,13 +24,13 @@ export const coordinatorPeersLayer = ({
   Layer.effect(
     CoordinatorPeers,
     Effect.gen(function* () {
-      const { self, members } = yield* PeerDirectory
+      const { self, allMembers } = yield* PeerDirectory
       const links = yield* PeerLinks
       // The cast is safe, because members come from the directory, which returns full agent records.
       const linkTo = (member: LogMember) => links.link(member as AgentRecord, "groups")
       return CoordinatorPeers.of({
         self,
-        members,
+        members: allMembers,
         forward: (member, forwarded) =>
           linkTo(member)
             .request(PeerGroup, { shard, ...forwarded }, { timeoutMs: peerLimits.groupWaitMaxMs })

@@ -18,10 +18,10 @@ export const authorizationLayer = (settings: Settings) =>
     Authorization,
     Effect.gen(function* () {
       const authorizer = yield* makeAuthorizer(yield* CommitLog, settings)
-      const { self, members } = yield* PeerDirectory
+      const { self, allMembers } = yield* PeerDirectory
       const links = yield* PeerLinks
       const denials = Effect.gen(function* () {
-        const others = members().filter(({ name }) => name !== self.name)
+        const others = allMembers().filter(({ name }) => name !== self.name)
         const theirs = yield* Effect.forEach(others, (other) => requestDenials(links, other), {
           concurrency: "unbounded"
         })

@@ -44,7 +44,7 @@ export const makeLogPeers = (parts: {
     homeRegion: preference.homeRegion,
     secondaryRegion: preference.secondaryRegion,
     bucketsOnlyRegions: preference.bucketsOnlyRegions,
-    members: directory.members,
+    members: directory.allMembers,
     membersRequestedAtMs: directory.askedAtMs,
     memberUntilMs: directory.memberUntilMs,
     isFenced: directory.isFenced,

@@ -105,7 +105,7 @@ export const linksLayer = ({
     Effect.gen(function* () {
       const own = yield* ownIdentity(shard)
       const directory = yield* PeerDirectory
-      return PeerLinks.layer({ ...own, members: directory.members })
+      return PeerLinks.layer({ ...own, members: directory.allMembers })
     })
   )
 

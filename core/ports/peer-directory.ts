@@ -30,8 +30,13 @@ export class PeerDirectory extends Context.Service<
      * region. If this list also has an address for those clients, that address overrides the one in `self`.
      */
     readonly addresses: ReadonlyArray<ClientAddress>
-    /** Returns the live agents, including this agent, in node id order. It does no I/O. */
+    /**
+     * Returns the live agents of this agent's agent group, including this agent, in node id order. For a production
+     * agent, these are the production agents. Clients, caches and work are shared only among them. It does no I/O.
+     */
     readonly members: () => ReadonlyArray<AgentRecord>
+    /** Works like `members`, but returns the production agents and the agents of all agent groups. */
+    readonly allMembers: () => ReadonlyArray<AgentRecord>
     /**
      * Returns the other agents that are not members, but serve the topics that are pinned to their region
      * (regions/pinned-lease.ts). The array is replaced, never modified.
@@ -55,7 +60,7 @@ export class PeerDirectory extends Context.Service<
     readonly met: (session: string) => void
     /** Completes when `met` has been called since this effect was last awaited. */
     readonly meeting: Effect.Effect<void>
-    /** Completes when all other members have requested this agent's addresses. */
+    /** Completes when all other `members` have requested this agent's addresses. */
     readonly knownToAll: Effect.Effect<void>
     /** Returns whether this agent is fenced, meaning that it cannot serve clients while other agents can. */
     readonly isFenced: () => boolean

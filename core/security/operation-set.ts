@@ -12,7 +12,7 @@ export const AUTHORIZED_OPERATIONS_UNKNOWN = -2_147_483_648
 
 const BITS = new Map(OPERATIONS.map((operation) => [operation, 1 << operationCode(operation)]))
 
-const setOf = (...operations: ReadonlyArray<Operation>): OperationSet =>
+export const setOf = (...operations: ReadonlyArray<Operation>): OperationSet =>
   operations.reduce((set, operation) => set | BITS.get(operation)!, 0)
 
 export const hasOperation = (set: OperationSet, operation: Operation): boolean => (set & BITS.get(operation)!) !== 0

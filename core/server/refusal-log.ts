@@ -70,6 +70,14 @@ export class RefusalLog {
     })
   }
 
+  /** Some responses have no field for a message, so the client sees only an authorization error. */
+  changeOnReadOnlyAgent(client: Client, api: string): Effect.Effect<void> {
+    return this.#warn("request.refused_as_read_only", client, {
+      api,
+      fix: "give this client the bootstrap address of the production agents"
+    })
+  }
+
   commitMarker(client: Client): Effect.Effect<void> {
     return this.#warn("transaction.commit_marker_refused", client, {
       fix: "let the producer commit the transaction, or abort it with kafka-transactions.sh"

@@ -277,8 +277,15 @@ export const OBSERVED = {
   members: gauge(
     "meridian_members",
     "{agent}",
-    "Live agents with any roles, by their region. Every agent reports the whole cluster.",
+    "Live production agents with any roles, by their region. Every agent reports the whole cluster.",
     "member_region"
+  ),
+  agentGroupInfo: gauge(
+    "meridian_agent_group_info",
+    "1",
+    "1 on an agent of an agent group. Production agents do not report it.",
+    "agent_group",
+    "read_only"
   ),
   roleMissing: gauge(
     "meridian_role_missing",

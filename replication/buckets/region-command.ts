@@ -14,6 +14,7 @@ import { type CommandArguments, CommandRefused } from "#core/agent/cluster-comma
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
@@ -113,6 +114,13 @@ const makeChange = (cluster: Cluster): Change =>
   Effect.fnUntraced(function* (action, region) {
     if (action === "watch") return yield* readProgress(cluster, region)
     const { log, topology, store } = cluster
+    // Only a production agent knows whether other regions can serve the production clients.
+    if (!isProduction(cluster.directory.self)) {
+      return yield* refused(
+        "invalid",
+        `an agent group cannot ${action} a region: send the command to a production agent`
+      )
+    }
     const kind = isBucketsOnly(topology.regions, region) ? ({ isBucketsOnly: true } as const) : {}
     if (action === "drain" && "isBucketsOnly" in kind) {
       return yield* refused("invalid", `${region} has buckets only, and no clients to redirect: evacuate it instead`)

@@ -19,6 +19,7 @@ import { type CommandArguments, CommandRefused } from "#core/agent/cluster-comma
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
@@ -110,7 +111,10 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
 
 const mergeLimitOf = ({ topology, bucketSets, log, directory }: Cluster): Pick<StorageStatus, "mergeLimit"> => {
   const { settings } = topology
-  const regionsWithoutAgents = regionsWithoutAgentsOf({ ...topology, bucketSets }, directory.members())
+  const regionsWithoutAgents = regionsWithoutAgentsOf(
+    { ...topology, bucketSets },
+    directory.allMembers().filter(isProduction)
+  )
   if (regionsWithoutAgents.length === 0) return {}
   const skippedTopics = Array.from(topicsOverAllowance(log.state, log.nowMs(), settings), ({ name }) => name).sort()
   if (skippedTopics.length === 0) return {}

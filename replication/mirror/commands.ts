@@ -145,7 +145,7 @@ const status: Act<MirrorStatus> = Effect.fnUntraced(function* (cluster, args) {
   const { directory, links, log } = cluster
   const mirror = yield* findMirror(cluster, args)
   const reports = yield* Effect.forEach(
-    directory.members(),
+    directory.allMembers(),
     Effect.fnUntraced(function* (agent) {
       const response =
         agent.session === directory.self.session

@@ -12,6 +12,7 @@ import { GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { Connector } from "#core/ports/connector.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -100,7 +101,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
     }
     for (const document of wanted) yield* keep(document)
   })
-  yield* Effect.forkScoped(repeatOnChanges(services.log, check))
+  if (isProduction(services.directory.self)) yield* Effect.forkScoped(repeatOnChanges(services.log, check))
   return Mirrors.of({
     services,
     open: (document, purpose) =>

@@ -8,6 +8,7 @@ import { type Settings } from "#core/config/settings.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -46,6 +47,7 @@ export const layer = (options: RewriterOptions) =>
   Layer.effectDiscard(inBackground(start(options))).pipe(Layer.provide(IndexPages.layer))
 
 const start = Effect.fnUntraced(function* (options: RewriterOptions) {
+  if (!isProduction((yield* PeerDirectory).self)) return
   const { regions = [], buckets, bucketSets, settings } = options
   const log = yield* CommitLog
   const counters: RewriteCounters = {

@@ -5,7 +5,7 @@
  */
 import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { profileOf, type Role, ROLES } from "#core/model/agent-profile.ts"
+import { isProduction, profileOf, type Role, ROLES } from "#core/model/agent-profile.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
@@ -19,11 +19,13 @@ type Finding = Role | "waiting"
 
 /** Runs until the scope closes. */
 export const watchRoles = Effect.fnUntraced(function* (regions: ReadonlyArray<NamedRegion>) {
-  const { self, members } = yield* PeerDirectory
+  const { self, allMembers } = yield* PeerDirectory
   const { state } = yield* CommitLog
   const find = (): ReadonlySet<Finding> => {
     const status = rolesStatusOf({
-      members: members().map((agent) => ({ region: agent.region, roles: profileOf(agent)?.roles })),
+      members: allMembers()
+        .filter(isProduction)
+        .map((agent) => ({ region: agent.region, roles: profileOf(agent)?.roles })),
       regions,
       sequencerRegion: state.holder?.region,
       hasMirrors: mirrorsOf(state).length > 0

@@ -75,7 +75,7 @@ export const frameOf = (api: Api, version: number, body: unknown): Buffer => {
 /** CreateTopics, DeleteTopics, CreatePartitions. */
 const RARE_KEYS: ReadonlySet<number> = new Set([19, 20, 37])
 
-const bodiesOf = (api: Api, version: number, agent: FuzzAgent): ReadonlyArray<unknown> =>
+export const bodiesOf = (api: Api, version: number, agent: FuzzAgent): ReadonlyArray<unknown> =>
   requestsOf(api.key, version, agent).map((body) => onlyKnown(api.request.fields, version, body))
 
 /** A field that the version lacks must not be set. */

@@ -16,6 +16,7 @@ import { parseSettings, type Settings } from "#core/config/settings.ts"
 import { layer as followedLogLayer } from "#core/log/tail/followed-log.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type Role, ROLES } from "#core/model/agent-profile.ts"
 import { assert } from "#core/model/assert.ts"
 import { layer as peeredLogLayer } from "#core/peer/peered-log.ts"
@@ -199,10 +200,12 @@ export const startAgent = Effect.fnUntraced(function* (options: {
   readonly tlsIdentity?: ServerTls["identity"]
   /** The default is all roles. */
   readonly roles?: ReadonlyArray<Role>
+  /** The default is a production agent. */
+  readonly agentGroup?: AgentGroup
   /** To other agents. */
   readonly connector?: Layer.Layer<Connector>
 }) {
-  const { name, region, settings } = options
+  const { name, region, settings, agentGroup } = options
   const port = options.port ?? (yield* Effect.promise(freePort))
   const peerPort = options.peerPort ?? (yield* Effect.promise(freePort))
   const place = { region, zone: `${region}a` }
@@ -229,7 +232,11 @@ export const startAgent = Effect.fnUntraced(function* (options: {
   const members = membershipLayer({
     agent: { name, ...place, ...row, peerHost: "127.0.0.1", peerPort },
     addresses,
-    profile: { roles: options.roles ?? ROLES, memoryBytes: settings.memoryBytes },
+    profile: {
+      roles: options.roles ?? (agentGroup === undefined ? ROLES : ["serve"]),
+      memoryBytes: settings.memoryBytes,
+      agentGroup
+    },
     ttlMs: settings.membershipTtlMs
   })
   const healing = { ...HEALING, buckets: options.stores, bucketSets, ...place, getTimeoutMs: settings.getTimeoutMs }
@@ -246,7 +253,8 @@ export const startAgent = Effect.fnUntraced(function* (options: {
         tlsIdentity: options.tlsIdentity ?? (() => IDENTITY),
         verifyToken: (yield* watchBearerTokens(settings))?.verify,
         settings,
-        checkPlacement: placementCheckOf({ regions, buckets: options.stores }, bucketSets)
+        checkPlacement: placementCheckOf({ regions, buckets: options.stores }, bucketSets),
+        agentGroup
       })
     ),
     Layer.merge(options.isRepairing === true ? Repair.layer({ ...healing, ...repairBudgetOf(settings) }) : NO_REPAIR),
@@ -284,7 +292,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
     metrics: Context.get(context, Metrics),
     connectionCount: Context.get(context, Agent).connectionCount,
     neighbourCount: () => Context.get(context, ClusterView).leaders("local").length,
-    memberCount: () => Context.get(context, PeerDirectory).members().length
+    memberCount: () => Context.get(context, PeerDirectory).allMembers().length
   }
   return agent
 })

@@ -15,6 +15,7 @@ import {
   repeated,
   settingFlags,
   text,
+  toggle,
   untilStopped
 } from "../shared/common-flags.ts"
 
@@ -60,6 +61,14 @@ export const agent = command(
     roles: optional(
       text("roles").pipe(Flag.withMetavar("ROLE,...")),
       "Work that this agent does: any of serve, sequence, background, mirror (default: MERIDIAN_ROLES, or else all)"
+    ),
+    group: optional(
+      text("group").pipe(Flag.withMetavar("NAME")),
+      "Agent group, whose agents serve only the clients that connect to them (default: MERIDIAN_GROUP, or else none)"
+    ),
+    readOnly: toggle(
+      "read-only",
+      "With --group, refuse all changes except those of consumer groups (default: MERIDIAN_READ_ONLY, or else false)"
     ),
     host: defaulted(text("host"), "0.0.0.0", "Address to listen on for Kafka clients (default 0.0.0.0)"),
     port: defaulted(port("port"), 9092, "Port for Kafka clients (default 9092)"),

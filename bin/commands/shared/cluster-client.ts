@@ -97,7 +97,9 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
     firstSuccess(attempts, programLimits.commandNextAgentMs),
     () => failed(hasResponse ? failuresText(failures) : noResponseText(request.addresses, failures))
   )
-  if (errorCode === errorCodes.INVALID_REQUEST) return yield* invalid(errorMessage ?? "the agent refused the command")
+  if (errorCode === errorCodes.INVALID_REQUEST || errorCode === errorCodes.POLICY_VIOLATION) {
+    return yield* invalid(errorMessage ?? "the agent refused the command")
+  }
   if (errorCode === errorCodes.CLUSTER_AUTHORIZATION_FAILED) {
     return yield* invalid(`${errorMessage ?? "not authorized"} (--command-config sets the user)`)
   }
@@ -139,6 +141,7 @@ const failuresText = (failures: ReadonlyArray<AgentFailure>): string =>
 const FINAL: ReadonlySet<number> = new Set([
   errorCodes.NONE,
   errorCodes.INVALID_REQUEST,
+  errorCodes.POLICY_VIOLATION,
   errorCodes.CLUSTER_AUTHORIZATION_FAILED
 ])
 

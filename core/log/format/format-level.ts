@@ -34,6 +34,9 @@ export const LEVEL_OF_LARGE_PLANS = 5
 /** From this level on, the limits on the size of the log state follow the agents' memory. */
 export const LEVEL_OF_LARGE_STATE = 5
 
+/** From this level on, all agents keep the agents of an agent group apart from the production agents. */
+export const LEVEL_OF_AGENT_GROUPS = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,

@@ -4,6 +4,7 @@
  * Cross-region traffic costs money, so rows are sent to each other region once, to one agent that relays them. In the
  * sequencer's own region, rows go directly to each agent, because a commit waits until its agent has applied the row.
  * If that region has many agents, they are divided into groups with one relay each, which spares the sequencer's thread.
+ * Only production agents relay. If none is available, each agent of an agent group gets the rows directly.
  *
  * An update costs both agents more CPU time than the entry in it. Above `logLimits.remoteUpdatesPerSecond`, the rows for
  * another region are therefore combined in fewer updates. They are sent at once if an agent in that region is waiting
@@ -15,6 +16,7 @@
  * another agent in its region or group becomes the relay.
  */
 import { type Clock, Effect } from "effect"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
@@ -97,10 +99,20 @@ export class Broadcaster {
       const outbox = this.outboxes.get(session)
       return outbox === undefined || (outbox.pausedUntilMs <= nowMs && outbox.inFlight < logLimits.updatesInFlight)
     }
-    const first = group.find(isHealthy) ?? group[0]!
-    const others = group.filter((member) => member !== first).map(({ nodeId }) => nodeId)
-    const outbox = this.enqueue(first, update, others)
-    const mayWait = first.region !== this.peers.self.region && !update.rows.some(({ isKept }) => isKept)
+    const relays = group.filter(isProduction)
+    const relay = relays.find(isHealthy) ?? relays[0]
+    if (relay === undefined) {
+      for (const member of group) this.send(member, update, [])
+      return
+    }
+    const others = group.filter((member) => member !== relay).map(({ nodeId }) => nodeId)
+    this.send(relay, update, others)
+  }
+
+  private send(member: LogMember, update: Update, relayTo: ReadonlyArray<number>): void {
+    const nowMs = monotonicMsOf(this.clock)
+    const outbox = this.enqueue(member, update, relayTo)
+    const mayWait = member.region !== this.peers.self.region && !update.rows.some(({ isKept }) => isKept)
     const waitMs = mayWait ? outbox.rate.waitMs(1, nowMs) : 0
     if (waitMs === 0) this.flush(outbox)
     else this.scheduleFlush(outbox, waitMs)

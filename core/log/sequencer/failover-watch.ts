@@ -22,7 +22,7 @@ import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { LostEpochs } from "./lost-epochs.ts"
 import { QuietMoment } from "./quiet-moment.ts"
-import { agentRankOf, maySequenceIn } from "./region-preference.ts"
+import { agentRankOf, maySequence } from "./region-preference.ts"
 import { type Sequencer } from "./sequencer.ts"
 import { type Submitter } from "./submitter.ts"
 import {
@@ -160,7 +160,7 @@ const watch = Effect.fnUntraced(function* (state: State) {
       suspicion = undefined
       const successor = successorOf(state, presence, nowMs)
       if (successor !== undefined) yield* handOver(state, successor)
-    } else if (peers.isFenced() || !maySequenceIn(peers, peers.self.region)) state.watchingSinceMs = nowMs
+    } else if (peers.isFenced() || !maySequence(peers, peers.self)) state.watchingSinceMs = nowMs
     else if (!sequencer.isHolder) {
       const observation = observe(state)
       suspicion = suspect(suspicion, observation, yield* Random.next)

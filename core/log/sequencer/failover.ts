@@ -13,7 +13,7 @@ import { type EpochHolder } from "#core/log/format/effect.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
 import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
 import { type LostEpochs } from "./lost-epochs.ts"
-import { agentRankOf, lastRankOf, maySequenceIn, rankOf, type RegionPreference } from "./region-preference.ts"
+import { agentRankOf, lastRankOf, maySequence, rankOf, type RegionPreference } from "./region-preference.ts"
 
 /** What an agent observes about the sequencer. */
 export interface Observation {
@@ -115,6 +115,7 @@ export const preferredSuccessor = (
   const hasRoles = areRolesInEffect(members)
   const rank = (member: LogMember): number => agentRankOf(preference, member, hasRoles)
   const [successor] = members
+    .filter((member) => maySequence(preference, member))
     .filter((member) => {
       const sinceMs = Math.max(presence.get(member.session) ?? nowMs, epochSinceMs)
       return rank(member) < rank(self) && nowMs - sinceMs >= lost.homeAfterMs(member.session) && isResponsive(member)
@@ -141,7 +142,7 @@ export const successorOnLeaving = ({
     2 * agentRankOf(preference, member, hasRoles) +
     (member.region === self.region ? 0 : 1)
   const [successor] = members
-    .filter(({ session, region }) => session !== self.session && maySequenceIn(preference, region))
+    .filter((member) => member.session !== self.session && maySequence(preference, member))
     .toSorted((left, right) => rank(left) - rank(right))
   return successor === undefined ? undefined : holderOf(successor)
 }

@@ -6,7 +6,7 @@
  * Within a region, agents with the role `sequence` come first. The region outranks the role, because every commit waits
  * for a round trip between the sequencer and the database.
  */
-import { hasRole } from "#core/model/agent-profile.ts"
+import { hasRole, isProduction } from "#core/model/agent-profile.ts"
 import { type PlacedAgent } from "#core/model/near-database.ts"
 
 export interface RegionPreference {
@@ -17,8 +17,9 @@ export interface RegionPreference {
   readonly bucketsOnlyRegions?: ReadonlyArray<string> | undefined
 }
 
-export const maySequenceIn = ({ bucketsOnlyRegions = [] }: RegionPreference, region: string): boolean =>
-  !bucketsOnlyRegions.includes(region)
+/** An agent of an agent group never becomes the sequencer, not even if no production agent is running. */
+export const maySequence = ({ bucketsOnlyRegions = [] }: RegionPreference, agent: PlacedAgent): boolean =>
+  isProduction(agent) && !bucketsOnlyRegions.includes(agent.region)
 
 /** Ranks an agent by its region and then, if roles are in effect, by its role. A lower rank is better. */
 export const agentRankOf = (preference: RegionPreference, agent: PlacedAgent, hasRoles: boolean): number =>

@@ -1,6 +1,6 @@
 /**
  * Derives the limits on in-memory runs from the members' memory [pure]. All agents hold the same runs, so the smallest
- * member decides. More runs in memory mean larger windows, and therefore fewer rows in the database, because each
+ * production agent decides. More runs in memory mean larger windows, and therefore fewer rows in the database, because each
  * window has a page for every partition that received records.
  *
  *     memory of the smallest member   flush at    hold back producers above

@@ -25,6 +25,9 @@ export const AGENT_EVENTS = {
   "agent.name_in_use": info(
     "another process is registered under this agent's name: waiting for its registration to expire"
   ),
+  "agent.smaller_than_production": warning(
+    "this agent has less memory than the smallest production agent, so the log state may outgrow it"
+  ),
   "agent.name_taken_over": error("another process has registered under this agent's name: this agent stops"),
   "agent.registration_failed": warning("could not register the agent in the metadata database; retrying"),
   "agent.deregistration_failed": warning(

@@ -36,6 +36,7 @@ export const CLIENT_EVENTS = {
   "transaction.commit_marker_refused": warning("refused a commit marker: only its producer can commit a transaction"),
   "transaction.timed_out": warning("aborted a transaction that exceeded its producer's transaction.timeout.ms"),
   "transaction.ids_expired": info("removed transactional ids that were idle for transactional.id.expiration.ms"),
+  "request.refused_as_read_only": warning("refused a request that changes data, because this agent group is read-only"),
   "fetch.internal_topic_refused": warning(
     "refused a fetch from an internal topic: Meridian stores no records in internal topics"
   ),

@@ -54,8 +54,8 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/model/agent-profile.ts",
-        find: 'having : preferring(candidates, (agent) => hasRole(agent, "serve"))',
-        replace: 'having : role === "serve" ? candidates : []'
+        find: 'having : preferring(eligible, (agent) => hasRole(agent, "serve"))',
+        replace: 'having : role === "serve" ? eligible : []'
       }
     ],
     scenario: "pools",

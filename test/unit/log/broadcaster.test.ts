@@ -6,6 +6,7 @@ import { TestClock } from "effect/testing"
 import { logLimits } from "#core/log/limits.ts"
 import { Broadcaster } from "#core/log/sequencer/broadcaster.ts"
 import { type LogMember, LogPeerError, type LogPeers, type LogUpdate } from "#core/log/log-peers.ts"
+import { groupMemberOf } from "../../profiles.ts"
 import { idOf, rowAfter, stateWithTopic } from "./log-builders.ts"
 
 const memberOf = (nodeId: number): LogMember => ({
@@ -152,6 +153,23 @@ describe("the sequencer's broadcaster at a high rate of entries", () => {
       broadcast()
       broadcaster.heartbeat({ epoch: 1, tailSeq: 1 })
       assert.deepEqual(sent, ["home 1", "home 0", "east 1", "west 1"])
+    })
+  )
+})
+
+describe("the sequencer's broadcaster in a cluster with an agent group", () => {
+  it.effect("relays only through production agents, and otherwise sends to each agent directly", () =>
+    Effect.gen(function* () {
+      const far = [groupMemberOf(1, "east"), { ...memberOf(2), region: "east" }]
+      const members = [memberOf(0), ...far, groupMemberOf(3, "north"), groupMemberOf(4, "north")]
+      const sent: Array<ReadonlyArray<number>> = []
+      const sendUpdate: LogPeers["Service"]["sendUpdate"] = ({ nodeId }, { relayTo }) =>
+        Effect.sync(() => void sent.push([nodeId, ...relayTo]))
+      const peers = { self: members[0], members: () => members, sendUpdate } as LogPeers["Service"]
+      const broadcaster = new Broadcaster({ peers, clock: yield* Clock.Clock, run: (effect) => Effect.runSync(effect) })
+      const row = rowAfter(stateWithTopic(), [])
+      broadcaster.broadcast({ epoch: 1, tailSeq: row.seq, rows: [row] })
+      assert.deepEqual(sent, [[2, 1], [3], [4]])
     })
   )
 })

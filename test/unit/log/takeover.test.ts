@@ -103,6 +103,16 @@ describe("a cluster with a pool of sequencers", () => {
     })
   )
 
+  it.effect("has no sequencer while only an agent group has agents", () =>
+    Effect.gen(function* () {
+      yield* setClock
+      const profile = { ...profileWith("serve"), agentGroup: { name: "analytics", isReadOnly: false } }
+      const agent = yield* agentOf(yield* makeWorld, { profile })
+      yield* TestClock.adjust(3_000)
+      assert.isFalse(agent.view.isActing())
+    })
+  )
+
   it.effect("has no sequencer while only a region with buckets only has agents", () =>
     Effect.gen(function* () {
       yield* setClock

@@ -96,6 +96,7 @@ export const startBlockAgent = Effect.fnUntraced(function* (options: BlockAgentO
     PeerDirectory.of({
       self,
       members: () => agent.members,
+      allMembers: () => agent.members,
       askedAtMs: () => 0,
       memberUntilMs: () => Infinity,
       isFenced: () => false

@@ -14,7 +14,7 @@ import { make, Membership } from "#regions/membership.ts"
 export const TTL_MS = 3_000
 
 let lastSession = 0
-const entropy = Entropy.of({ uuid: () => (++lastSession).toString(16).padStart(32, "0") })
+const entropy = Entropy.of({ uuid: () => (++lastSession).toString(16).padStart(12, "0").padEnd(32, "0") })
 
 /** Agents that can be asked, by their session. */
 const directories = new Map()
@@ -58,7 +58,7 @@ export const listenerOf = (region) => `for ${region}`
 /** The answer has its services, and what stops it. `guests`: regions whose clients it serves too. */
 export const startAgent = Effect.fnUntraced(function* (
   store,
-  { name, region = "r1", host = `${name}.test`, guests = [], regions = ["r1", "r2", "r3"], roles = ROLES }
+  { name, region = "r1", host = `${name}.test`, guests = [], regions = ["r1", "r2", "r3"], roles = ROLES, agentGroup }
 ) {
   const scope = yield* Scope.make()
   yield* Effect.addFinalizer((exit) => Scope.close(scope, exit))
@@ -66,7 +66,7 @@ export const startAgent = Effect.fnUntraced(function* (
   const context = yield* make({
     agent,
     addresses: guests.map((clientsOf, index) => ({ clientsOf, protocol: "PLAINTEXT", host, port: 9093 + index })),
-    profile: { roles, memoryBytes: 2 ** 30 },
+    profile: { roles, memoryBytes: 2 ** 30, agentGroup },
     ttlMs: TTL_MS
   }).pipe(Effect.provideService(MetadataStore, store), Effect.provideService(Entropy, entropy), Scope.provide(scope))
   const directory = Context.get(context, PeerDirectory)

@@ -99,6 +99,7 @@ export const agentIn = (region: string, nodeId = 1): AgentRecord => ({
 export const peersOf = (self: AgentRecord, members: ReadonlyArray<AgentRecord> = [self]): PeerDirectory["Service"] => ({
   self,
   members: () => members,
+  allMembers: () => members,
   askedAtMs: () => 0,
   memberUntilMs: () => Infinity,
   isFenced: () => false

@@ -19,7 +19,7 @@ const startWatch = Effect.gen(function* () {
   const { metrics, observed } = observedMetrics()
   let others = []
   yield* watchRoles([{ name: "east" }, { name: "west" }]).pipe(
-    Effect.provideService(PeerDirectory, { self: SELF, members: () => [SELF, ...others] }),
+    Effect.provideService(PeerDirectory, { self: SELF, allMembers: () => [SELF, ...others] }),
     Effect.provideService(CommitLog, { state: { holder: SELF, configured: () => [] } }),
     Effect.provideService(Metrics, metrics),
     Effect.provide(logs.layer)

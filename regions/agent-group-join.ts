@@ -1,0 +1,41 @@
+/** The checks that an agent of an agent group makes when it joins the cluster. */
+import { Effect, Layer, Schema } from "effect"
+import { waitForFormatLevel } from "#core/agent/format-level-wait.ts"
+import { LEVEL_OF_AGENT_GROUPS } from "#core/log/format/format-level.ts"
+import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { memoryOf, smallestMemoryOf } from "#core/model/agent-profile.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+
+export class AgentGroupTooEarly extends Schema.TaggedError<AgentGroupTooEarly>()("AgentGroupTooEarly", {
+  formatLevel: Schema.Number
+}) {
+  override get message(): string {
+    return (
+      `--group needs format level ${LEVEL_OF_AGENT_GROUPS}, but the commit log is at level ${this.formatLevel}, at which ` +
+      "older agents could send production clients to this agent: start or upgrade all production agents, and then " +
+      "wait for format.upgrade.delay.ms or lower that setting"
+    )
+  }
+}
+
+/** Wraps the layer that makes the agent a member. */
+export const checked = <A, E, R>(membership: Layer.Layer<A | PeerDirectory, E, R>) =>
+  Layer.effectDiscard(warnIfSmaller).pipe(
+    Layer.provideMerge(membership),
+    Layer.provide(Layer.effectDiscard(requireFormatLevel))
+  )
+
+/** Fails if agents that know no agent groups may still be members. It waits briefly, because the cluster may be new. */
+const requireFormatLevel = Effect.gen(function* () {
+  const { state } = (yield* FollowedLog).tail
+  if (yield* waitForFormatLevel(state, LEVEL_OF_AGENT_GROUPS)) return
+  return yield* new AgentGroupTooEarly({ formatLevel: state.formatLevel })
+})
+
+/** The limits on the log state follow only the production agents, so the state may outgrow a smaller agent. */
+const warnIfSmaller = Effect.gen(function* () {
+  const { self, allMembers } = yield* PeerDirectory
+  const [memoryBytes, productionBytes] = [memoryOf(self), smallestMemoryOf(allMembers())]
+  if (memoryBytes < productionBytes) yield* logEvent("agent.smaller_than_production", { memoryBytes, productionBytes })
+})
