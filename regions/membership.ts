@@ -335,8 +335,8 @@ const refreshAsked = (
         .filter(isInOwnGroup)
         .filter(({ nodeId }) => !agents.some((agent) => agent.nodeId === nodeId))
       if (!isEqualList(state.pinnedOnly, pinnedOnly)) state.pinnedOnly = pinnedOnly
-      const members = state.agents.filter(isInOwnGroup)
-      if (!isEqualList(state.members, members)) state.members = members
+      const ownGroup = state.agents.filter(isInOwnGroup)
+      if (!isEqualList(state.members, ownGroup)) state.members = ownGroup
       if (state.metBy.size > regionLimits.metMax) {
         state.metBy = new Set(agents.flatMap(({ session }) => (state.metBy.has(session) ? [session] : [])))
       }
