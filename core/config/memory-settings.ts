@@ -29,7 +29,8 @@ export const REPAIR_SETTINGS = {
     max: 16 * GiB,
     doc:
       "The memory for PUTs that are still running after their segment has reached its quorum. Above it, the agent " +
-      "cancels the oldest of these PUTs, and repair writes that copy later."
+      "cancels the oldest of these PUTs, and repair writes that copy later. The same amount is allowed for segments of " +
+      "`async` topics that have not reached their quorum. Above that, the writes of these topics wait for a quorum."
   }),
   repairBytesPerSecond: integer({
     name: "repair.bytes.per.second",

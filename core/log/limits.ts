@@ -362,6 +362,15 @@ export const logLimits = {
    */
   unpackedBytesMax: 16 * MiB,
   /**
+   * While this many segments are at risk, async writes wait for a quorum. Writes that had started by then can exceed the
+   * limit by the segments that agents have in flight.
+   */
+  segmentsAtRiskMax: 10_000,
+  /** How long a `confirm-copies` command waits for other commands, before it gets an entry of its own. */
+  confirmationWaitMs: 1_000,
+  /** The segment ids and offset ranges of all abandonments together. Each takes about 100 bytes of memory. */
+  abandonedItemsMax: 500_000,
+  /**
    * The minimum time between two packs. It bounds both the cost of their PUTs and the markers that exist only in the
    * database.
    */

@@ -20,9 +20,21 @@ export interface SegmentAddress {
   readonly bucketSet: string
 }
 
+export interface WriteOptions {
+  /** If true, the write may return before its quorum, as soon as the writer's region has the segment. */
+  readonly isAsync?: boolean
+}
+
 export interface SegmentWritten {
-  /** The names of the buckets that had acknowledged the whole segment when the quorum was reached. */
+  /** The names of the buckets that had acknowledged the whole segment when the write returned. */
   readonly ackedBuckets: ReadonlyArray<string>
+  /** Present only if an async write has returned without a quorum. */
+  readonly atRisk?: {
+    /** The region that has the segment. */
+    readonly region: string
+    /** Waits for the other copies, for a limited time, and returns whether they have formed a quorum. */
+    readonly reachesQuorum: Effect.Effect<boolean>
+  }
 }
 
 /**
@@ -63,7 +75,11 @@ export class SegmentStore extends Context.Service<
      * The chunks must never be modified. If they are leased (core/model/buffer-pool.ts), the caller holds its reference
      * until the effect has completed, and each PUT holds its own.
      */
-    readonly write: (address: SegmentAddress, chunks: ObjectBody) => Effect.Effect<SegmentWritten, QuorumNotReached>
+    readonly write: (
+      address: SegmentAddress,
+      chunks: ObjectBody,
+      options?: WriteOptions
+    ) => Effect.Effect<SegmentWritten, QuorumNotReached>
     /**
      * Reads a byte range that passes `isValid`, trying the nearest bucket first. If a bucket lacks the object, fails,
      * or returns corrupt bytes, the problem is reported and the next bucket is tried. The caller must release the

@@ -7,8 +7,8 @@
  *   If the interval is 0, a segment waits only for the requests that are about to arrive (group-flush.ts).
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
- * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment that was not written to a quorum of
- *   buckets is never committed, and its id is never reused.
+ * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment whose write has failed is never
+ *   committed, and its id is never reused. Only the async lane commits a segment before its quorum.
  */
 import { Clock, Deferred, Effect, Fiber, Latch, type Scope } from "effect"
 import { bufferPool } from "#core/model/buffer-pool.ts"
@@ -31,6 +31,7 @@ import {
   type Waiting
 } from "./lanes.ts"
 import { produceLimits } from "./limits.ts"
+import { CopyConfirmations, mayCommitAtRisk } from "./copy-confirmations.ts"
 import { GroupFlush } from "./group-flush.ts"
 import { PutBudget } from "./put-budget.ts"
 import { type SealedSegment, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
@@ -141,6 +142,7 @@ interface LaneState extends LaneServices {
   /** The start times of the writes that are waiting for the buckets, oldest first. */
   readonly writing: Map<OpenSegment, number>
   hasLastWriteFailed: boolean
+  readonly confirmations: CopyConfirmations
 }
 
 export const makeSegmentLane = (services: LaneServices, options: PlacedOptions): SegmentLane => {
@@ -161,12 +163,13 @@ export const makeSegmentLane = (services: LaneServices, options: PlacedOptions):
     current: open(),
     lastSubmitted,
     writing: new Map(),
-    hasLastWriteFailed: false
+    hasLastWriteFailed: false,
+    confirmations: new CopyConfirmations(services)
   }
   const releaseAll = Effect.sync(() => segmentsOf(state).forEach(releaseBuffers))
   return {
     append: (batches, onResolved) => append(state, batches, onResolved),
-    run: Effect.ensuring(flushForever(state), releaseAll),
+    run: Effect.ensuring(Effect.raceFirst(flushForever(state), state.confirmations.run), releaseAll),
     inFlight: () => state.inFlight
   }
 }
@@ -370,11 +373,13 @@ const writeAndCommit = Effect.fnUntraced(function* (
 ) {
   const { counters, record } = state.metrics
   const startedMs = yield* monotonicMs
+  const isAsync = state.options.placement.kind === "async" && mayCommitAtRisk(state.log.state)
   state.writing.set(segment, startedMs)
-  const write = yield* Effect.exit(state.store.write(unacked, sealed.chunks))
+  const write = yield* Effect.exit(state.store.write(unacked, sealed.chunks, { isAsync }))
   state.writing.delete(segment)
   state.hasLastWriteFailed = write._tag === "Failure"
-  const { ackedBuckets } = yield* write
+  const { ackedBuckets, atRisk } = yield* write
+  const confirm = atRisk === undefined ? Effect.void : yield* state.confirmations.watch(unacked.segmentId, atRisk)
   state.written.keep({ ...unacked, ackedBuckets }, sealed)
   releaseBuffers(segment)
   const writtenMs = yield* monotonicMs
@@ -382,15 +387,16 @@ const writeAndCommit = Effect.fnUntraced(function* (
   if (segment.failure !== undefined) return yield* segment.failure
   // `submit` starts synchronously and the log preserves call order, so the next segment may be submitted without
   // waiting for this segment's result.
-  const command: CommitSegment = { ...unacked, ackedBuckets }
+  const command: CommitSegment = { ...unacked, ackedBuckets, ...(atRisk && { atRiskIn: atRisk.region }) }
   const commit = state.tracing.span({ name: "commit" }, state.log.submit(command))
   const submit = yield* Effect.forkChild(commit, { startImmediately: true })
   yield* Deferred.succeed(submitted, undefined)
   const result = yield* Fiber.join(submit)
+  yield* confirm
   const committedMs = yield* monotonicMs
   counters.segmentsWritten++
   record.segmentBytes(sealed.segmentBytes)
-  record.quorumWriteMs(writtenMs - startedMs)
+  if (atRisk === undefined) record.quorumWriteMs(writtenMs - startedMs)
   record.commitMs(committedMs - writtenMs)
   record.flushMs(committedMs - startedMs)
   return result

@@ -81,6 +81,13 @@ const TABLE = {
     effect: "Producers wait",
     fix: MORE_MEMORY
   },
+  segments_at_risk: {
+    scope: "cluster",
+    title: "the segments of async topics that have no quorum",
+    value: count(logLimits.segmentsAtRiskMax),
+    effect: "Writes to `async` topics wait for a quorum",
+    fix: "bring back the buckets that are down. If a region is lost for good, run meridian region abandon"
+  },
   late_copies: {
     scope: "agent",
     title: "the memory for PUTs to slower buckets",

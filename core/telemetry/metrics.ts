@@ -38,6 +38,7 @@ import { FETCH_SESSION_METRICS } from "./fetch-session-metrics.ts"
 import { LOGIN_METRICS } from "./login-metrics.ts"
 import { MIRROR_METRICS } from "./mirror-metrics.ts"
 import { REPAIR_METRICS } from "./repair-metrics.ts"
+import { COPY_LAG, RISK_OBSERVED } from "./risk-metrics.ts"
 import { REWRITE_METRICS } from "./rewrite-metrics.ts"
 import { MOVE_METRICS } from "./tiering-metrics.ts"
 import { Series } from "./series.ts"
@@ -146,6 +147,7 @@ export const OBSERVED = {
     "kind"
   ),
   ...REPAIR_METRICS,
+  ...RISK_OBSERVED,
   ...LISTENER_METRICS,
   ...FETCH_SESSION_METRICS,
   ...PRINCIPAL_METRICS,
@@ -332,6 +334,7 @@ export const HISTOGRAMS = {
     "Time until a quorum of buckets has acknowledged a segment.",
     LATENCY_MS
   ),
+  copyLagMs: COPY_LAG,
   commitMs: histogram(
     "meridian_commit_ms",
     "ms",

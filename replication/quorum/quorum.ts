@@ -97,7 +97,8 @@ export const make = Effect.fnUntraced(function* (
   const counters = new QuorumCounters(states)
   const reportMissing = yield* makeMissingCopies(counters)
   const putsPerBucket = Math.max(limits.putsInFlightPerBucket, 2 * segmentsInFlight)
-  const write = makeWriter({ sets, counters, reportMissing, putTimeoutMs, putsPerBucket, lateCopyBytes, scope })
+  const limitsOfWrites = { putTimeoutMs, putsPerBucket, lateCopyBytes }
+  const write = makeWriter({ sets, counters, reportMissing, region: options.region, scope, ...limitsOfWrites })
   yield* trackLimit("late_copies", () => counters.lateBytes / lateCopyBytes)
   const read = makeReader({
     states,
@@ -151,7 +152,7 @@ export const make = Effect.fnUntraced(function* (
 })
 
 const traced = ({ write, read }: SegmentStore["Service"], { span }: Tracing): SegmentStore["Service"] => ({
-  write: (address, chunks) => span({ name: "write quorum" }, write(address, chunks)),
+  write: (address, chunks, options) => span({ name: "write quorum" }, write(address, chunks, options)),
   read: (address, range, isValid) => {
     const attributes = () => ({ "meridian.segment": address.segmentId, "meridian.bytes": range.length })
     return span({ name: "read segment", attributes }, read(address, range, isValid))

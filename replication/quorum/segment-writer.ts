@@ -21,9 +21,15 @@
  * write are interrupted at once. Otherwise their bytes would block writes for up to a minute after the bucket has
  * recovered.
  *
+ * An async write is the same write, but may return early, once the writer's region has the segment. It then reports the
+ * segment as at risk, and continues in the background. Until the quorum is reached, its PUTs are the segment's only
+ * redundancy, so they are never evicted. If too many such writes are unfinished, the next one does not return early.
+ * An async write that misses its quorum reports no missing copies, because its segment may never be committed. Repair
+ * finds the committed ones in the log state (replication/repair/at-risk-repair.ts).
+ *
  * If the caller is interrupted, its copies continue. The segment then becomes an orphan, like any uncommitted segment.
  */
-import { Cause, Clock, Effect, Exit, type Fiber, Latch, Option, type Scope } from "effect"
+import { Cause, Clock, Effect, Exit, Fiber, Latch, Option, type Scope } from "effect"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
@@ -33,7 +39,8 @@ import {
   QuorumNotReached,
   type SegmentAddress,
   type SegmentStore,
-  type SegmentWritten
+  type SegmentWritten,
+  type WriteOptions
 } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -48,6 +55,7 @@ interface WriterOptions {
   readonly sets: { readonly get: (name: string) => BucketSet | undefined }
   readonly counters: QuorumCounters
   readonly reportMissing: ReportMissing
+  readonly region: string
   readonly putTimeoutMs: number
   /** The limits on the unfinished PUTs to one bucket, and on the bytes of all late copies. */
   readonly putsPerBucket: number
@@ -57,13 +65,15 @@ interface WriterOptions {
 }
 
 export const makeWriter = (options: WriterOptions): SegmentStore["Service"]["write"] => {
-  const writer: Writer = { ...options, late: new Set() }
-  return (address, chunks) => write(writer, address, chunks)
+  const writer: Writer = { ...options, late: new Set(), early: new Set() }
+  return (address, chunks, writeOptions = {}) => write(writer, address, chunks, writeOptions)
 }
 
 interface Writer extends WriterOptions {
   /** The copies that are still running after their write has returned, oldest first. */
   readonly late: Set<Copy>
+  /** The async writes that have returned, and that are still waiting for their quorum. */
+  readonly early: Set<Write>
 }
 
 interface Copy {
@@ -91,6 +101,8 @@ interface Write {
   result: Exit.Exit<SegmentWritten, QuorumNotReached> | undefined
   /** Opens when the result is known, or when there are more copies to start. */
   readonly changed: Latch.Latch
+  /** Present for an async write. It opens when the writer's region has the segment. */
+  readonly inRegion: Latch.Latch | undefined
   deadline: Fiber.Fiber<void> | undefined
   isOverdue: boolean
 }
@@ -98,7 +110,8 @@ interface Write {
 const write = Effect.fnUntraced(function* (
   writer: Writer,
   address: SegmentAddress,
-  chunks: ObjectBody
+  chunks: ObjectBody,
+  options: WriteOptions
 ): Effect.fn.Return<SegmentWritten, QuorumNotReached> {
   const { counters } = writer
   counters.writesStarted++
@@ -119,11 +132,17 @@ const write = Effect.fnUntraced(function* (
     phase: "open",
     result: undefined,
     changed: Latch.makeUnsafe(false),
+    inRegion: options.isAsync === true ? Latch.makeUnsafe(false) : undefined,
     deadline: undefined,
     isOverdue: false
   }
   planCopies(writer, work, set, monotonicMsOf(clock))
   failIfUnreachable(writer, work)
+  const quorum = awaitQuorum(writer, work, clock)
+  return yield* work.inRegion === undefined ? quorum : returnEarly(writer, work, work.inRegion, quorum)
+})
+
+const awaitQuorum = Effect.fnUntraced(function* (writer: Writer, work: Write, clock: Clock.Clock) {
   while (true) {
     // Starting is uninterruptible: starting half of the copies without a deadline would be worse than starting all or
     // none.
@@ -133,6 +152,45 @@ const write = Effect.fnUntraced(function* (
     work.changed.closeUnsafe()
   }
 })
+
+/** Runs `quorum` in the background, and returns as soon as the writer's region has the segment, if there is room. */
+const returnEarly = Effect.fnUntraced(function* (
+  writer: Writer,
+  work: Write,
+  inRegion: Latch.Latch,
+  quorum: Effect.Effect<SegmentWritten, QuorumNotReached>
+): Effect.fn.Return<SegmentWritten, QuorumNotReached> {
+  const start = Effect.suspend(() => {
+    // A reserve copy may start after the caller has released its reference.
+    const release = bufferPool.hold(work.chunks)
+    const onEnd = (): void => {
+      release()
+      writer.early.delete(work)
+    }
+    const fork = Effect.forkIn(quorum, writer.scope, { startImmediately: true })
+    return Effect.tap(fork, (fiber) => Effect.sync(() => fiber.addObserver(onEnd)))
+  })
+  const background = yield* Effect.uninterruptible(start)
+  const ended = Fiber.await(background)
+  yield* Effect.raceFirst(inRegion.await, ended)
+  if (work.phase === "open" && hasRoomForEarly(writer, work)) writer.early.add(work)
+  else yield* ended
+  if (work.phase === "acknowledged" || !inRegion.isOpen()) return yield* Fiber.join(background)
+  const atRisk = { region: writer.region, reachesQuorum: Effect.map(ended, Exit.isSuccess) }
+  return { ackedBuckets: namesOf(work, "acknowledged"), atRisk }
+})
+
+/** Writes that have returned early have their own allowance of PUTs and bytes, so they never displace other writes. */
+const hasRoomForEarly = ({ early, putsPerBucket, lateCopyBytes }: Writer, work: Write): boolean =>
+  early.size === 0 ||
+  (early.size < putsPerBucket &&
+    early.values().reduce((bytes, other) => bytes + other.byteLength, work.byteLength) <= lateCopyBytes)
+
+/** Returns whether the copies with these statuses cover a majority of the set's failure domains in the writer's region. */
+const coversRegion = ({ region }: Writer, work: Write, ...statuses: ReadonlyArray<Copy["status"]>): boolean => {
+  const copies = work.copies.filter(({ state }) => state.bucket.region === region)
+  return 2 * domainsOf({ copies }, ...statuses).size > new Set(copies.map(({ domain }) => domain)).size
+}
 
 /**
  * Plans one copy for each bucket. An overloaded bucket is always skipped. A suspended or slow bucket is skipped only
@@ -152,7 +210,7 @@ const planCopies = (writer: Writer, work: Write, set: BucketSet, nowMs: number):
 const SUSPENDED = "skipped: the bucket is suspended after earlier failures"
 
 const overloadReason = (writer: Writer, state: BucketState, byteLength: number): string | undefined => {
-  if (state.unfinishedPuts >= writer.putsPerBucket) {
+  if (state.unfinishedPuts >= writer.putsPerBucket + writer.early.size) {
     return `skipped: ${state.unfinishedPuts} PUTs are still unfinished`
   }
   const late = lateReason(writer, state, byteLength)
@@ -269,7 +327,11 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
     state.counters.putLateAcks++
     return
   }
-  if (domainsOf(work, "acknowledged").size < work.needed) return
+  if (domainsOf(work, "acknowledged").size < work.needed) {
+    if (work.inRegion === undefined) return
+    if (coversRegion(writer, work, "acknowledged")) work.inRegion.openUnsafe()
+    return failIfUnreachable(writer, work)
+  }
   work.phase = "acknowledged"
   writer.counters.writesAcknowledged++
   countSkips(work)
@@ -334,6 +396,9 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
     work.changed.openUnsafe()
     return
   }
+  // Even without a quorum, an async write can succeed in its own region, and each further copy makes it safer.
+  const mayReturnEarly = work.inRegion !== undefined && coversRegion(writer, work, "acknowledged", "running", "waiting")
+  if (mayReturnEarly && hasPendingCopies(work)) return
   work.phase = "failed"
   writer.counters.writesFailed++
   countSkips(work)
@@ -412,7 +477,7 @@ const hasPendingCopies = (work: Write): boolean =>
 const hasUnfinishedPuts = (work: Write): boolean =>
   work.copies.some(({ fiber }) => fiber !== undefined && fiber.pollUnsafe() === undefined)
 
-const domainsOf = (work: Write, ...statuses: ReadonlyArray<Copy["status"]>): Set<string> =>
+const domainsOf = (work: Pick<Write, "copies">, ...statuses: ReadonlyArray<Copy["status"]>): Set<string> =>
   new Set(work.copies.filter((copy) => statuses.includes(copy.status)).map((copy) => copy.domain))
 
 const namesOf = (work: Write, status: Copy["status"]): ReadonlyArray<string> =>

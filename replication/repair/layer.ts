@@ -5,6 +5,7 @@ import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { inBackground } from "#core/ports/workers.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
+import { startAtRiskRepair } from "./at-risk-repair.ts"
 import { checkOrphan } from "./orphans.ts"
 import { make, type RepairOptions, RepairStatus } from "./repairer.ts"
 
@@ -16,6 +17,7 @@ export const layer = (options: Omit<RepairOptions, "isOrphan" | "source" | "stay
       const { stayIn } = yield* MoveStatus
       const store = yield* MetadataStore
       const source = { store, shard: options.shard, residents: listResidentSegments(log.state), nowMs: log.nowMs }
+      yield* startAtRiskRepair(log, options)
       return yield* make({ ...options, stayIn, source, isOrphan: (address) => checkOrphan(log, source, address) })
     }).pipe(inBackground)
   )

@@ -17,7 +17,18 @@ export const repairLimits = {
   /** The maximum number of rows for which repair keeps a retry backoff in memory. */
   repairRowsPaused: 10_000,
   /** A bucket's repair backlog has ended when repair has seen no missing-copy row of that bucket for this time. */
-  repairQuietMs: 30_000
+  repairQuietMs: 30_000,
+  /** The pause between two checks of the segments at risk, and the longest pause for a segment or bucket that fails. */
+  atRiskCheckMs: 500,
+  atRiskPauseMaxMs: 5_000,
+  /**
+   * The time that a writer has to confirm its segment before the agents of other regions copy it. The agents of its own
+   * region wait longer, because their PUTs take the same path as those that have just failed.
+   */
+  atRiskDelayMs: 2_500,
+  atRiskOriginDelayMs: 10_000,
+  /** The number of segments at risk that are copied before their confirmation is submitted. */
+  atRiskPerConfirmation: 128
 } as const
 
 assert(

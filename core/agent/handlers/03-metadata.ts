@@ -23,7 +23,7 @@
  * clients with the same permissions share a cached response.
  */
 import { Effect, Semaphore } from "effect"
-import { atOnce } from "#core/log/checkpoint/checkpoint-body.ts"
+import { atOnce } from "#core/model/at-once.ts"
 import { inSlices } from "#core/log/tail/in-slices.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"

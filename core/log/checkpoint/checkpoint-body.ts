@@ -286,14 +286,6 @@ const writePartitionHead = (writer: EntryWriter, image: PartitionImage): void =>
   writer.varint(runs.runCount)
 }
 
-/** Runs the generator to completion, without pausing between its slices of work. */
-export const atOnce = <A>(slices: Generator<void, A>): A => {
-  for (;;) {
-    const slice = slices.next()
-    if (slice.done === true) return slice.value
-  }
-}
-
 /**
  * Decodes a body. Throws EntryError unless the bytes are exactly one valid body. To verify a body, pass "discard". Each
  * partition is then checked and dropped, so that the agent does not hold a second copy of its log state.

@@ -11,7 +11,8 @@
  */
 import { causeText } from "#core/model/cause-text.ts"
 import { CheckpointError, checkpointVersionOf, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
-import { atOnce, decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
+import { atOnce } from "#core/model/at-once.ts"
+import { decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
 import { restoreSections } from "./checkpoint-sections.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type ConfigResource, type Configs, SECURITY_TABLES } from "#core/log/format/command.ts"

@@ -28,6 +28,8 @@
  *     24      purge-topic            topic id, deleted at ms
  *     29      rewrite                step (rewrite-bytes.ts)
  *     31-36   the commands of transactions (transaction-bytes.ts)
+ *     43      commit-segment         the fields of number 1, and the region in which the segment is at risk
+ *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
  *
  *     run  topic number in order of first occurrence (the first occurrence is followed by the 16-byte id), partition,
  *          byte offset - end of the previous run (signed), byte length, crc u32,
@@ -64,6 +66,7 @@ import {
 import { type ByteSubject, EntryError, type EntryReader, EntryWriter, openSealed, seal } from "./entry-bytes.ts"
 import { type Field, list, number, oneOf, optionalText, record, text, uuid } from "./field.ts"
 import { stepField } from "./rewrite-bytes.ts"
+import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
 
 const VERSION = 1
@@ -89,8 +92,13 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "end-transaction": 33,
   "abort-transaction": 34,
   "write-abort-marker": 35,
-  "expire-transactional-ids": 36
+  "expire-transactional-ids": 36,
+  "confirm-copies": 44,
+  "abandon-region": 45
 }
+/** The number of a commit with `atRiskIn`. Its result has the number of an ordinary commit. */
+const COMMIT_AT_RISK = 43
+
 const KIND_BY_NUMBER = new Map(Object.entries(KINDS).map(([kind, id]) => [id, kind as SentCommand["kind"]]))
 
 /**
@@ -99,8 +107,10 @@ const KIND_BY_NUMBER = new Map(Object.entries(KINDS).map(([kind, id]) => [id, ki
  */
 export const encodeCommand = (command: SentCommand): Buffer => {
   assertCommand(command)
-  const writer = startMessage(command.kind)
+  const atRiskIn = command.kind === "commit-segment" ? command.atRiskIn : undefined
+  const writer = startMessage(atRiskIn === undefined ? KINDS[command.kind] : COMMIT_AT_RISK)
   writeCommand(writer, command)
+  if (atRiskIn !== undefined) writer.string(atRiskIn)
   return finishMessage(writer)
 }
 
@@ -123,7 +133,7 @@ export const decodeCommand = (bytes: Uint8Array): SentCommand => {
  * segment id.
  */
 export const encodeResult = (command: SentCommand, result: ResultOf<SentCommand>): Buffer => {
-  const writer = startMessage(command.kind)
+  const writer = startMessage(KINDS[command.kind])
   writeResult(writer, command, result)
   return finishMessage(writer)
 }
@@ -138,10 +148,10 @@ export const decodeResult = <C extends SentCommand>(command: C, bytes: Uint8Arra
   return result
 }
 
-const startMessage = (kind: SentCommand["kind"]): EntryWriter => {
+const startMessage = (id: number): EntryWriter => {
   const writer = new EntryWriter()
   writer.u8(VERSION)
-  writer.u8(KINDS[kind])
+  writer.u8(id)
   return writer
 }
 
@@ -192,6 +202,7 @@ const plainChange: Field<PlainChange> = {
 /** The fields of every command except commit-segment, whose runs are encoded relative to each other. */
 const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">]: FieldsOf<Kind> } = {
   ...TRANSACTION_COMMAND_FIELDS,
+  ...RISK_COMMAND_FIELDS,
   "create-topic": record({
     topicId: uuid("topic id"),
     name: text("topic name"),
@@ -278,6 +289,7 @@ const writeCommit = (writer: EntryWriter, command: CommitSegment): void => {
 }
 
 const readCommand = (reader: EntryReader, id: number): SentCommand => {
+  if (id === COMMIT_AT_RISK) return { ...readCommit(reader), atRiskIn: reader.string("segment's region") }
   const kind = KIND_BY_NUMBER.get(id) ?? reader.fail(`kind ${id} is unknown to this release`)
   if (kind === "commit-segment") return readCommit(reader)
   return { kind, ...FIELDS[kind].read(reader, []) } as SentCommand

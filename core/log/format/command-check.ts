@@ -30,6 +30,7 @@ import {
 } from "./command.ts"
 import { type Pack } from "./inline.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
+import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
 import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
 
 const EPOCH_MAX = 0x7fff
@@ -116,6 +117,9 @@ export const assertCommand = (command: Command): void => {
       return assertCount(command.level, "level")
     case "pack-runs":
       return assertPack(command.pack)
+    case "confirm-copies":
+    case "abandon-region":
+      return assertRiskCommand(command)
     case "end-recovered-transaction":
       return assertIdentity(command)
     default:
@@ -128,6 +132,7 @@ export const commandBytesMax = (command: Command): number => {
   switch (command.kind) {
     case "commit-segment": {
       let bytes = addressBytesMax(command)
+      if (command.atRiskIn !== undefined) bytes += addressBytesMax(command) + stringBytesMax(command.atRiskIn)
       for (const run of command.runs) {
         bytes += RUN_BYTES_MAX + run.batches.length * (BATCH_BYTES_MAX + EXCLUDED_BYTES_MAX)
         if (run.copied !== undefined) bytes += VARINT_BYTES_MAX + run.copied.transactions.length * STEP_BYTES_MAX
@@ -166,6 +171,9 @@ export const commandBytesMax = (command: Command): number => {
         (bytes, { key, after = "" }) => bytes + 2 * VARINT_BYTES_MAX + Buffer.byteLength(key + after),
         SEGMENT_BYTES_MAX
       )
+    case "confirm-copies":
+    case "abandon-region":
+      return riskBytesMax(command)
     case "rewrite":
       return stepBytesMax(command.step)
     case "delete-records":

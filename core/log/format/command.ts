@@ -10,6 +10,7 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BatchResult } from "./batch-result.ts"
 import { type PackRuns, type PackRunsResult } from "./inline.ts"
 import { type Rewrite, type RewriteResult } from "./rewrite.ts"
+import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "./risk.ts"
 import {
   type OffsetToCommit,
   type StageOffsets,
@@ -82,6 +83,8 @@ export interface TransactionStep {
 
 export interface CommitSegment extends SegmentAddress {
   readonly kind: "commit-segment"
+  /** Set if the segment has no quorum yet, and only this region has it (risk.ts). Requires format level 5. */
+  readonly atRiskIn?: string
   readonly ackedBuckets: ReadonlyArray<string>
   readonly segmentBytes: number
   /**
@@ -389,6 +392,7 @@ export type Command =
   | RaiseFormat
   | TransactionCommand
   | PackRuns
+  | RiskCommand
   | EndRecoveredTransaction
 
 /** The commands that the rest of an agent can submit to the log. */
@@ -415,6 +419,8 @@ export const mayWriteMarkers = ({ kind }: Command): boolean => WRITING_MARKERS.h
 
 export interface ResultByKind extends Readonly<Record<TransactionCommand["kind"], TransactionResult>> {
   readonly "pack-runs": PackRunsResult
+  readonly "confirm-copies": ConfirmCopiesResult
+  readonly "abandon-region": AbandonRegionResult
   readonly "end-recovered-transaction": TransactionResult
   readonly "commit-segment": CommitSegmentResult
   readonly rewrite: RewriteResult

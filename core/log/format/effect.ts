@@ -18,6 +18,7 @@ import {
 import { type BatchResult } from "./batch-result.ts"
 import { type RunsPacked } from "./inline.ts"
 import { type RewriteStep } from "./rewrite.ts"
+import { type RiskEffect } from "./risk.ts"
 import { type TransactionEffect } from "./transaction.ts"
 
 /** The first entry of shard 0. */
@@ -101,7 +102,7 @@ export interface CommittedRun extends RunSummary {
   readonly excluded: ReadonlyArray<ExcludedBatch>
 }
 
-export interface SegmentCommitted extends Omit<CommitSegment, "kind" | "runs"> {
+export interface SegmentCommitted extends Omit<CommitSegment, "kind" | "runs" | "atRiskIn"> {
   readonly kind: "segment-committed"
   /** The timestamp for LogAppendTime batches. */
   readonly appendTimeMs: number
@@ -234,4 +235,5 @@ export type LogEffect =
   | FormatRaised
   | RunsInlined
   | RunsPacked
+  | RiskEffect
   | TransactionEffect

@@ -41,6 +41,7 @@
  *     31      runs-packed             pack (inline-bytes.ts)
  *     32-35   producer-initialized, transaction-extended, transaction-ended, transactional-ids-expired
  *                                     (transaction-bytes.ts)
+ *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored), base offset + 1, [batch],
@@ -98,6 +99,7 @@ import {
 } from "./field.ts"
 import { packField } from "./inline-bytes.ts"
 import { stepField } from "./rewrite-bytes.ts"
+import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
 
 const ENTRY_VERSION = 1
@@ -129,7 +131,10 @@ const KINDS = {
   "producer-initialized": 32,
   "transaction-extended": 33,
   "transaction-ended": 34,
-  "transactional-ids-expired": 35
+  "transactional-ids-expired": 35,
+  "segment-at-risk": 43,
+  "copies-confirmed": 44,
+  "region-abandoned": 45
 } as const
 
 const FLAG_APPEND_TIME = 1
@@ -224,6 +229,7 @@ const configured = { write: writeConfigs, read: readConfigs }
 /** The fields of every effect except segment-committed, whose runs are encoded relative to each other. */
 const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed">]: FieldsOf<Kind> } = {
   ...TRANSACTION_EFFECT_FIELDS,
+  ...RISK_EFFECT_FIELDS,
   "runs-inlined": runsInlined,
   "runs-packed": record({ pack: packField(topic("packed topic")) }),
   genesis: record({ clusterId: uuid("cluster id") }),

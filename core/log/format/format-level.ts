@@ -37,6 +37,9 @@ export const LEVEL_OF_LARGE_STATE = 5
 /** From this level on, all agents keep the agents of an agent group apart from the production agents. */
 export const LEVEL_OF_AGENT_GROUPS = 5
 
+/** Level 5 also adds segments at risk, and the abandonment of a region's data. */
+export const LEVEL_OF_RISKS = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,
@@ -47,6 +50,9 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "security-changed": LEVEL_OF_SECURITY,
   "runs-inlined": LEVEL_OF_TRANSACTIONS,
   "runs-packed": LEVEL_OF_TRANSACTIONS,
+  "segment-at-risk": LEVEL_OF_RISKS,
+  "copies-confirmed": LEVEL_OF_RISKS,
+  "region-abandoned": LEVEL_OF_RISKS,
   "producer-initialized": LEVEL_OF_TRANSACTIONS,
   "transaction-extended": LEVEL_OF_TRANSACTIONS,
   "transaction-ended": LEVEL_OF_TRANSACTIONS,

@@ -21,6 +21,8 @@
  *     24      purge-topic            result u8
  *     29      rewrite                result u8
  *     31-36   transactions           result u8, producer id + 1, epoch + 1
+ *     44      confirm-copies         result u8
+ *     45      abandon-region         result u8
  *
  * `[x]` is a count followed by that many x.
  */
@@ -64,6 +66,8 @@ const FIELDS: {
   "abort-transaction": transactionResultField,
   "write-abort-marker": transactionResultField,
   "expire-transactional-ids": transactionResultField,
+  "confirm-copies": record({ result: result("confirmed") }),
+  "abandon-region": record({ result: result("abandoned", "changed", "full") }),
   indexed: record({ result: result("indexed", "behind") }),
   "configure-topics": record({ result: result("configured", "changed", "unknown", "full") }),
   configure: record({ result: result("configured", "changed", "unknown", "full") }),

@@ -71,6 +71,7 @@ export class CommandQueue {
   private queued: Array<Submission> = []
   /** The segment commits that are held back by back-pressure. They arrived before any segment commit in `queued`. */
   private held: Array<Submission> = []
+  private postponedAtMs: number | undefined
 
   constructor(backPressure: Pick<SegmentBackPressure, "isClosed" | "admits">) {
     this.backPressure = backPressure
@@ -90,9 +91,21 @@ export class CommandQueue {
     return true
   }
 
+  /**
+   * Returns how long the next entry may be postponed. Confirmations of copies are not urgent, so they wait for a command
+   * that is. An entry of their own would delay the commits that arrive during its INSERT.
+   */
+  postponeMs(nowMs: number): number {
+    this.applyBackPressure()
+    if (this.queued.length === 0 || this.queued.some(({ command }) => command.kind !== "confirm-copies")) return 0
+    this.postponedAtMs ??= nowMs
+    return this.postponedAtMs + logLimits.confirmationWaitMs - nowMs
+  }
+
   /** Removes and returns the commands for the next entry. It returns at least one, unless the queue is empty. */
   take(): ReadonlyArray<Submission> {
     this.applyBackPressure()
+    this.postponedAtMs = undefined
     const taken: Array<Submission> = []
     let bytes = 0
     let count = 0

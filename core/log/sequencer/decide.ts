@@ -50,6 +50,7 @@ import { packRuns } from "./inline-rules.ts"
 import { dueCopiedOffsets } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
 import { commitSegment } from "./segment-rules.ts"
+import { abandonRegion, confirmCopies } from "./risk-rules.ts"
 import { decideTransaction } from "./transaction-rules.ts"
 import { splitByTopic } from "#core/log/format/command-check.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"
@@ -199,6 +200,10 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return raiseFormat(context, command)
     case "end-recovered-transaction":
       return endRecoveredTransaction(context, command)
+    case "confirm-copies":
+      return confirmCopies(context, command)
+    case "abandon-region":
+      return abandonRegion(context, command)
     case "pack-runs":
       return packRuns(context, command)
     default:

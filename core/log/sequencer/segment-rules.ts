@@ -22,7 +22,8 @@ export const commitSegment = (context: DecideContext, command: CommitSegment): R
   if (first !== undefined) return resultOfSegment(first)
   const latestMs = Math.max(nowMs, context.reportedMs) + logLimits.segmentAheadMaxMs
   if (command.createdAtMs > latestMs) return refuseUnconfirmed(command, "clockAhead")
-  const isTooLate = command.createdAtMs + limits.orphanHorizonMs < nowMs || !overlay.isCommittable(command.createdAtMs)
+  const isTooOld = command.createdAtMs + limits.orphanHorizonMs < nowMs || !overlay.isCommittable(command.createdAtMs)
+  const isTooLate = isTooOld || overlay.risks.abandoned.has(command)
   const runs = command.runs.map((run) => (isTooLate ? refuseRun(run, "tooLate") : decideRun(context, run)))
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = command
   const effect: SegmentCommitted = {
@@ -38,6 +39,12 @@ export const commitSegment = (context: DecideContext, command: CommitSegment): R
   }
   overlay.addSegment(effect)
   effects.push(effect)
+  const { atRiskIn: region } = command
+  if (region !== undefined && runs.some(({ baseOffset }) => baseOffset >= 0)) {
+    overlay.risks.add(segmentId)
+    const segment = { segmentId, createdAtMs, bucketSet, segmentBytes, ackedBuckets, region }
+    effects.push({ kind: "segment-at-risk", segment })
+  }
   return resultOfSegment(effect)
 }
 

@@ -176,6 +176,11 @@ export class Sequencer {
         yield* this.work.await
         continue
       }
+      const postponeMs = this.queue.postponeMs(this.nowMs)
+      if (postponeMs > 0) {
+        yield* Effect.timeoutOption(this.work.await, postponeMs)
+        continue
+      }
       this.current = this.queue.take()
       if (this.current.length === 0) {
         yield* this.work.await

@@ -19,6 +19,7 @@ import { applyTransactionEffect } from "./apply-transaction.ts"
 import { checkPack } from "./inline-runs.ts"
 import { type MutableLogState } from "./log-state.ts"
 import { type PartitionOverlay } from "./partition-overlay.ts"
+import { type RiskEffect } from "#core/log/format/risk.ts"
 import { StateOverlay } from "./state-overlay.ts"
 
 /**
@@ -81,6 +82,10 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
     case "transactional-ids-expired":
       check(!("atMs" in effect) || isTime(effect.atMs), "a transaction's time is out of range")
       return applyTransactionEffect(overlay, effect, seq)
+    case "segment-at-risk":
+    case "copies-confirmed":
+    case "region-abandoned":
+      return checkRisk(overlay, effect)
     case "epoch-begun":
       return check(effect.holder.name.length > 0, "an epoch has no sequencer")
     case "indexed":
@@ -169,6 +174,16 @@ const checkPackedRange = (overlay: StateOverlay, pack: Pack): void => {
   check(isNext, `a pack of seq ${firstSeq} to ${throughSeq}, but the inline runs start at ${overlay.firstUnpackedSeq}`)
   check(overlay.isCommittable(pack.createdAtMs), "a pack is too old to be committed")
   overlay.pack(pack)
+}
+
+const checkRisk = (overlay: StateOverlay, effect: RiskEffect): void => {
+  if (effect.kind === "segment-at-risk") {
+    const { segmentId } = effect.segment
+    check(overlay.hasSegment(segmentId), `segment ${segmentId} is at risk, but is not committed`)
+    return overlay.risks.add(segmentId)
+  }
+  const { segmentIds } = effect.kind === "copies-confirmed" ? effect : effect.abandonment
+  for (const segmentId of segmentIds) check(overlay.risks.end(segmentId), `segment ${segmentId} is not at risk`)
 }
 
 const checkIndexed = (overlay: StateOverlay, throughSeq: number, seq: number): void => {

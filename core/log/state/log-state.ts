@@ -45,75 +45,17 @@ import { applyPack, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "
 import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
 import { type TransactionEffect } from "#core/log/format/transaction.ts"
 import { type PartitionLog } from "./partition-log.ts"
-import { type ProducerTable } from "./producer-table.ts"
 import { RememberedSegments } from "./remembered-segments.ts"
-import { type TransactionView } from "./transaction-log.ts"
+import { type SegmentAtRisk } from "#core/log/format/risk.ts"
+import { type Abandoned, applyRiskEffect, NOTHING_ABANDONED } from "./segment-risks.ts"
 import { ResourceConfigs } from "./resource-configs.ts"
 import { checkChain, checkEpoch } from "./row-checks.ts"
 import { applyStep, NO_REWRITES, type RewritesImage, withoutListed } from "./rewrites.ts"
-import { type RewrittenRange } from "./generations.ts"
 import { bySecurityTable, type BySecurityTable, SecurityTable, type SecurityTableView } from "./security-tables.ts"
 import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
+import { type PartitionState, type TopicState } from "./topic-state.ts"
 
-export type { RunRef, SegmentRef }
-
-export interface PartitionState {
-  readonly topic: TopicState
-  readonly partition: number
-  /**
-   * Records below this offset are deleted, even if their bytes still exist. It only moves forward, and never beyond the
-   * high watermark.
-   */
-  readonly logStartOffset: number
-  /** The total size of all runs, starting with the run that contains the log start. */
-  readonly sizeBytes: number
-  /**
-   * Returns the byte position of an offset: the total size of all runs before the run that contains it. The offset must
-   * be between residentOffset and highWatermark, inclusive, and its position does not change while it is in that range.
-   * The positions of older offsets are in index pages, and increase when a rewrite saves bytes.
-   */
-  readonly bytePositionOf: (offset: number) => number
-  readonly logStartPosition: number
-  /** The byte position of the high watermark, which is the total number of bytes ever written. */
-  readonly writtenBytes: number
-  /** The offset after the last committed record. It equals the log end offset, and never decreases. */
-  readonly highWatermark: number
-  /** The number of transaction markers after the last record. Markers that a mirror has copied are not counted. */
-  readonly trailingMarkers: number
-  /**
-   * The first offset of the in-memory runs, or the high watermark if there are none. Older runs are in index pages. It
-   * advances as entries are applied, so read it again after every await.
-   */
-  readonly residentOffset: number
-  /** The offset ranges below `residentOffset` that have been rewritten. The array is replaced, never modified. */
-  readonly rewrittenRanges: ReadonlyArray<RewrittenRange>
-  /** The number of runs in memory. */
-  readonly runCount: number
-  /** Returns the in-memory run at an index below `runCount`. Runs are in offset order. */
-  readonly run: (index: number) => RunRef
-  /** Returns the index of the run that contains the offset (residentOffset <= offset < highWatermark). */
-  readonly runIndexOf: (offset: number) => number
-  /** The seq of the entry that committed the last in-memory run, or 0 if there is none. */
-  readonly lastSeq: number
-  /** No entry after this seq has committed an inline run to the partition. */
-  readonly lastInlineSeq: number
-  /** Returns the number of in-memory runs that were committed by entries up to this seq. */
-  readonly countThrough: (seq: number) => number
-  /** Returns an idempotent producer's next sequence, or undefined if no batch was accepted from it in this epoch. */
-  readonly expectedSequence: (producerId: number, producerEpoch: number) => number | undefined
-  /** The states of the partition's idempotent producers, or undefined if there are none. */
-  readonly producers: Pick<ProducerTable, "entries" | "get"> | undefined
-  /** The open and aborted transactions that have records here, or undefined if there are none. */
-  readonly transactions: TransactionView | undefined
-}
-
-export interface TopicState {
-  readonly topicId: Uuid
-  readonly name: string
-  readonly createdAtMs: number
-  readonly configs: ReadonlyMap<string, string>
-  readonly partitions: ReadonlyArray<PartitionState>
-}
+export type { PartitionState, RunRef, SegmentRef, TopicState }
 
 export interface LogState {
   /** The seq of the last applied entry, or 0 before the first. */
@@ -164,6 +106,9 @@ export interface LogState {
   readonly transactions: TransactionTableView
   /** The entries whose inline runs have not been packed yet. */
   readonly unpacked: UnpackedView
+  /** The committed segments that are not known to have a quorum, by id, in commit order. */
+  readonly atRisk: ReadonlyMap<Uuid, SegmentAtRisk>
+  readonly abandoned: Abandoned
   readonly group: (groupId: string) => GroupRecord | undefined
   /** Returns all groups, in no particular order. */
   readonly groups: () => Iterable<GroupRecord>
@@ -317,6 +262,8 @@ export class MutableLogState implements LogState {
   readonly groupLogs = new GroupLogs()
   readonly transactions = new TransactionTable()
   readonly unpacked = new UnpackedEntries()
+  readonly atRisk = new Map<Uuid, SegmentAtRisk>()
+  abandoned = NOTHING_ABANDONED
   /** The configs of all resources except topics. */
   readonly configs = new ResourceConfigs()
   readonly security = bySecurityTable(() => new SecurityTable())
@@ -433,6 +380,10 @@ export class MutableLogState implements LogState {
         return this.commitRuns(inlineSegmentOf(effect, this.seq), effect.runs, at.grown)
       case "runs-packed":
         return applyPack(this, effect.pack)
+      case "segment-at-risk":
+      case "copies-confirmed":
+      case "region-abandoned":
+        return applyRiskEffect(this, effect)
       case "epoch-begun":
         this.holder = effect.holder
         return

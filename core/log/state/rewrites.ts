@@ -271,6 +271,10 @@ export class RewritesOverlay {
     this.rewrites = rewrites
   }
 
+  get open(): ReadonlyArray<OpenRewrite> {
+    return this.rewrites.open
+  }
+
   /** Applies the step if its standing is `due`. */
   take(step: RewriteStep): StepStanding {
     const standing = this.dependsOnSwap(step) ? "later" : standingOf(this.state, this.rewrites, step)

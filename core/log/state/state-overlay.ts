@@ -10,7 +10,9 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs, type SecurityTableName } from "#core/log/format/command.ts"
 import { type Pack } from "#core/log/format/inline.ts"
 import { type LogEffect, type SegmentCommitted, type TopicRestored } from "#core/log/format/effect.ts"
+import { atOnce } from "#core/model/at-once.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type MutableLogState } from "./log-state.ts"
 import { type TopicLog } from "./topic-log.ts"
 import { GroupLogs } from "./group-log.ts"
@@ -18,7 +20,9 @@ import { type KeptTopic } from "./kept-topic.ts"
 import { PartitionOverlay } from "./partition-overlay.ts"
 import { TransactionTable } from "./transaction-table.ts"
 import { keyOfResource, sortedConfigs } from "./resource-configs.ts"
-import { RewritesOverlay } from "./rewrites.ts"
+import { residentSegments } from "./resident-segments.ts"
+import { outputsOf, RewritesOverlay } from "./rewrites.ts"
+import { RisksOverlay } from "./segment-risks.ts"
 import { SecurityTableOverlay } from "./security-tables.ts"
 
 class TopicOverlay {
@@ -62,6 +66,7 @@ export class StateOverlay {
   readonly groups: GroupLogs
   readonly transactions: TransactionTable
   readonly rewrites: RewritesOverlay
+  readonly risks: RisksOverlay
   /** The size of the inline runs that have not been packed, and the seq of their oldest entry (or Infinity). */
   unpackedBytes: number
   firstUnpackedSeq: number
@@ -98,6 +103,7 @@ export class StateOverlay {
     this.unpackedBytes = state.unpacked.byteLength
     this.firstUnpackedSeq = state.unpacked.firstSeq
     this.rewrites = new RewritesOverlay(state, state.rewrites)
+    this.risks = new RisksOverlay(state)
     this.configuredCount = state.configs.count
   }
 
@@ -255,6 +261,17 @@ export class StateOverlay {
    */
   isCommittable(createdAtMs: number): boolean {
     return createdAtMs > this.state.segments.forgottenMs
+  }
+
+  /**
+   * Returns false if no matching segment has been committed after this seq, or is about to be swapped in. It visits all
+   * runs in memory, so it is only for rare commands.
+   */
+  mayHaveAddedSince(seq: number, isMatch: (segment: SegmentAddress) => boolean): boolean {
+    if (this.indexedSeq > seq) return true
+    if ([...this.committed.values(), ...this.rewrites.open.flatMap(outputsOf)].some(isMatch)) return true
+    const { segments } = atOnce(residentSegments(this.state))
+    return segments.values().some((segment) => segment.seq > seq && isMatch(segment))
   }
 
   hasSegment(segmentId: Uuid): boolean {

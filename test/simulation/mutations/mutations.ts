@@ -102,8 +102,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SEGMENT_WRITER,
-        find: '  if (domainsOf(work, "acknowledged").size < work.needed) return\n',
-        replace: '  if (domainsOf(work, "acknowledged").size < 1) return\n'
+        find: '  if (domainsOf(work, "acknowledged").size < work.needed) {\n',
+        replace: '  if (domainsOf(work, "acknowledged").size < 1) {\n'
       }
     ],
     scenario: "calm",

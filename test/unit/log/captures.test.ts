@@ -4,7 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
-import { atOnce, encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
+import { atOnce } from "#core/model/at-once.ts"
+import { encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { checkpointSlices, decodeCheckpoint, encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"

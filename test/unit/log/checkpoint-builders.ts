@@ -2,13 +2,8 @@
 import { readFileSync } from "node:fs"
 import { assert } from "vitest"
 import { restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
-import {
-  atOnce,
-  decodeSlices,
-  encodeBody,
-  captureState,
-  type StateImage
-} from "#core/log/checkpoint/checkpoint-body.ts"
+import { atOnce } from "#core/model/at-once.ts"
+import { decodeSlices, encodeBody, captureState, type StateImage } from "#core/log/checkpoint/checkpoint-body.ts"
 import { type CheckpointVersion } from "#core/log/checkpoint/checkpoint-chunks.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import {

@@ -1,0 +1,25 @@
+/** The checkpoint sections that hold the segments at risk and the abandonments [pure]. See format/risk-bytes.ts. */
+import { list } from "#core/log/format/field.ts"
+import { abandonmentField, segmentAtRiskField } from "#core/log/format/risk-bytes.ts"
+import { type Abandonment, type SegmentAtRisk } from "#core/log/format/risk.ts"
+import { Abandoned } from "#core/log/state/segment-risks.ts"
+import { type Section } from "./checkpoint-sections.ts"
+
+export const AT_RISK_SECTION: Section<SegmentAtRisk> = {
+  tag: 1,
+  items: list("segments at risk", 21, segmentAtRiskField),
+  capture: (state) => [...state.atRisk.values()],
+  restore: ({ atRisk }, segments) => {
+    atRisk.clear()
+    for (const segment of segments) atRisk.set(segment.segmentId, segment)
+  }
+}
+
+export const ABANDONED_SECTION: Section<Abandonment> = {
+  tag: 2,
+  items: list("abandonments", 6, abandonmentField),
+  capture: (state) => state.abandoned.all,
+  restore: (state, abandonments) => {
+    state.abandoned = new Abandoned(abandonments)
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Decides the commands that end a segment's risk [pure]. It is part of decide.ts. See format/risk.ts.
+ *
+ * Invariant: an abandonment is accepted only if its list of lost offsets is still exact, and it stays exact. No later
+ * entry commits an abandoned segment, or swaps in a rewrite that has read one.
+ */
+import {
+  type AbandonRegion,
+  type AbandonRegionResult,
+  type ConfirmCopies,
+  type ConfirmCopiesResult
+} from "#core/log/format/risk.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { Abandoned, itemsOfAbandonment } from "#core/log/state/segment-risks.ts"
+import { type DecideContext } from "./decide-context.ts"
+
+export const confirmCopies = ({ overlay, effects }: DecideContext, command: ConfirmCopies): ConfirmCopiesResult => {
+  const segmentIds = command.segmentIds.filter((segmentId) => overlay.risks.end(segmentId))
+  if (segmentIds.length > 0) effects.push({ kind: "copies-confirmed", segmentIds })
+  return { result: "confirmed" }
+}
+
+export const abandonRegion = (
+  { overlay, effects }: DecideContext,
+  { abandonment, seenSeq, seenCount }: AbandonRegion
+): AbandonRegionResult => {
+  const { risks, rewrites } = overlay
+  const lost = new Abandoned([abandonment])
+  const isOutdated =
+    risks.abandoned.all.length !== seenCount ||
+    !abandonment.segmentIds.every((segmentId) => risks.isAtRisk(segmentId)) ||
+    (abandonment.localThroughMs >= 0 && overlay.mayHaveAddedSince(seenSeq, (segment) => lost.has(segment)))
+  if (isOutdated) return { result: "changed" }
+  const items = [...risks.abandoned.all, abandonment].reduce((sum, each) => sum + itemsOfAbandonment(each), 0)
+  if (items > logLimits.abandonedItemsMax) return { result: "full" }
+  for (const { planId } of rewrites.open) {
+    const step = { name: "dropped", planId } as const
+    if (rewrites.take(step) === "due") effects.push({ kind: "rewrite-stepped", step })
+  }
+  risks.abandon(abandonment)
+  effects.push({ kind: "region-abandoned", abandonment })
+  return { result: "abandoned" }
+}

@@ -1,0 +1,67 @@
+/**
+ * Tells the log when the segments that this agent committed at risk have reached their quorum (core/log/format/risk.ts).
+ *
+ * One confirmation is in flight at a time, and the next one carries all segments that have finished meanwhile. Nothing
+ * is retried, because repair confirms every segment that stays at risk (replication/repair/at-risk-repair.ts).
+ */
+import { Effect, Fiber, Latch, type Scope } from "effect"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { LEVEL_OF_RISKS } from "#core/log/format/format-level.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type SegmentWritten } from "#core/ports/segment-store.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { type Metrics } from "#core/telemetry/metrics.ts"
+
+/** If this returns false, an async write must wait for its quorum. */
+export const mayCommitAtRisk = ({ formatLevel, atRisk }: LogState): boolean =>
+  formatLevel >= LEVEL_OF_RISKS && atRisk.size < logLimits.segmentsAtRiskMax
+
+interface Services {
+  readonly log: Pick<CommitLog["Service"], "submit">
+  readonly metrics: Metrics["Service"]
+  readonly scope: Scope.Scope
+}
+
+export class CopyConfirmations {
+  readonly #services: Services
+  /** These segments were committed at risk, so `mayCommitAtRisk` limits their number. */
+  readonly #segmentIds: Array<Uuid> = []
+  readonly #notEmpty = Latch.makeUnsafe(false)
+
+  constructor(services: Services) {
+    this.#services = services
+  }
+
+  /**
+   * Starts to watch a write that has just returned without a quorum. The caller must run the result once the segment
+   * is committed, because the log ignores a confirmation that arrives before the commit. Neither effect waits.
+   */
+  readonly watch = Effect.fnUntraced(function* (
+    this: CopyConfirmations,
+    segmentId: Uuid,
+    { reachesQuorum }: NonNullable<SegmentWritten["atRisk"]>
+  ): Effect.fn.Return<Effect.Effect<void>> {
+    const { metrics, scope } = this.#services
+    const returnedMs = yield* monotonicMs
+    const recordLag = Effect.map(monotonicMs, (nowMs) => metrics.record.copyLagMs(nowMs - returnedMs))
+    const measured = Effect.tap(reachesQuorum, (hasQuorum) => (hasQuorum ? recordLag : Effect.void))
+    const copying = yield* Effect.forkIn(measured, scope, { startImmediately: true })
+    const confirm = Effect.map(Fiber.join(copying), (hasQuorum) => {
+      if (!hasQuorum) return
+      this.#segmentIds.push(segmentId)
+      this.#notEmpty.openUnsafe()
+    })
+    return Effect.asVoid(Effect.forkIn(confirm, scope))
+  })
+
+  readonly run: Effect.Effect<never> = Effect.gen({ self: this }, function* () {
+    while (true) {
+      yield* this.#notEmpty.await
+      this.#notEmpty.closeUnsafe()
+      const segmentIds = this.#segmentIds.splice(0)
+      yield* Effect.ignore(this.#services.log.submit({ kind: "confirm-copies", segmentIds }))
+    }
+  })
+}
