@@ -6,6 +6,7 @@ import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { memoryOf, smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { regionLimits } from "./limits.ts"
 
 export class AgentGroupTooEarly extends Schema.TaggedError<AgentGroupTooEarly>()("AgentGroupTooEarly", {
   formatLevel: Schema.Number
@@ -26,9 +27,18 @@ export const checked = <A, E, R>(membership: Layer.Layer<A | PeerDirectory, E, R
     Layer.provide(Layer.effectDiscard(requireFormatLevel))
   )
 
-/** Fails if agents that know no agent groups may still be members. It waits briefly, because the cluster may be new. */
+/**
+ * Fails if agents that know no agent groups may still be members. A new cluster reaches the level a few seconds after its
+ * first production agent has started, so the check waits for both events.
+ */
 const requireFormatLevel = Effect.gen(function* () {
   const { state } = (yield* FollowedLog).tail
+  const hasSequencer = (): boolean => state.holder !== undefined
+  if (!hasSequencer()) {
+    yield* logEvent("agent.waiting_for_production")
+    const poll = Effect.repeat(Effect.sleep(regionLimits.firstSequencerCheckMs), { until: hasSequencer })
+    yield* Effect.timeoutOption(poll, regionLimits.firstSequencerWaitMs)
+  }
   if (yield* waitForFormatLevel(state, LEVEL_OF_AGENT_GROUPS)) return
   return yield* new AgentGroupTooEarly({ formatLevel: state.formatLevel })
 })

@@ -4,6 +4,12 @@ import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 
 export const regionLimits = {
+  /**
+   * How long an agent of an agent group waits for the first sequencer of a new cluster, and how often it checks. The wait
+   * is shorter than the five minutes that ECS allows for a start.
+   */
+  firstSequencerWaitMs: 240_000,
+  firstSequencerCheckMs: 250,
   /** The maximum length of a bucket's key prefix, including the trailing slash. */
   bucketPrefixBytesMax: 512,
   /** The pause before the first probe of a suspended bucket. It doubles while probes fail. */

@@ -3,8 +3,12 @@
  *
  * Agents may observe different things. A bucket is reported as down if at least half of the responding agents cannot
  * write to it. A failure that fewer agents observe is reported as a problem of those agents.
+ *
+ * The agents of agent groups count in the totals and have their own problems. The state of regions, buckets and roles,
+ * and the predictions for a lost region, depend only on the production agents.
  */
 import { addressText } from "#core/client/address-book.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
@@ -15,6 +19,7 @@ import { truncate } from "#core/model/user-text.ts"
 import { databaseNameOf } from "#regions/topology/metadata.ts"
 import { type AgentReport, type Reporter } from "./agent-report.ts"
 import {
+  type AgentGroupStatus,
   type AgentStatus,
   type BucketStatus,
   type ClusterStatus,
@@ -49,6 +54,8 @@ export interface AgentFacts {
   readonly port: number
   /** Undefined for an agent of an older version. */
   readonly roles?: ReadonlyArray<Role> | undefined
+  /** Undefined for a production agent. */
+  readonly agentGroup?: AgentGroup | undefined
   readonly response: AgentResponse
 }
 
@@ -79,11 +86,11 @@ export interface StatusFacts {
 
 export const assemble = (given: StatusFacts): ClusterStatus => {
   const bucketSets = activeBucketSets(given.topology, given.log.members)
-  const facts = { ...given, topology: { ...given.topology, bucketSets } }
+  const agents = given.agents.filter(({ agentGroup }) => agentGroup === undefined)
+  const facts = { ...given, agents, topology: { ...given.topology, bucketSets } }
   const { topology, nowMs, self } = facts
-  const reports = facts.agents.flatMap(({ name, region, response }) =>
-    response.kind === "report" ? [{ name, region, report: response.report }] : []
-  )
+  const [reports, allReports] = [reportsOf(agents), reportsOf(given.agents)]
+  const agentGroups = agentGroupsOf(given)
   const sequencer = sequencerOf(facts, reports)
   const database = databaseOf(facts, reports)
   const buckets = bucketsOf(facts, reports)
@@ -97,7 +104,8 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
     buckets,
     database,
     sequencer,
-    reports,
+    agentGroups,
+    reports: allReports,
     ofTransactions: transactionProblems(facts.transactions, nowMs)
   })
   return {
@@ -114,22 +122,28 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
     sequencer,
     database,
     roles,
-    peerProof: peerProofOf(membersOf(facts), topology.security.clientsLogIn),
-    traffic: sumOf(reports.map(({ report }) => report)),
-    connections: reports.reduce((sum, { report }) => sum + report.connections, 0),
+    peerProof: peerProofOf(membersOf(given), topology.security.clientsLogIn),
+    traffic: sumOf(allReports.map(({ report }) => report)),
+    connections: allReports.reduce((sum, { report }) => sum + report.connections, 0),
     regions,
+    agentGroups,
     buckets,
     ways: waysOf(facts, reports),
-    topics: { total: facts.log.topics.length, shown: topicsOf(facts, reports) },
+    topics: { total: facts.log.topics.length, shown: topicsOf(facts, allReports) },
     groups: { total: facts.log.groups.length, shown: groupsOf(facts, reports) },
     transactions: transactionsOf(facts.transactions, reports, nowMs),
-    limits: limitsOf(reports, {
+    limits: limitsOf(allReports, {
       sequencer: sequencer.agent,
       database: database.kind,
-      agentCount: membersOf(facts).length
+      agentCount: membersOf(given).length
     })
   }
 }
+
+const reportsOf = (agents: ReadonlyArray<AgentFacts>): ReadonlyArray<Reporter> =>
+  agents.flatMap(({ name, region, response }) =>
+    response.kind === "report" ? [{ name, region, report: response.report }] : []
+  )
 
 const stateOf = ({ writes }: Prospect, problems: number): ClusterStatus["state"] =>
   writes.goOn ? (problems === 0 ? "healthy" : "degraded") : "unavailable"
@@ -208,16 +222,38 @@ const rolesOf = (facts: StatusFacts, reports: ReadonlyArray<Reporter>, sequencer
 
 const regionOf = (facts: StatusFacts, name: string, sequencer: string | null): RegionStatus => {
   const own = facts.agents.filter(({ region }) => region === name)
-  const reports = own.flatMap(({ response }) => (response.kind === "report" ? [response.report] : []))
   return {
     name,
     isHome: name === facts.topology.home,
     isBucketsOnly: isBucketsOnly(facts.topology.regions, name),
     isDrained: facts.log.drained.has(name),
-    connections: reports.reduce((sum, { connections }) => sum + connections, 0),
-    ...sumOf(reports),
+    ...loadOf(own),
     agents: own.map((agent) => agentOf(agent, facts.nowMs, sequencer))
   }
+}
+
+/** An agent group is omitted as soon as its last agent has left. */
+const agentGroupsOf = ({ agents, nowMs }: StatusFacts): ReadonlyArray<AgentGroupStatus> =>
+  [...Map.groupBy(agents, ({ agentGroup }) => agentGroup?.name)]
+    .flatMap(([name, own]) => {
+      const present = own.filter(({ response }) => response.kind !== "gone")
+      if (name === undefined || present.length === 0) return []
+      return {
+        name,
+        isReadOnly: present.every(({ agentGroup }) => agentGroup!.isReadOnly),
+        ...loadOf(own),
+        agents: own.map((agent) => ({
+          ...agentOf(agent, nowMs, null),
+          region: agent.region,
+          isReadOnly: agent.agentGroup!.isReadOnly
+        }))
+      }
+    })
+    .toSorted((left, right) => compare(left.name, right.name))
+
+const loadOf = (agents: ReadonlyArray<AgentFacts>): Traffic & { readonly connections: number } => {
+  const reports = reportsOf(agents).map(({ report }) => report)
+  return { connections: reports.reduce((sum, { connections }) => sum + connections, 0), ...sumOf(reports) }
 }
 
 const agentOf = (

@@ -37,9 +37,12 @@ export interface ClusterStatus {
   readonly traffic: Traffic
   /** The number of client connections to all agents. */
   readonly connections: number
+  /** The production agents and their traffic, by region. */
   readonly regions: ReadonlyArray<RegionStatus>
+  /** The agent groups that have agents, by name. Older agents omit this field. */
+  readonly agentGroups?: ReadonlyArray<AgentGroupStatus>
   readonly buckets: ReadonlyArray<BucketStatus>
-  /** The traffic from the agents of each region to the buckets of each region. */
+  /** The traffic from the production agents of each region to the buckets of each region. */
   readonly ways: ReadonlyArray<WayStatus>
   readonly topics: { readonly total: number; /** The busiest topics. */ readonly shown: ReadonlyArray<TopicStatus> }
   readonly groups: {
@@ -179,6 +182,14 @@ export interface RegionStatus extends Traffic {
   readonly isDrained: boolean
   readonly connections: number
   readonly agents: ReadonlyArray<AgentStatus>
+}
+
+export interface AgentGroupStatus extends Traffic {
+  readonly name: string
+  /** Whether all of its agents are read-only. */
+  readonly isReadOnly: boolean
+  readonly connections: number
+  readonly agents: ReadonlyArray<AgentStatus & { readonly region: string; readonly isReadOnly: boolean }>
 }
 
 export interface AgentStatus {

@@ -3,6 +3,7 @@
  */
 import { type Reporter } from "./agent-report.ts"
 import {
+  type AgentGroupStatus,
   type ClusterStatus,
   type RegionStatus,
   type RolesStatus,
@@ -12,9 +13,11 @@ import {
 import { type Prospect } from "./region-loss.ts"
 import { settingProblems } from "./setting-problems.ts"
 import { topologyProblems } from "./topology-problems.ts"
+import { agentGroupProblems } from "./agent-group-problems.ts"
 
 interface Known extends Pick<ClusterStatus, "regions" | "buckets" | "database" | "sequencer"> {
   readonly roles: RolesStatus
+  readonly agentGroups: ReadonlyArray<AgentGroupStatus>
   readonly now: Prospect
   readonly reports: ReadonlyArray<Reporter>
   readonly ofTransactions: ReadonlyArray<StatusProblem>
@@ -35,6 +38,10 @@ export const problemsOf = (known: Known): ReadonlyArray<StatusProblem> => {
     ...survivalProblems(known),
     ...bucketProblems(known),
     ...known.regions.filter(({ name }) => !lostNames.has(name)).flatMap(agentProblems),
+    ...known.agentGroups.flatMap(({ agents }) =>
+      agentProblems({ agents: agents.filter(({ region }) => !lostNames.has(region)) })
+    ),
+    ...agentGroupProblems(known.agentGroups, known.regions),
     ...known.ofTransactions,
     ...topologyProblems(known.reports),
     ...settingProblems(known.reports),
@@ -126,7 +133,7 @@ const TEXTS = {
 } as const
 
 /** An agent that has left is not reported as a problem, because it is normal for agents to join and leave. */
-const agentProblems = ({ agents }: RegionStatus): ReadonlyArray<StatusProblem> =>
+const agentProblems = ({ agents }: Pick<RegionStatus, "agents">): ReadonlyArray<StatusProblem> =>
   agents.flatMap(({ name, state, why, since }) =>
     state in TEXTS ? [problem("agent", name, TEXTS[state as keyof typeof TEXTS], { why, since })] : []
   )

@@ -8,7 +8,7 @@
 import { Clock, Effect, Fiber, FiberSet, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { inSlices } from "#core/log/tail/in-slices.ts"
-import { profileOf } from "#core/model/agent-profile.ts"
+import { agentGroupOf, profileOf } from "#core/model/agent-profile.ts"
 import { requestReport } from "#core/peer/peer-report.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
@@ -55,11 +55,11 @@ export const makeStatusBoard = Effect.fnUntraced(function* (
     silentSinceMs: new Map(),
     dead: new Set()
   }
-  const watch = Effect.map(monotonicMs, (nowMs) => board.gone.observe(board.directory.members(), nowMs))
+  const watch = Effect.map(monotonicMs, (nowMs) => board.gone.observe(board.directory.allMembers(), nowMs))
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(watch, Effect.sleep(statusLimits.statusSampleMs))))
   const { statusCacheMs, statusCacheMsPerAgent } = statusLimits
   return yield* shared(collectStatus(board), () =>
-    Math.max(statusCacheMs, statusCacheMsPerAgent * board.directory.members().length)
+    Math.max(statusCacheMs, statusCacheMsPerAgent * board.directory.allMembers().length)
   )
 })
 
@@ -92,7 +92,7 @@ export const shared = Effect.fnUntraced(function* <A>(
 const collectStatus = Effect.fnUntraced(function* (board: Board) {
   const { directory, topology, log } = board
   const { self } = directory
-  const members = directory.members()
+  const members = directory.allMembers()
   // Observe the members now. Otherwise an agent that has just left would be neither in `members` nor in `gone`.
   board.gone.observe(members, yield* monotonicMs)
   const asked = members.slice(0, statusLimits.statusAgentsMax).filter(({ session }) => session !== self.session)
@@ -147,6 +147,7 @@ const factsOf =
     host,
     port,
     roles: profileOf({ session })?.roles,
+    agentGroup: agentGroupOf({ session }),
     response
   })
 

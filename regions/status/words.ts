@@ -166,6 +166,10 @@ export const roleNotices = (roles: RolesStatus | undefined): ReadonlyArray<strin
         ({ role, region }) => `${region ?? "the cluster"} has no agent with the role ${role}: ${FALLBACKS[role]}`
       )
 
+/** Formats the name of an agent group: `analytics (read-only)`. */
+export const agentGroupText = ({ name, isReadOnly }: { readonly name: string; readonly isReadOnly: boolean }): string =>
+  isReadOnly ? `${name} (read-only)` : name
+
 /** Formats an agent's roles. An agent of an older version has all roles. */
 export const rolesText = ({ roles }: Pick<AgentStatus, "roles">): string =>
   roles && roles.length < Object.keys(FALLBACKS).length ? roles.join(",") : "all"

@@ -7,6 +7,7 @@ import { randomUUID } from "node:crypto"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { Effect, type Scope } from "effect"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
@@ -43,7 +44,8 @@ export const openPlayground = Effect.fnUntraced(function* (
   }
   const topology = yield* readTopology(file)
   const store = yield* openToRead(topology)
-  const agents = yield* Effect.mapError(store.agents, ({ cause }) => failed(causeText(cause)))
+  const members = yield* Effect.mapError(store.agents, ({ cause }) => failed(causeText(cause)))
+  const agents = members.filter(isProduction)
   if (agents.length === 0) return yield* invalid(`no playground is running in ${dir}: start it, or omit --dir`)
   const listener = topology.listeners.find((each) => each.protocol === protocol && each.guests === undefined)
   if (listener === undefined && (protocol !== "PLAINTEXT" || agents.some(({ port }) => port === 0))) {

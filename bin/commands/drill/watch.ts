@@ -3,6 +3,7 @@
  * the sequencer, and how many copies are missing from the region's buckets.
  */
 import { Effect, type Scope } from "effect"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { drillLimits } from "./limits.ts"
@@ -71,7 +72,7 @@ export const startWatch = Effect.fnUntraced(function* (
 })
 
 const readAgents = (store: Store): Effect.Effect<ReadonlyMap<string, string>, MetadataError> =>
-  Effect.map(store.agents, (agents) => new Map(agents.map(({ name, region }) => [name, region])))
+  Effect.map(store.agents, (agents) => new Map(agents.filter(isProduction).map(({ name, region }) => [name, region])))
 
 /** Counts a region's agents. Names are not compared, because agents may return under new names, as pods do. */
 const countIn = (agents: ReadonlyMap<string, string>, region: string): number =>

@@ -53,6 +53,11 @@ export const playground = command(
       1,
       "Number of agents in each region (default 1); they use consecutive ports"
     ),
+    groups: repeated(
+      "group",
+      "NAME[:read-only]",
+      "Agent group with one agent in each region, on the next free ports; may be repeated"
+    ),
     listeners: repeated(
       "listener",
       "PROTOCOL[=PORT]",

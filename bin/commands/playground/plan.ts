@@ -11,6 +11,7 @@ import { type TopologyRegion } from "#regions/topology/topology.ts"
 import { fileBucketUrl, sqliteUrl } from "#regions/topology/url.ts"
 import { programLimits } from "../../limits.ts"
 import { type AddressFlags } from "./address.ts"
+import { type AgentGroup, agentGroupNameProblem } from "#core/model/agent-group.ts"
 
 export const PLAYGROUND_REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 const ZONES_PER_REGION = 3
@@ -32,6 +33,8 @@ export interface PlaygroundOptions extends AddressFlags {
   readonly portBase: number
   readonly httpPortBase: number
   readonly agentsPerRegion: number
+  /** The raw values of `--group` (`NAME[:read-only]`). */
+  readonly groups?: ReadonlyArray<string>
   /** The raw values of `--listener` (`PROTOCOL[=PORT]`) and `--setting` (`NAME=VALUE`). */
   readonly listeners: ReadonlyArray<string>
   readonly settings: ReadonlyArray<string>
@@ -44,6 +47,8 @@ export interface AgentPlan {
   readonly name: string
   readonly region: string
   readonly zone: string
+  /** Undefined for a production agent. */
+  readonly agentGroup: AgentGroup | undefined
   readonly kafkaPort: number
   readonly peerPort: number
   readonly httpPort: number
@@ -55,7 +60,7 @@ export interface AgentPlan {
   readonly listeners: ReadonlyArray<Omit<ClientListener, "advertised">>
 }
 
-type PortOptions = Pick<PlaygroundOptions, "portBase" | "httpPortBase" | "agentsPerRegion">
+type PortOptions = Pick<PlaygroundOptions, "portBase" | "httpPortBase" | "agentsPerRegion" | "groups">
 
 /** Returns all agents, ordered by region, or an error message if the ports do not fit. */
 export const planAgents = (
@@ -63,14 +68,18 @@ export const planAgents = (
   regions: ReadonlyArray<TopologyRegion>,
   declared: ReadonlyArray<TopologyListener> = []
 ): OrProblem<ReadonlyArray<AgentPlan>> => {
+  const agentGroups = parseAgentGroups(options)
+  if (typeof agentGroups === "string") return agentGroups
+  const ofRegion = [...Array.from({ length: options.agentsPerRegion }, () => undefined), ...agentGroups]
   const names = regions.map(({ name }) => name)
   const agents = regions.flatMap(({ name: region, zones }, regionIndex) =>
-    Array.from({ length: options.agentsPerRegion }, (_, index) => {
+    ofRegion.map((agentGroup, index) => {
       const portOffset = regionIndex * PORTS_PER_REGION + index
       const port = options.portBase + portOffset
       const guestPorts = guestPortsOf(names.toSpliced(regionIndex, 1), port)
       return {
-        name: `${region}-${index + 1}`,
+        name: `${region}-${agentGroup?.name ?? index + 1}`,
+        agentGroup,
         region,
         zone: zones[index % zones.length] ?? region,
         kafkaPort: port,
@@ -99,6 +108,22 @@ export const planAgents = (
     return `port ${httpPort} would be used both for ${uses.get(httpPort)} and for HTTP: change --port-base or --http-port-base`
   }
   return agents
+}
+
+const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProblem<ReadonlyArray<AgentGroup>> => {
+  const agentGroups = groups.map((written) => {
+    const name = written.replace(/:read-only$/, "")
+    return { name, isReadOnly: name !== written }
+  })
+  for (const [index, { name }] of agentGroups.entries()) {
+    const isRepeated = agentGroups.findIndex((other) => other.name === name) < index
+    const problem = isRepeated ? `${name} is given twice` : agentGroupNameProblem(name)
+    if (problem !== undefined) return `--group: ${problem}`
+  }
+  const { playgroundAgentsPerRegionMax: max } = programLimits
+  return agentsPerRegion + agentGroups.length > max
+    ? `--group: a region has ports for ${max} agents: start fewer agent groups, or lower --agents-per-region`
+    : agentGroups
 }
 
 /**

@@ -156,6 +156,8 @@ const agentArgs = (
     ["--region", agent.region],
     ["--zone", agent.zone],
     ["--name", agent.name],
+    agent.agentGroup === undefined ? [] : ["--group", agent.agentGroup.name],
+    agent.agentGroup?.isReadOnly === true ? ["--read-only"] : [],
     ["--host", listen],
     ["--advertised-host", advertised],
     ["--port", String(agent.kafkaPort)],

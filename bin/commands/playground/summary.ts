@@ -1,6 +1,6 @@
 /** Formats the summary that a playground prints when it is ready: its addresses, and commands to try [pure]. */
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
-import { plural } from "#regions/status/words.ts"
+import { agentGroupText, plural } from "#regions/status/words.ts"
 import { shownHost } from "../../process/host-name.ts"
 import { type PlaygroundAddress } from "./address.ts"
 import { type AgentPlan } from "./plan.ts"
@@ -15,15 +15,19 @@ interface SummaryOptions {
 
 export const summaryText = ({ agents, address, dir, readySeconds }: SummaryOptions): string => {
   const host = shownHost(address.advertised)
-  const regions = [...Map.groupBy(agents, ({ region }) => region)]
-  const nameLength = Math.max(...regions.map(([region]) => region.length))
+  const production = agents.filter(({ agentGroup }) => agentGroup === undefined)
+  const regions = [...Map.groupBy(production, ({ region }) => region)]
+  const grouped = agents.flatMap((agent) =>
+    agent.agentGroup ? [[`${agent.region}, agent group ${agentGroupText(agent.agentGroup)}`, [agent]] as const] : []
+  )
+  const nameLength = Math.max(...[...regions, ...grouped].map(([name]) => name.length))
   const protocols = [...new Set(agents[0]!.listeners.map(({ protocol }) => protocol))]
-  const rows = regions.map(([region, own]) => {
+  const rows = [...regions, ...grouped].map(([name, own]) => {
     const kafka = protocols.map((protocol) => {
       const addresses = own.map((agent) => `${host}:${portOf(agent, protocol)}`).join(",")
       return `${protocol === "PLAINTEXT" ? "Kafka" : protocol} ${addresses}`
     })
-    return `  ${region.padEnd(nameLength)}   ${kafka.join("   ")}   http://${host}:${own[0]!.httpPort}/ready`
+    return `  ${name.padEnd(nameLength)}   ${kafka.join("   ")}   http://${host}:${own[0]!.httpPort}/ready`
   })
   const [first, last] = [regions.at(0)!, regions.at(-1)!].map(([, own]) => portOf(own[0]!, protocols[0]!))
   const options = kcatOptions(protocols[0]!, dir)

@@ -4,6 +4,7 @@
  */
 import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#regions/status/cluster-status.ts"
 import {
+  agentGroupText,
   agoText,
   bytesText,
   countText,
@@ -54,6 +55,7 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     "",
     ...textTable(COLUMNS, status.regions.map(rowOf(status))),
     "",
+    ...agentGroupLines(status),
     ...roleLines(status),
     ...transactionLines(status),
     ...limitLines(status, paint),
@@ -64,6 +66,20 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     ...rows(losses).map((line) => `  ${line}`),
     ""
   ].join("\n")
+}
+
+/** A cluster without agent groups gets no lines. */
+const agentGroupLines = ({ agentGroups = [] }: ClusterStatus): ReadonlyArray<string> => {
+  if (agentGroups.length === 0) return []
+  const cells = agentGroups.map((group) => [
+    agentGroupText(group),
+    agentsText(group.agents),
+    String(group.connections),
+    rateText(group.recordsWrittenPerSecond, group.bytesWrittenPerSecond),
+    rateText(group.recordsReadPerSecond, group.bytesReadPerSecond),
+    [...new Set(group.agents.filter(isLive).map(({ region }) => region))].join(", ") || "-"
+  ])
+  return [...textTable(["agent group", "agents", "clients", "written", "read", "regions"], cells), ""]
 }
 
 /** Counts the live agents of each region by their roles. A cluster that does not use roles gets no lines. */

@@ -82,7 +82,10 @@ const AGENT_CONDITIONS: Readonly<Record<AgentStatus["state"], Condition>> = {
   unknown: { tone: "unknown", text: "unknown" }
 }
 
-export const agentCondition = ({ state, isSequencer }: AgentStatus, { isDrained }: RegionStatus): Condition => {
+export const agentCondition = (
+  { state, isSequencer }: AgentStatus,
+  { isDrained }: Pick<RegionStatus, "isDrained">
+): Condition => {
   const { tone, text }: Condition =
     isDrained && (state === "fenced" || state === "ready")
       ? { tone: "planned", text: "drained" }

@@ -66,7 +66,7 @@ const show = (status: ClusterStatus): void => {
   read.spark!.add(traffic.recordsReadPerSecond)
   setText(clients.value, String(status.connections))
   setText(clients.unit, "connections")
-  const agents = status.regions.flatMap((region) => region.agents).filter(isLive).length
+  const agents = [...status.regions, ...(status.agentGroups ?? [])].flatMap((each) => each.agents).filter(isLive).length
   setText(clients.note, `to ${plural(agents, "agent")}`)
   const { latencyMs, kind, server, survival } = status.database
   setText(database.value, latencyMs === null ? "–" : String(latencyMs))

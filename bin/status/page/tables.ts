@@ -11,6 +11,7 @@ import {
   type TopicStatus
 } from "#regions/status/cluster-status.ts"
 import {
+  agentGroupText,
   agoText,
   bytesText,
   countText,
@@ -53,6 +54,15 @@ const nameOf = ({ name }: { readonly name: string }): string => name
 const partitionName = ({ topic, partition }: PartitionLag): string => `${topic}-${partition}`
 
 const listingOf = <Item>(shown: ReadonlyArray<Item>): Listing<Item> => ({ shown, total: shown.length })
+
+const agentGroupRows = ({ agentGroups = [], regions }: ClusterStatus) =>
+  agentGroups.flatMap(({ name, agents }) =>
+    agents.map((agent) => ({
+      ...agent,
+      agentGroup: `agent group ${agentGroupText({ name, isReadOnly: agent.isReadOnly })}`,
+      condition: agentCondition(agent, regions.find((region) => region.name === agent.region) ?? { isDrained: false })
+    }))
+  )
 
 export class Tables {
   #status: ClusterStatus | undefined
@@ -121,13 +131,13 @@ export class Tables {
       { head: "partitions", isNumber: true, isOptional: true, cell: ({ partitions }) => countCell(partitions) }
     ]
   })
-  readonly #agents = new Table<AgentStatus & { readonly condition: Condition }>({
+  readonly #agents = new Table<AgentStatus & { readonly condition: Condition; readonly agentGroup?: string }>({
     id: "agents",
     nameOf,
     columns: [
       { head: "agent", cell: ({ name }) => nameCell(name) },
       { head: "zone", isOptional: true, cell: ({ zone }) => zone },
-      { head: "roles", isOptional: true, cell: rolesText },
+      { head: "roles", isOptional: true, cell: (agent) => agent.agentGroup ?? rolesText(agent) },
       { head: "state", cell: (agent, now) => stateCell(agent.condition, agent, now) },
       { head: "clients", isNumber: true, cell: ({ connections }) => connections?.toString() ?? NONE },
       { head: "version", isNumber: true, isOptional: true, cell: ({ version }) => version ?? NONE }
@@ -186,7 +196,7 @@ export class Tables {
     const notices = roleNotices(status.roles)
     byId("roles-summary").hidden = notices.length === 0
     setText(byId("roles-summary"), notices.join("; "))
-    this.#agents.update(listingOf(agents), time)
+    this.#agents.update(listingOf([...agents, ...agentGroupRows(status)]), time)
     this.#buckets.update(listingOf(buckets), time)
     setText(byId("limits-summary"), `Nearest limit: ${limitTexts(status.limits).join("; ")}`)
     this.#limits.update(listingOf(status.limits?.all ?? []), time)

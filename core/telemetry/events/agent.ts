@@ -25,6 +25,9 @@ export const AGENT_EVENTS = {
   "agent.name_in_use": info(
     "another process is registered under this agent's name: waiting for its registration to expire"
   ),
+  "agent.waiting_for_production": info(
+    "this agent is in an agent group, and waits for the cluster's first production agent"
+  ),
   "agent.smaller_than_production": warning(
     "this agent has less memory than the smallest production agent, so the log state may outgrow it"
   ),

@@ -98,6 +98,7 @@ describe("the clients of a cluster with agent groups", () => {
 
 describe("an agent that joins an agent group", () => {
   const self = groupMemberOf(1, "r1")
+  const holder = memberOf(2, "r1", ["serve"])
 
   const join = Effect.fnUntraced(function* (state, others = []) {
     const steps: Array<string> = []
@@ -114,29 +115,31 @@ describe("an agent that joins an agent group", () => {
 
   it.effect("does not register below format level 5, at which older agents would list it", () =>
     Effect.gen(function* () {
-      const { steps, fiber } = yield* join({ formatLevel: 4 })
+      const { steps, fiber } = yield* join({ formatLevel: 4, holder })
       yield* TestClock.adjust(60_000)
       assert.match((yield* Effect.flip(Fiber.join(fiber))).message, /needs format level 5, but .* is at level 4/)
       assert.isEmpty(steps)
     })
   )
 
-  it.effect("waits for a new cluster to reach that level", () =>
+  it.effect("waits for the first production agent of a new cluster, and then for that level", () =>
     Effect.gen(function* () {
       const state = { formatLevel: 1 }
-      const { steps, fiber } = yield* join(state, [memberOf(2, "r1", ["serve"])])
+      const { steps, fiber } = yield* join(state, [holder])
+      yield* TestClock.adjust(60_000)
+      Object.assign(state, { holder })
       yield* TestClock.adjust(5_000)
       state.formatLevel = 5
       yield* settle
       yield* Fiber.join(fiber)
-      assert.deepStrictEqual(steps, ["registered"])
+      assert.deepStrictEqual(steps, ["agent.waiting_for_production", "registered"])
     })
   )
 
   it.effect("warns if it has less memory than the production agents", () =>
     Effect.gen(function* () {
       const large = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 4 * GiB }) }
-      const { steps, fiber } = yield* join({ formatLevel: 5 }, [large])
+      const { steps, fiber } = yield* join({ formatLevel: 5, holder }, [large])
       yield* Fiber.join(fiber)
       assert.deepStrictEqual(steps, ["registered", "agent.smaller_than_production"])
     })

@@ -3,8 +3,8 @@
  * Method: reports of three agents as plain data, changed one by one; and the same status as a terminal shows it.
  */
 import { assert, describe, it } from "vitest"
-import { type AgentReport, decodeReport, encodeReport, type SurvivalReport } from "#regions/status/agent-report.ts"
-import { type AgentResponse, type StatusFacts, assemble } from "#regions/status/assemble.ts"
+import { decodeReport, encodeReport, type SurvivalReport } from "#regions/status/agent-report.ts"
+import { type AgentResponse, type StatusFacts } from "#regions/status/assemble.ts"
 import { logFacts } from "#regions/status/log-facts.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
 import { progressOf } from "../../../../bin/commands/region/region.ts"
@@ -13,88 +13,23 @@ import { headlineOf } from "../../../../bin/status/page/headline.ts"
 import { RateWindow } from "#regions/status/rate-window.ts"
 import { peerProofTexts, writesVerdict } from "#regions/status/words.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
-import { topologyText } from "../../../../bin/commands/playground/plan.ts"
 import { declaredMembers } from "#regions/bucket-members.ts"
-import { parseTopology } from "#regions/topology/topology.ts"
 import { truncate } from "#core/model/user-text.ts"
-
-const [EAST, WEST, EUROPE] = ["us-east-1", "us-west-2", "eu-west-1"] as const
-const REGIONS = [EAST, WEST, EUROPE]
-const NOW_MS = Date.UTC(2026, 0, 1, 12)
-const parsed = parseTopology(topologyText(), "/playground/topology.yaml")
-if (parsed._tag === "Failure") throw parsed.failure
-const topology = parsed.success
-
-const NO_TRAFFIC = {
-  recordsWrittenPerSecond: 0,
-  bytesWrittenPerSecond: 0,
-  recordsReadPerSecond: 0,
-  bytesReadPerSecond: 0
-}
-
-const NO_TRANSACTIONS = { isEnabled: true, transactionalIds: 0, openCount: 0, oldest: [] }
-
-type BucketReport = AgentReport["buckets"][number]
-
-const bucketReport = (name: string, changes: Partial<BucketReport> = {}): BucketReport => ({
-  name,
-  takesWrites: true,
-  copiesMissed: 0,
-  copiesToRepair: 0,
-  isFilling: false,
-  bytesWrittenPerSecond: 0,
-  bytesReadPerSecond: 0,
-  ...changes
-})
-
-const report = (changes: Partial<AgentReport> = {}): AgentReport => ({
-  version: "1.0.0",
-  upForMs: 60_000,
-  notReady: [],
-  notes: [],
-  isFenced: false,
-  connections: 2,
-  ...NO_TRAFFIC,
-  topics: [],
-  buckets: REGIONS.map((name) => bucketReport(name)),
-  database: { silentForMs: 100, latencyMs: 1.25 },
-  sequencer: { epoch: 3, isActing: false },
-  ...changes
-})
-
-const acting = (changes: Partial<AgentReport> = {}): AgentReport =>
-  report({ sequencer: { epoch: 3, isActing: true, epochForMs: 30_000 }, ...changes })
-
-/** The first agent puts it together. */
-const statusOf = (answers: Partial<Record<string, AgentResponse>> = {}, changes: Partial<StatusFacts> = {}) => {
-  const own = changes.self?.report ?? (answers[EAST]?.kind === "report" ? answers[EAST].report : acting())
-  return assemble({
-    nowMs: NOW_MS,
-    topology,
-    self: { name: `${EAST}-1`, report: own },
-    agents: REGIONS.map((region, index) => ({
-      name: `${region}-1`,
-      region,
-      zone: `${region}a`,
-      host: "10.0.0.1",
-      port: 9092 + index,
-      response: answers[region] ?? { kind: "report", report: region === EAST ? own : report() }
-    })),
-    holder: { name: `${EAST}-1`, region: EAST },
-    log: { topics: [], groups: [], drained: new Set(), members: new Map() },
-    transactions: NO_TRANSACTIONS,
-    shownMax: 10,
-    ...changes
-  })
-}
-
-const away = (name: string, why = "is it mounted?") =>
-  REGIONS.map((other) =>
-    bucketReport(other, other === name ? { takesWrites: false, awayForMs: 8_000, why, copiesMissed: 5 } : {})
-  )
-
-const problemsOf = (status: ReturnType<typeof statusOf>) =>
-  status.problems.map(({ kind, name, text }) => [kind, name, text].filter((part) => part !== "").join(" "))
+import {
+  acting,
+  away,
+  bucketReport,
+  EAST,
+  EUROPE,
+  NO_TRAFFIC,
+  NO_TRANSACTIONS,
+  problemsOf,
+  REGIONS,
+  report,
+  statusOf,
+  topology,
+  WEST
+} from "./reported-cluster.ts"
 
 describe("the status of a cluster", () => {
   it("is healthy where all agents are ready and see all buckets", () => {

@@ -6,8 +6,33 @@ import { PLAYGROUND_REGIONS, planAgents, topologyText } from "../../../../../bin
 
 const { regions } = Result.getOrThrow(parseTopology(topologyText(), "/data/topology.yaml"))
 
-const plan = (options: { portBase?: number; httpPortBase?: number; agentsPerRegion?: number }) =>
-  planAgents({ portBase: 9092, httpPortBase: 8080, agentsPerRegion: 1, ...options }, regions)
+const plan = (options: {
+  portBase?: number
+  httpPortBase?: number
+  agentsPerRegion?: number
+  groups?: Array<string>
+}) => planAgents({ portBase: 9092, httpPortBase: 8080, agentsPerRegion: 1, ...options }, regions)
+
+describe("--group", () => {
+  it("adds one agent to each region, after the production agents", () => {
+    const agents = plan({ agentsPerRegion: 2, groups: ["analytics:read-only", "etl"] })
+    assert.lengthOf(agents, 12)
+    assert.deepStrictEqual(
+      agents.slice(5, 8).map(({ name, kafkaPort, agentGroup }) => [name, kafkaPort, agentGroup]),
+      [
+        ["us-west-2-2", 9193, undefined],
+        ["us-west-2-analytics", 9194, { name: "analytics", isReadOnly: true }],
+        ["us-west-2-etl", 9195, { name: "etl", isReadOnly: false }]
+      ]
+    )
+  })
+
+  it("is refused with a misspelt suffix, a repeated name or too many agents", () => {
+    assert.include(plan({ groups: ["etl:readonly"] }), '--group: "etl:readonly" is not a valid name')
+    assert.strictEqual(plan({ groups: ["etl", "etl:read-only"] }), "--group: etl is given twice")
+    assert.include(plan({ groups: ["etl"], agentsPerRegion: 16 }), "lower --agents-per-region")
+  })
+})
 
 describe("ports", () => {
   it("beyond 65535 are refused with the highest base that works", () => {
