@@ -36,6 +36,8 @@ export const metadataStoreLimits = {
   postgresStatementMs: 9_000,
   /** How often an agent reads how many of the server's connections are in use. */
   postgresConnectionsReadMs: 30_000,
+  /** How often an agent reads whether the server has a synchronous standby. */
+  postgresStandbyReadMs: 5_000,
   /** An idle connection is closed after this time. */
   postgresIdleMs: 60_000,
   /** If closing a connection cleanly takes longer than this, its socket is destroyed. */

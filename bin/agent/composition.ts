@@ -22,6 +22,8 @@ import * as ClusterView from "#regions/cluster-view.ts"
 import { watchDistances } from "#regions/distance-watch.ts"
 import * as Fencing from "#regions/fencing.ts"
 import * as Leaving from "#regions/leaving.ts"
+import { type DatabaseDurability, LOCAL_DATABASE } from "#core/ports/database-survival.ts"
+import { inlineCheckOf, inlineWarnings } from "#regions/inline-check.ts"
 import { placementCheckOf } from "#regions/placement-check.ts"
 import * as Membership from "#regions/membership.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
@@ -67,6 +69,8 @@ export interface AgentParts extends AgentStatus.StatusParts {
   readonly tlsIdentity?: ServerTls["identity"] | undefined
   /** Required by OAUTHBEARER. */
   readonly verifyToken?: VerifyToken | undefined
+  /** Required by a database server. */
+  readonly databaseDurability?: () => DatabaseDurability
   /** The simulation overrides these limits, so that a short simulation reaches them. */
   readonly log?: Pick<SequencedLogOptions, "indexFlusher">
   readonly scrubCheckMs?: number
@@ -124,7 +128,23 @@ const withDerived = (parts: AgentParts) => {
   const reads = { shard: SHARD, readPreference: regions, getTimeoutMs: settings.getTimeoutMs }
   const copies = { ...stores, ...reads, isOurs, incarnationOf, exchangedAtMs }
   const checkPlacement = placementCheckOf(topology, bucketSets)
-  return { ...parts, checkPlacement, topology, settings, regions, stores, copies, gate: makeControlPlaneGate() }
+  const checkInline = inlineCheckOf(topology, bucketSets, parts.databaseDurability ?? (() => LOCAL_DATABASE))
+  const warnings: typeof parts.process.warnings = (state) => [
+    ...parts.process.warnings(state),
+    ...inlineWarnings(checkInline, state)
+  ]
+  return {
+    ...parts,
+    process: { ...parts.process, warnings },
+    checkInline,
+    checkPlacement,
+    topology,
+    settings,
+    regions,
+    stores,
+    copies,
+    gate: makeControlPlaneGate()
+  }
 }
 
 type Parts = ReturnType<typeof withDerived>
@@ -193,12 +213,21 @@ const kafkaListeners = ({
   verifyToken,
   settings,
   checkPlacement,
+  checkInline,
   agentGroup,
   gate: { commands }
 }: Parts) =>
-  Agent.layer({ host, listeners, tlsIdentity, verifyToken, settings, checkPlacement, agentGroup, commands }).pipe(
-    andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
-  )
+  Agent.layer({
+    host,
+    listeners,
+    tlsIdentity,
+    verifyToken,
+    settings,
+    checkPlacement,
+    checkInline,
+    agentGroup,
+    commands
+  }).pipe(andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs })))
 
 /**
  * The objects that manage topology changes outlive this composition. This layer gives them access to the cluster's

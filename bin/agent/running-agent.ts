@@ -111,6 +111,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     file: options.file,
     changes: options.changes,
     ownership,
+    databaseDurability: opened.durability,
     process: {
       version,
       uptimeMs: () => process.uptime() * 1_000,

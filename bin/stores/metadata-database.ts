@@ -14,7 +14,7 @@ import { type Postgres } from "#backends/metadata/postgres/store.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { causeText } from "#core/model/cause-text.ts"
-import { type DatabaseSurvival } from "#core/ports/database-survival.ts"
+import { type DatabaseDurability, type DatabaseSurvival, LOCAL_DATABASE } from "#core/ports/database-survival.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { databaseRegions, endpointsFor, type MetadataLocation } from "#regions/topology/metadata.ts"
@@ -36,6 +36,8 @@ export interface OpenedMetadata {
   readonly inUse: () => string | undefined
   /** Returns the last known survival goal, or undefined unless the database is CockroachDB. */
   readonly survival: () => DatabaseSurvival | undefined
+  /** Returns the last known facts about the copies of a row. */
+  readonly durability: () => DatabaseDurability
   /** Returns the used part of the server's connections, or undefined if it is unknown. */
   readonly connectionUsage: () => number | undefined
 }
@@ -120,6 +122,7 @@ const fromMemory = (store: MetadataStore["Service"]): OpenedMetadata => ({
   outOfUse: () => [],
   inUse: () => undefined,
   survival: () => undefined,
+  durability: () => LOCAL_DATABASE,
   connectionUsage: () => undefined
 })
 
@@ -148,7 +151,9 @@ const openServer = Effect.fnUntraced(function* (
       if (logged !== undefined) yield* logEvent("database.available")
       const survival = yield* postgres.watchPlacement(migrate)
       const connectionUsage = yield* postgres.watchConnections
-      return { store: postgres.store, outOfUse: postgres.outOfUse, inUse: postgres.inUse, survival, connectionUsage }
+      const durability = yield* watchDurability(postgres, survival)
+      const { store, outOfUse, inUse } = postgres
+      return { store, outOfUse, inUse, survival, durability, connectionUsage }
     }
     const { reason, cause } = outcome.failure
     const why = causeText(cause)
@@ -161,6 +166,14 @@ const openServer = Effect.fnUntraced(function* (
     yield* Effect.sleep(pauseAfter(attempts, OPEN_BACKOFF))
   }
 })
+
+const watchDurability = (
+  postgres: Postgres,
+  survival: OpenedMetadata["survival"]
+): Effect.Effect<OpenedMetadata["durability"], never, Scope.Scope> =>
+  survival() === undefined
+    ? Effect.map(postgres.watchStandby, (hasStandby) => () => ({ kind: "postgres", hasStandby: hasStandby() }))
+    : Effect.succeed(() => ({ kind: "cockroachdb", goal: survival()?.actual?.goal }))
 
 /**
  * Must be called before the database file is opened. Fails if the file is missing although a bucket contains segments.

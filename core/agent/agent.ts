@@ -49,6 +49,7 @@ import { observedTraffic, type TopicTraffic } from "./topic-traffic.ts"
 import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { type InlineCheck } from "#core/produce/inline-route.ts"
 import { type PlacementCheck } from "./placement-check.ts"
 
 interface AgentOptions {
@@ -68,6 +69,7 @@ interface AgentOptions {
   readonly verifyToken?: VerifyToken | undefined
   readonly settings: Settings
   readonly checkPlacement: PlacementCheck
+  readonly checkInline: InlineCheck
   /** The commands that the `meridian` program can send to this agent. By default there are none. */
   readonly commands?: ClusterCommands
   /** Undefined for a production agent. */
@@ -93,7 +95,7 @@ export class Agent extends Context.Service<
 export const layer = (options: AgentOptions) =>
   Layer.effect(Agent, make(options)).pipe(
     Layer.provide(IndexPages.layer),
-    Layer.provide(SegmentBuffer.layer(options.settings))
+    Layer.provide(SegmentBuffer.layer(options.settings, { ...options.settings, checkInline: options.checkInline }))
   )
 
 const make = Effect.fnUntraced(function* (options: AgentOptions) {
@@ -137,6 +139,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     traffic,
     authorizer,
     checkPlacement: options.checkPlacement,
+    checkInline: options.checkInline,
     agentGroup: options.agentGroup,
     commands: { ...options.commands, ...userCommands(log, entropy), denials: reading(() => denials) }
   })

@@ -29,6 +29,7 @@ import { type Authorizer } from "#core/authorization/authorizer.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type AccessRule, type RequiredPermission } from "./access-rule.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
+import { type InlineCheck } from "#core/produce/inline-route.ts"
 import { type PlacementCheck } from "./placement-check.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { ReadOnlyAccess, withReadOnlyCause } from "./read-only.ts"
@@ -59,6 +60,7 @@ export interface AgentServices {
   readonly traffic: TopicTraffic
   readonly commands: ClusterCommands
   readonly checkPlacement: PlacementCheck
+  readonly checkInline: InlineCheck
   /** Undefined with `acl.mode: off`. Handlers use the `Access` of their request instead of this field. */
   readonly authorizer: Authorizer | undefined
   /** Undefined on a production agent. */

@@ -2,7 +2,13 @@
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { invalid } from "#core/config/config-definition.ts"
 import { topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
-import { parsePlacement, PLACEMENT_CONFIG, type TopicPlacement } from "#core/model/topic-placement.ts"
+import {
+  INLINE_CONFIG,
+  isInline,
+  parsePlacement,
+  PLACEMENT_CONFIG,
+  type TopicPlacement
+} from "#core/model/topic-placement.ts"
 import { type AgentServices } from "./handler.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
 
@@ -20,7 +26,14 @@ export interface ConfigChange {
 export const topicChangeProblem = (services: AgentServices, change: ConfigChange): string | undefined =>
   topicConfigsProblem(change.after, effectiveBrokerConfigs(dynamicConfigsOf(services))) ??
   topicConfigLevelProblem(change.after, services.log.state.formatLevel) ??
-  placementProblem(services, PLACEMENT_CONFIG, change)
+  placementProblem(services, PLACEMENT_CONFIG, change) ??
+  inlineProblem(services, change)
+
+/** A topic that is already inline is not checked. It is written to segments while the database is not durable enough. */
+const inlineProblem = ({ checkInline }: AgentServices, { before, after }: ConfigChange): string | undefined => {
+  const problem = isInline(after) && !isInline(before) ? checkInline() : undefined
+  return problem === undefined ? undefined : invalid(INLINE_CONFIG, "true", problem)
+}
 
 /** An unchanged placement is not checked, so that other configs can be changed while its region is unusable. */
 export const placementProblem = (

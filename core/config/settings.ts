@@ -45,6 +45,24 @@ const WRITE_SETTINGS = {
       "costs one PUT per bucket. 0 means no limit. The default is 4, or 40 if all buckets are S3 Express, or no " +
       "limit for directories. If only flush.interval.ms is set, the default is the rate that the interval allows."
   }),
+  inlineBytesPerSecond: integer({
+    name: "inline.bytes.per.second",
+    unit: "bytes",
+    defaultValue: 512 * KiB,
+    min: 0,
+    max: 8 * MiB,
+    doc:
+      "The most bytes per second that an agent writes inline, for all topics with meridian.inline=true. Above this " +
+      "rate it writes segments, until the load has fallen to half. 0 turns inline writes off."
+  }),
+  inlineBatchesPerSecond: integer({
+    name: "inline.batches.per.second",
+    unit: "count",
+    defaultValue: 1_000,
+    min: 1,
+    max: 20_000,
+    doc: "Like inline.bytes.per.second, for the number of batches. Each batch adds at most one run to every agent's memory."
+  }),
   segmentBytes: integer({
     name: "segment.bytes",
     unit: "bytes",

@@ -5,7 +5,7 @@
  * Configs that do not apply to object storage (flush.ms, index.interval.bytes, …) are stored but have no effect.
  */
 import { type CompactionConfig } from "#core/compaction/pass.ts"
-import { PLACEMENT_DEFINITION } from "./placement-config.ts"
+import { INLINE_DEFINITION, inlineConflictProblem, PLACEMENT_DEFINITION } from "./placement-config.ts"
 import {
   atLeast,
   between,
@@ -70,7 +70,7 @@ export const topicConfigsProblem = (
   const maxLag = textOf("max.compaction.lag.ms", configs, defaults)
   return BigInt(minLag) > BigInt(maxLag)
     ? `conflict topic config setting min.compaction.lag.ms (${minLag}) > max.compaction.lag.ms (${maxLag})`
-    : undefined
+    : inlineConflictProblem(configs)
 }
 
 /** Returns an error message if agents that do not know one of the configs may still be running. */
@@ -414,6 +414,7 @@ const RECORD_VALIDATION_CONFIG: TopicConfig = {
  */
 export const MERIDIAN_TOPIC_CONFIGS: ReadonlyArray<TopicConfig> = [
   DELETE_GRACE_CONFIG,
+  INLINE_DEFINITION,
   PLACEMENT_DEFINITION,
   RECORD_VALIDATION_CONFIG
 ]

@@ -361,6 +361,21 @@ export const logLimits = {
    * about 200,000 markers, and accumulate only if no pack can be written.
    */
   unpackedBytesMax: 16 * MiB,
+  /** Inline commits are declined beyond this many unpacked bytes, so that transactions can still end. */
+  unpackedRecordBytesMax: 8 * MiB,
+  /** The most bytes and batches in one inline commit, and in all inline commits of one entry. */
+  inlineCommitBytesMax: 256 * KiB,
+  inlineCommitBatchesMax: 1_024,
+  inlineBytesPerEntry: 1 * MiB,
+  inlineBatchesPerEntry: 4_096,
+  /**
+   * Inline commits are declined while the log has this many commits of this time span. Their ids count against
+   * `segmentsRemembered`, and must not shorten the time in which a segment can be committed below this span.
+   */
+  inlineCommitsMax: 65_536,
+  inlineCommitsSpanMs: 60_000,
+  /** Inline commits may add this many runs to memory while segment commits are held back. */
+  inlineRunsReserve: 50_000,
   /**
    * While this many segments are at risk, async writes wait for a quorum. Writes that had started by then can exceed the
    * limit by the segments that agents have in flight.
@@ -371,10 +386,11 @@ export const logLimits = {
   /** The segment ids and offset ranges of all abandonments together. Each takes about 100 bytes of memory. */
   abandonedItemsMax: 500_000,
   /**
-   * The minimum time between two packs. It bounds both the cost of their PUTs and the markers that exist only in the
-   * database.
+   * The minimum time between two packs, if markers are waiting and if only records are. It bounds both the cost of the
+   * PUTs and the data that exists only in the database.
    */
   packIntervalMs: 2_000,
+  recordPackIntervalMs: 10_000,
   /** Inline runs of this total size are packed without waiting. A pack ends with the entry that reaches this size. */
   packBytes: 2 * MiB,
   /** The pause after a pack could not be written or committed. */
@@ -430,7 +446,15 @@ assert(
   logLimits.transactionPartitionsMax <= logLimits.markersPerEntry,
   "the markers of a transaction must fit into one entry"
 )
-assert(logLimits.markersPerEntry <= limits.segmentBatchesMax, "the markers of an entry must fit into one pack")
+assert(
+  logLimits.markersPerEntry + logLimits.inlineBatchesPerEntry <= limits.segmentBatchesMax,
+  "the inline runs of an entry must fit into one pack"
+)
+assert(
+  2 * logLimits.unpackedRecordBytesMax <= logLimits.unpackedBytesMax,
+  "inline records must leave room for transaction markers"
+)
+assert(2 * logLimits.inlineCommitsMax <= logLimits.segmentsRemembered, "inline commits must leave room for segment ids")
 assert(
   2 * logLimits.packBytes <= logLimits.unpackedBytesMax,
   "transactions must be able to end while a pack is written"

@@ -131,6 +131,8 @@ interface Parts {
   readonly tail: LogTail
   readonly sequencer: Sequencer
   readonly submitter: Submitter
+  /** Inline commits have their own stream, so that no held, refused or large command delays them. */
+  readonly inlineSubmitter: Submitter
   readonly broadcaster: Broadcaster
   readonly peers: LogPeers["Service"]
   readonly failover: FailoverWatch
@@ -157,10 +159,22 @@ const make = Effect.fnUntraced(function* (
   yield* trackStateLimits(tail.state, offsetsMax)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
   const submitter = new Submitter({ tail, sequencer, peers, clock })
+  const inlineSubmitter = new Submitter({ tail, sequencer, peers, clock })
+  yield* Effect.forkScoped(guardedLoop(tail, inlineSubmitter.runOnceUsed))
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
   const failover = makeFailoverWatch({ tail, sequencer, submitter, broadcaster, peers, clock })
-  const parts: Parts = { tail, sequencer, submitter, broadcaster, peers, failover, clock, residentLimits }
+  const parts: Parts = {
+    tail,
+    sequencer,
+    submitter,
+    inlineSubmitter,
+    broadcaster,
+    peers,
+    failover,
+    clock,
+    residentLimits
+  }
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
   sequencer.onAppended((rows) => broadcaster.broadcast({ ...logEndOf(tail), rows }))
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
@@ -212,6 +226,7 @@ const makeSequencerView = ({
   tail,
   sequencer,
   submitter,
+  inlineSubmitter,
   failover,
   residentLimits
 }: Parts): SequencerView["Service"] => ({
@@ -222,7 +237,7 @@ const makeSequencerView = ({
   postponeMovesWhile: failover.postponeMovesWhile,
   handOver: failover.leaveWhenQuiet,
   waiting: () => sequencer.waiting,
-  unresolved: () => submitter.unresolvedCount,
+  unresolved: () => submitter.unresolvedCount + inlineSubmitter.unresolvedCount,
   residentRuns: () => ({ used: tail.state.residentRuns, max: residentLimits().refuseAbove })
 })
 
@@ -287,7 +302,7 @@ const upkeep = (
 }
 
 const submit = <C extends SubmittableCommand>(
-  { submitter, sequencer }: Parts,
+  { submitter, inlineSubmitter, sequencer }: Parts,
   command: C
 ): Effect.Effect<ResultOf<C>, CommitLogError> =>
   Effect.callback((resume) => {
@@ -301,7 +316,7 @@ const submit = <C extends SubmittableCommand>(
     if (submittable.kind === "pack-runs") return resume(submitHere(sequencer, command))
     const withdraw = isGroupCommand(submittable)
       ? submitter.submitGroupCommand(submittable, take)
-      : submitter.submit(submittable, take)
+      : (submittable.kind === "commit-inline" ? inlineSubmitter : submitter).submit(submittable, take)
     return Effect.sync(withdraw)
   })
 

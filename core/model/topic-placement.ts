@@ -62,3 +62,10 @@ export const regionOfLocalSet = (bucketSet: string): string | undefined =>
 /** Returns the bucket set to which new segments and rewrites of a topic with this placement are written. */
 export const bucketSetOf = (placement: TopicPlacement): string =>
   placement.kind === "local" ? localSetOf(placement.region) : QUORUM_SET
+
+/** Returns whether this value of `meridian.inline` turns inline writes on. */
+export const isInlineValue = (text: string | undefined): boolean => text?.trim().toLowerCase() === "true"
+
+/** Returns whether the topic's small batches travel in the commit log. The log is in all regions, so `local` forbids it. */
+export const isInline = (topicConfigs: Configs): boolean =>
+  isInlineValue(topicConfigs.get(INLINE_CONFIG)) && pinnedRegionOf(topicConfigs) === undefined

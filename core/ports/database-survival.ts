@@ -20,3 +20,13 @@ export interface DatabaseSurvival {
   /** Why the configuration could not be read, or why it differs from the topology's. */
   readonly why: string | undefined
 }
+
+/** What is known about the copies of a committed row. A field is undefined if it could not be read recently. */
+export type DatabaseDurability =
+  /** SQLite, or a database in memory. */
+  | { readonly kind: "local" }
+  /** `hasStandby` means that every commit waits for a synchronous standby. */
+  | { readonly kind: "postgres"; readonly hasStandby: boolean | undefined }
+  | { readonly kind: "cockroachdb"; readonly goal: DatabaseRegions["goal"] | undefined }
+
+export const LOCAL_DATABASE: DatabaseDurability = { kind: "local" }

@@ -7,6 +7,9 @@
  * Invariant: all unresolved batches of a partition that have entered a lane are in the same lane. A batch for another
  * lane is held until those batches are resolved, and every later batch of the partition is held behind it. Held
  * batches count against the budget of the request that brought them.
+ *
+ * A lane may resolve batches as `declined`, if it does so in order and also declines all later batches that it has.
+ * The router then chooses their lane again, and holds them ahead of the partition's other held batches.
  */
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
@@ -63,14 +66,16 @@ interface Flight {
   /** The lane that the partition is in, and the number of its batches there. */
   lane: Lane
   inLane: number
+  /** The batches that the lane has declined, and then the batches that have not entered a lane yet. */
   readonly held: Array<Routed>
+  declinedCount: number
 }
 
 export class LaneRouter implements Lane {
   readonly #laneOf: (batch: SegmentBatch) => Lane
   readonly #flights = new Map<string, Flight>()
 
-  /** `laneOf` is called once for each batch, when the batch arrives. */
+  /** `laneOf` is called when a batch arrives, and again if a lane declines it. */
   constructor(laneOf: (batch: SegmentBatch) => Lane) {
     this.#laneOf = laneOf
   }
@@ -101,7 +106,7 @@ export class LaneRouter implements Lane {
   #flightOf(batch: SegmentBatch, lane: Lane): Flight {
     const key = partitionKeyOf(batch)
     let flight = this.#flights.get(key)
-    if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [] }))
+    if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [], declinedCount: 0 }))
     return flight
   }
 
@@ -114,10 +119,18 @@ export class LaneRouter implements Lane {
 
   /** Held batches enter their lanes before any caller learns an outcome, so that no new batch can overtake them. */
   #resolve(resolved: ReadonlyArray<Routed>, outcomes: ReadonlyArray<BatchOutcome>): void {
+    for (const [at, routed] of resolved.entries()) if (isDeclined(outcomes[at]!)) this.#holdAgain(routed)
     const entering = resolved.flatMap(({ flight }) => (--flight.inLane === 0 ? this.#changeLane(flight) : []))
     if (entering.length > 0) this.#enter(entering)
     entering.forEach(release)
-    for (const [at, { pending, index }] of resolved.entries()) pending.resolve(index, outcomes[at]!)
+    for (const [at, { pending, index }] of resolved.entries())
+      if (!isDeclined(outcomes[at]!)) pending.resolve(index, outcomes[at]!)
+  }
+
+  #holdAgain(routed: Routed): void {
+    const { flight, batch } = routed
+    bufferPool.retain(batch.batch)
+    flight.held.splice(flight.declinedCount++, 0, { ...routed, lane: this.#laneOf(batch) })
   }
 
   /** Moves a partition whose lane is empty to the lane of its first held batch. Returns the batches that may enter. */
@@ -127,11 +140,14 @@ export class LaneRouter implements Lane {
       this.#flights.delete(flight.key)
       return held
     }
+    flight.declinedCount = 0
     flight.lane = held[0]!.lane
     const end = held.findIndex(({ lane }) => lane !== flight.lane)
     flight.inLane = end < 0 ? held.length : end
     return held.splice(0, flight.inLane)
   }
 }
+
+const isDeclined = (outcome: BatchOutcome): boolean => "result" in outcome && outcome.result === "declined"
 
 const release = ({ batch }: Routed): void => bufferPool.release(batch.batch)

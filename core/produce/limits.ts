@@ -19,6 +19,15 @@ export const produceLimits = {
   offloadedRequestWorkMin: 1 * MiB,
   /** A request is split into jobs of about this much work, so that several threads can share it. */
   validationJobWork: 8 * MiB,
+  /** A larger batch of an inline topic is written to a segment. */
+  inlineBatchBytesMax: 64 * KiB,
+  /** How many inline commits of one agent may wait for their results. Further batches wait, and share a command. */
+  inlineCommitsInFlight: 128,
+  /** The shortest and the longest period for which the load must be low before inline writes resume. */
+  inlinePauseMs: 5_000,
+  inlinePauseMaxMs: 60_000,
+  /** The maximum number of partitions for which the agent remembers a batch that was too large to be inline. */
+  largeBatchPartitionsRemembered: 10_000,
   /** An idle agent saves up at most this much time's worth of its PUT budget. */
   putBudgetSavedMs: 1_000,
   /** A lane whose oldest write has waited this long for the buckets is treated as failing (segment-buffer.ts). */

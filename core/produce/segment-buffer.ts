@@ -1,6 +1,7 @@
 /**
  * The entrance to an agent's write path. It sends each batch to the lane for its topic's placement
  * (core/model/topic-placement.ts). Each placement has its own open segment, PUT budget and commit order.
+ * The small batches of an inline topic take a lane without segments instead (inline-route.ts).
  *
  * All lanes draw on one request budget, and a connection's responses are sent in order. A lane whose buckets hang would
  * therefore slow down the other placements. Once several lanes are in use, such a lane refuses new batches at once,
@@ -11,6 +12,7 @@ import { placementOf, placementText, QUORUM_PLACEMENT, type TopicPlacement } fro
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { type InlineOptions, makeInlineRoute } from "./inline-route.ts"
 import { type Lane, LaneRouter } from "./lanes.ts"
 import { type ProducedBatch } from "./lost-batches.ts"
 import { makeLaneServices, makeSegmentLane, type SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
@@ -25,29 +27,36 @@ export class SegmentBuffer extends Context.Service<
     readonly refuse: (batch: ProducedBatch) => void
   }
 >()("meridian/core/produce/SegmentBuffer") {
-  static readonly layer = (options: SegmentLaneOptions) => Layer.effect(SegmentBuffer, make(options))
+  /** Without `inline`, all batches are written to segments. */
+  static readonly layer = (options: SegmentLaneOptions, inline?: InlineOptions) =>
+    Layer.effect(SegmentBuffer, make(options, inline))
 }
 
-const make = Effect.fnUntraced(function* (options: SegmentLaneOptions) {
+const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, inline: InlineOptions | undefined) {
   const services = yield* makeLaneServices
   const { log, lost, clock, metrics } = services
   const lanes = new Map<string, SegmentLane>()
-  const fork = yield* FiberSet.makeRuntime<never, never, never>()
+  let usesInline = false
+  const fork = yield* FiberSet.makeRuntime<never, void, never>()
 
   const segmentLaneOf = (placement: TopicPlacement): SegmentLane => {
     const name = placementText(placement)
     let lane = lanes.get(name)
     if (lane === undefined) {
-      lane = makeSegmentLane(services, { ...options, placement, hasNeighbours: () => lanes.size > 1 })
+      lane = makeSegmentLane(services, { ...options, placement, hasNeighbours: () => lanes.size > 1 || usesInline })
       lanes.set(name, lane)
       fork(lane.run)
     }
     return lane
   }
+  const inlineLaneOf = inline && makeInlineRoute(services, inline, fork)
   // The sequencer refuses the batch of a topic that has just been deleted, whichever lane the batch takes.
-  const laneOf = ({ topicId }: SegmentBatch): Lane => {
-    const topic = log.state.storedTopicById(topicId)
-    return segmentLaneOf(topic === undefined ? QUORUM_PLACEMENT : placementOf(topic.configs))
+  const laneOf = (batch: SegmentBatch): Lane => {
+    const configs = log.state.storedTopicById(batch.topicId)?.configs
+    if (configs === undefined) return segmentLaneOf(QUORUM_PLACEMENT)
+    const inlineLane = inlineLaneOf?.(batch, configs)
+    usesInline ||= inlineLane !== undefined
+    return inlineLane ?? segmentLaneOf(placementOf(configs))
   }
   const router = new LaneRouter(laneOf)
   yield* Effect.addFinalizer(() => Effect.sync(() => router.close()))

@@ -355,7 +355,11 @@ const flush = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegmen
  * Treats a batch that the sequencer refused as stale like a lost batch, because its producer will retry it. Batches
  * that were already submitted behind it get a retriable error instead of "out of order".
  */
-const trackStale = (state: LaneState, batch: SegmentBatch, outcome: BatchCommitResult): BatchOutcome => {
+export const trackStale = (
+  state: Pick<LaneServices, "lost" | "log" | "clock">,
+  batch: SegmentBatch,
+  outcome: BatchCommitResult
+): BatchOutcome => {
   if (outcome.result === "staleTransaction") state.lost.add(batch, monotonicMsOf(state.clock))
   if (outcome.result !== "outOfOrderSequence" || batch.summary.transaction === undefined) return outcome
   return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome
@@ -442,7 +446,7 @@ const logRefusal = Effect.fnUntraced(function* (
  * Returns the definite, retriable error for a batch that follows a lost batch from the same producer. See
  * lost-batches.ts.
  */
-const behindLost = (): CommitLogError => unavailable("an earlier batch of the same producer was not committed")
+export const behindLost = (): CommitLogError => unavailable("an earlier batch of the same producer was not committed")
 
 const unavailable = (why: string): CommitLogError =>
   new CommitLogError({ reason: "Unavailable", outcome: "definite", cause: new Error(why) })

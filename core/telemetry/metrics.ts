@@ -97,6 +97,12 @@ export const COUNTERS = {
     "{segment}",
     "Segments that the sequencer rejected because their creation time was too old or in the future."
   ),
+  inlineBytes: spec("meridian_inline_bytes", "By", "Bytes of batches that this agent committed inline."),
+  inlineFallbackBytes: spec(
+    "meridian_inline_fallback_bytes",
+    "By",
+    "Bytes of batches of topics with `meridian.inline=true` that this agent sent to segments instead."
+  ),
   putBudgetWaits: spec(
     "meridian_put_budget_waits",
     "{segment}",

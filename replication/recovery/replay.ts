@@ -354,6 +354,7 @@ const verdictOf = (
     case "unknownTransactionalProducer":
     case "staleTransaction":
     case "transactionTooLarge":
+    case "declined":
       throw new RecoveryFailed({ message: `a prepared segment was refused: ${result}` })
   }
 }

@@ -122,6 +122,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
     host: "127.0.0.1",
     listeners,
     settings,
+    checkInline: () => undefined,
     checkPlacement: () => undefined
   }).pipe(
     Layer.provideMerge(log),

@@ -90,6 +90,7 @@ export const startCluster = Effect.fnUntraced(function* (
   options: {
     readonly settings?: Readonly<Record<string, unknown>>
     readonly metadata?: MetadataStore["Service"]
+    readonly checkInline?: () => string | undefined
     readonly agentsPerRegion?: number
     readonly isRepairing?: boolean
     readonly isRewriting?: boolean
@@ -124,6 +125,7 @@ export const startCluster = Effect.fnUntraced(function* (
       settings,
       metadata,
       stores: storesOf(region),
+      checkInline: options.checkInline,
       isRepairing: options.isRepairing === true,
       isRewriting: options.isRewriting === true,
       protocols: options.protocols ?? [],
@@ -168,6 +170,7 @@ const listenersOf = Effect.fnUntraced(function* ({
 
 /** One agent, over the caller's buckets. */
 export const startAgent = Effect.fnUntraced(function* (options: {
+  readonly checkInline?: (() => string | undefined) | undefined
   readonly name: string
   readonly region: string
   readonly settings: Settings
@@ -253,6 +256,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
         tlsIdentity: options.tlsIdentity ?? (() => IDENTITY),
         verifyToken: (yield* watchBearerTokens(settings))?.verify,
         settings,
+        checkInline: options.checkInline ?? (() => undefined),
         checkPlacement: placementCheckOf({ regions, buckets: options.stores }, bucketSets),
         agentGroup
       })

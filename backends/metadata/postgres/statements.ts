@@ -405,3 +405,9 @@ export const readConnections = session(
      current_setting('max_connections')::INT8 - current_setting('superuser_reserved_connections')::INT8 AS allowed
    FROM pg_stat_database`
 )
+
+/** Only PostgreSQL gets this statement. Every user may read the setting. */
+export const readStandbyNames = session(
+  "standby-names",
+  "SELECT current_setting('synchronous_standby_names') <> '' AS has_standby"
+)

@@ -17,6 +17,7 @@ import { type DatabaseSurvival } from "#core/ports/database-survival.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PostgresServer } from "./login.ts"
+import { watchStandby } from "./standby-watch.ts"
 import { watchConnections } from "./connection-usage.ts"
 import { PostgresDatabase } from "./database.ts"
 import { refusal } from "./failure.ts"
@@ -66,6 +67,8 @@ export interface Postgres {
   ) => Effect.Effect<() => DatabaseSurvival | undefined, never, Scope.Scope>
   /** Watches the usage of the server's connections until the scope closes. See connection-usage.ts. */
   readonly watchConnections: Effect.Effect<() => number | undefined, never, Scope.Scope>
+  /** Watches whether commits wait for a synchronous standby, until the scope closes. It is only for PostgreSQL. */
+  readonly watchStandby: Effect.Effect<() => boolean | undefined, never, Scope.Scope>
   /** Returns the failure message of each server that is down, without doing I/O. */
   readonly outOfUse: () => ReadonlyArray<string>
   /** Returns the host and port of the server in use, or undefined until a server has been reached. */
@@ -90,6 +93,7 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
       ),
       watchPlacement: (how) => watchPlacement(database, options, how),
       watchConnections: watchConnections(database),
+      watchStandby: watchStandby(database),
       outOfUse: () => servers.outOfUse(),
       inUse: () => servers.inUse
     }

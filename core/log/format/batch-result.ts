@@ -47,7 +47,9 @@ export const BATCH_RESULTS = {
   /** The batch may have reached its agent before the producer's last transaction ended (transaction.ts). */
   staleTransaction: 13,
   /** The transaction cannot grow by another partition. */
-  transactionTooLarge: 14
+  transactionTooLarge: 14,
+  /** The batch must be written to a segment instead of inline (inline.ts). This result is never stored in a run. */
+  declined: 15
 } as const
 
 export type BatchResult = keyof typeof BATCH_RESULTS

@@ -28,6 +28,8 @@
  *     24      purge-topic            topic id, deleted at ms
  *     29      rewrite                step (rewrite-bytes.ts)
  *     31-36   the commands of transactions (transaction-bytes.ts)
+ *     40      commit-inline          id (16 bytes), created at ms, u8 (1: followed by the previous commit's id),
+ *                                    length and bytes, [run]
  *     43      commit-segment         the fields of number 1, and the region in which the segment is at risk
  *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
  *
@@ -93,6 +95,7 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "abort-transaction": 34,
   "write-abort-marker": 35,
   "expire-transactional-ids": 36,
+  "commit-inline": 40,
   "confirm-copies": 44,
   "abandon-region": 45
 }
@@ -199,10 +202,29 @@ const plainChange: Field<PlainChange> = {
   }
 }
 
+const commitInline: FieldsOf<"commit-inline"> = {
+  write: (writer, command) => {
+    writer.uuid(command.segmentId)
+    writer.varint(command.createdAtMs)
+    writer.u8(command.previousId === undefined ? 0 : 1)
+    if (command.previousId !== undefined) writer.uuid(command.previousId)
+    writer.bytesOf(command.bytes)
+    writeRuns(writer, command)
+  },
+  read: (reader) => {
+    const segmentId = reader.uuid("inline commit's id")
+    const createdAtMs = reader.varint("creation time")
+    const previousId = reader.isSet("previous commit") ? reader.uuid("previous commit's id") : undefined
+    const bytes = reader.bytesOf("inline bytes")
+    return { segmentId, createdAtMs, previousId, bytes, runs: readRuns(reader, createdAtMs) }
+  }
+}
+
 /** The fields of every command except commit-segment, whose runs are encoded relative to each other. */
 const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">]: FieldsOf<Kind> } = {
   ...TRANSACTION_COMMAND_FIELDS,
   ...RISK_COMMAND_FIELDS,
+  "commit-inline": commitInline,
   "create-topic": record({
     topicId: uuid("topic id"),
     name: text("topic name"),
@@ -264,6 +286,10 @@ const writeCommit = (writer: EntryWriter, command: CommitSegment): void => {
   for (const bucket of command.ackedBuckets) writer.string(bucket)
   writer.varint(command.segmentBytes)
   writeBlockOffsets(writer, command.blockOffsets)
+  writeRuns(writer, command)
+}
+
+const writeRuns = (writer: EntryWriter, command: Pick<CommitSegment, "runs" | "createdAtMs">): void => {
   writer.varint(command.runs.length)
   const topics = new Map<Uuid, number>()
   let endBefore = 0
@@ -312,14 +338,7 @@ const readCommit = (reader: EntryReader): CommitSegment => {
   const ackedBuckets = reader.list("acked buckets", 1, () => reader.string("acked bucket"))
   const segmentBytes = reader.varint("segment bytes")
   const blockOffsets = readBlockOffsets(reader)
-  const runs: Array<RunSummary> = []
-  const topicIds: Array<Uuid> = []
-  let endBefore = 0
-  for (let left = reader.count("runs", RUN_BYTES_MIN); left > 0; left -= 1) {
-    const run = readRun(reader, topicIds, { endBefore, createdAtMs })
-    endBefore = run.byteOffset + run.byteLength
-    runs.push(run)
-  }
+  const runs = readRuns(reader, createdAtMs)
   return {
     kind: "commit-segment",
     segmentId,
@@ -330,6 +349,18 @@ const readCommit = (reader: EntryReader): CommitSegment => {
     blockOffsets,
     runs
   }
+}
+
+const readRuns = (reader: EntryReader, createdAtMs: number): ReadonlyArray<RunSummary> => {
+  const runs: Array<RunSummary> = []
+  const topicIds: Array<Uuid> = []
+  let endBefore = 0
+  for (let left = reader.count("runs", RUN_BYTES_MIN); left > 0; left -= 1) {
+    const run = readRun(reader, topicIds, { endBefore, createdAtMs })
+    endBefore = run.byteOffset + run.byteLength
+    runs.push(run)
+  }
+  return runs
 }
 
 const readRun = (

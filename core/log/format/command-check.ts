@@ -28,6 +28,7 @@ import {
   type RunSummary,
   SEQUENCE_MAX
 } from "./command.ts"
+import { assertInline } from "./inline-check.ts"
 import { type Pack } from "./inline.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
@@ -75,7 +76,11 @@ export const assertCommand = (command: Command): void => {
   assert(ENTRY_BASE_BYTES + commandBytesMax(command) <= portLimits.entryBytesMax, "a command must fit into one entry")
   switch (command.kind) {
     case "commit-segment":
-      return assertCommitSegment(command)
+      assertSegment(command)
+      return assertRuns(command.runs)
+    case "commit-inline":
+      assertRuns(command.runs)
+      return assertInline(command)
     case "create-topic":
       return assertCreateTopic(command)
     case "delete-topic":
@@ -130,9 +135,12 @@ export const assertCommand = (command: Command): void => {
 /** Returns an upper bound for the encoded size of the command's effects. */
 export const commandBytesMax = (command: Command): number => {
   switch (command.kind) {
-    case "commit-segment": {
-      let bytes = addressBytesMax(command)
-      if (command.atRiskIn !== undefined) bytes += addressBytesMax(command) + stringBytesMax(command.atRiskIn)
+    case "commit-segment":
+    case "commit-inline": {
+      let bytes = command.kind === "commit-inline" ? SEGMENT_BYTES_MAX + command.bytes.length : addressBytesMax(command)
+      if (command.kind === "commit-segment" && command.atRiskIn !== undefined) {
+        bytes += addressBytesMax(command) + stringBytesMax(command.atRiskIn)
+      }
       for (const run of command.runs) {
         bytes += RUN_BYTES_MAX + run.batches.length * (BATCH_BYTES_MAX + EXCLUDED_BYTES_MAX)
         if (run.copied !== undefined) bytes += VARINT_BYTES_MAX + run.copied.transactions.length * STEP_BYTES_MAX
@@ -325,10 +333,9 @@ const assertDeleteRecords = ({ starts }: DeleteRecords): void => {
   }
 }
 
-const assertCommitSegment = (command: CommitSegment): void => {
-  assertSegment(command)
+const assertRuns = (runs: ReadonlyArray<RunSummary>): void => {
   let checkedTopicId: string | undefined
-  for (const run of command.runs) {
+  for (const run of runs) {
     // Runs are sorted by topic, and checking an id takes longer than checking the rest of a run.
     if (checkedTopicId === undefined || run.topicId !== checkedTopicId)
       assert(isUuid(run.topicId), "topicId must be a UUID")

@@ -8,7 +8,7 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type PackRuns, type PackRunsResult } from "./inline.ts"
+import { type CommitInline, type PackRuns, type PackRunsResult } from "./inline.ts"
 import { type Rewrite, type RewriteResult } from "./rewrite.ts"
 import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "./risk.ts"
 import {
@@ -94,6 +94,15 @@ export interface CommitSegment extends SegmentAddress {
   readonly blockOffsets: ReadonlyArray<number>
   readonly runs: ReadonlyArray<RunSummary>
 }
+
+/** The commands that append batches. Each has an id, by which the sequencer recognizes a resent command. */
+export type CommitBatches = CommitSegment | CommitInline
+
+export const isCommitBatches = (command: Command): command is CommitBatches =>
+  command.kind === "commit-segment" || command.kind === "commit-inline"
+
+export const batchCountOf = ({ runs }: Pick<CommitBatches, "runs">): number =>
+  runs.reduce((count, run) => count + run.batches.length, 0)
 
 export interface BatchCommitResult {
   readonly result: BatchResult
@@ -374,7 +383,7 @@ export interface ConditionalResult {
 }
 
 export type Command =
-  | CommitSegment
+  | CommitBatches
   | Rewrite
   | CreateTopic
   | DeleteTopic
@@ -423,6 +432,7 @@ export interface ResultByKind extends Readonly<Record<TransactionCommand["kind"]
   readonly "abandon-region": AbandonRegionResult
   readonly "end-recovered-transaction": TransactionResult
   readonly "commit-segment": CommitSegmentResult
+  readonly "commit-inline": CommitSegmentResult
   readonly rewrite: RewriteResult
   readonly "create-topic": CreateTopicResult
   readonly "delete-topic": DeleteTopicResult

@@ -16,7 +16,7 @@ import {
   type SecurityTableName
 } from "./command.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type RunsPacked } from "./inline.ts"
+import { type InlineCommitted, type InlineDeclined, type RunsPacked } from "./inline.ts"
 import { type RewriteStep } from "./rewrite.ts"
 import { type RiskEffect } from "./risk.ts"
 import { type TransactionEffect } from "./transaction.ts"
@@ -109,7 +109,10 @@ export interface SegmentCommitted extends Omit<CommitSegment, "kind" | "runs" | 
   readonly runs: ReadonlyArray<CommittedRun>
 }
 
-/** Commits runs whose bytes are in the entry itself (inline.ts). Requires format level 5. */
+/** The effects from which the result of a `CommitBatches` command is derived. */
+export type CommitEffect = SegmentCommitted | InlineCommitted
+
+/** Commits transaction markers, whose bytes are in the entry itself (inline.ts). Requires format level 5. */
 export interface RunsInlined {
   readonly kind: "runs-inlined"
   readonly appendTimeMs: number
@@ -234,6 +237,8 @@ export type LogEffect =
   | LogStartMoved
   | FormatRaised
   | RunsInlined
+  | InlineCommitted
+  | InlineDeclined
   | RunsPacked
   | RiskEffect
   | TransactionEffect

@@ -41,6 +41,8 @@
  *     31      runs-packed             pack (inline-bytes.ts)
  *     32-35   producer-initialized, transaction-extended, transaction-ended, transactional-ids-expired
  *                                     (transaction-bytes.ts)
+ *     40      inline-committed        id (16 bytes), created at ms, and the fields of runs-inlined
+ *     41      inline-declined         id (16 bytes), created at ms
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
@@ -132,6 +134,8 @@ const KINDS = {
   "transaction-extended": 33,
   "transaction-ended": 34,
   "transactional-ids-expired": 35,
+  "inline-committed": 40,
+  "inline-declined": 41,
   "segment-at-risk": 43,
   "copies-confirmed": 44,
   "region-abandoned": 45
@@ -224,6 +228,16 @@ const runsInlined: FieldsOf<"runs-inlined"> = {
   }
 }
 
+const inlineIdentity = record({ segmentId: uuid("inline commit's id"), createdAtMs: number("creation time") })
+
+const inlineCommitted: FieldsOf<"inline-committed"> = {
+  write: (writer, effect, topicIds) => {
+    inlineIdentity.write(writer, effect, topicIds)
+    runsInlined.write(writer, effect, topicIds)
+  },
+  read: (reader, topicIds) => ({ ...inlineIdentity.read(reader, topicIds), ...runsInlined.read(reader, topicIds) })
+}
+
 const configured = { write: writeConfigs, read: readConfigs }
 
 /** The fields of every effect except segment-committed, whose runs are encoded relative to each other. */
@@ -231,6 +245,8 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   ...TRANSACTION_EFFECT_FIELDS,
   ...RISK_EFFECT_FIELDS,
   "runs-inlined": runsInlined,
+  "inline-committed": inlineCommitted,
+  "inline-declined": inlineIdentity,
   "runs-packed": record({ pack: packField(topic("packed topic")) }),
   genesis: record({ clusterId: uuid("cluster id") }),
   "topic-created": record({

@@ -50,6 +50,8 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "security-changed": LEVEL_OF_SECURITY,
   "runs-inlined": LEVEL_OF_TRANSACTIONS,
   "runs-packed": LEVEL_OF_TRANSACTIONS,
+  "inline-committed": LEVEL_OF_TRANSACTIONS,
+  "inline-declined": LEVEL_OF_TRANSACTIONS,
   "segment-at-risk": LEVEL_OF_RISKS,
   "copies-confirmed": LEVEL_OF_RISKS,
   "region-abandoned": LEVEL_OF_RISKS,

@@ -1,6 +1,7 @@
 /**
  * Inline runs [pure]: small runs whose bytes are stored in the log entry that commits them, so that they need no PUT
- * before the commit and no GET before a read. Transaction markers are written in this way. Requires format level 5.
+ * before the commit and no GET before a read. Transaction markers are written in this way, and so are the small batches
+ * of topics with `meridian.inline=true`. Requires format level 5.
  *
  * A few seconds later, the sequencer's agent writes the inline runs of many entries to one ordinary segment, which is
  * called a "pack". The `runs-packed` effect then points the runs at the pack, and agents release the bytes.
@@ -9,9 +10,36 @@
  * collection therefore never see an inline run.
  */
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type RunSummary } from "./command.ts"
+import { type RunsInlined } from "./effect.ts"
+import { type InlineIdentity } from "./inline-id.ts"
 import { type TopicPartition } from "./transaction.ts"
 
 export { isPackId, packIdOf } from "#core/segment/pack-id.ts"
+
+/**
+ * Commits producers' batches without a segment. The command has an id like a segment, and the same kind of result. If
+ * every batch is `declined`, the command has appended nothing and never will.
+ */
+export interface CommitInline extends InlineIdentity {
+  readonly kind: "commit-inline"
+  /** The sender's previous inline commit, if the sender does not know its result yet. */
+  readonly previousId: Uuid | undefined
+  /** The runs cover these bytes, which must not be a lease of the buffer pool. */
+  readonly bytes: Uint8Array
+  readonly runs: ReadonlyArray<RunSummary>
+}
+
+/** The runs list all batches of the command, but `bytes` has only the accepted ones, so it may be empty. */
+export interface InlineCommitted extends InlineIdentity, Omit<RunsInlined, "kind"> {
+  readonly kind: "inline-committed"
+}
+
+/** Records that a commit was declined. The id comes from `declinedIdOf`. */
+export interface InlineDeclined extends InlineIdentity {
+  readonly kind: "inline-declined"
+}
 
 /** The location in a pack of one partition's inline runs. The runs follow each other in offset order. */
 export interface PackedPartition extends TopicPartition {

@@ -21,6 +21,7 @@
  *     24      purge-topic            result u8
  *     29      rewrite                result u8
  *     31-36   transactions           result u8, producer id + 1, epoch + 1
+ *     40      commit-inline          as for commit-segment
  *     44      confirm-copies         result u8
  *     45      abandon-region         result u8
  *
@@ -31,7 +32,7 @@ import {
   type ResultByKind,
   type ResultOf,
   type BatchCommitResult,
-  type CommitSegment,
+  type CommitBatches,
   type CommitSegmentResult,
   type DeleteRecords,
   type DeleteRecordsResult,
@@ -48,7 +49,7 @@ import { transactionResultField } from "./transaction-bytes.ts"
 const result = <Result extends string>(...results: ReadonlyArray<Result>): Field<Result> => oneOf("result", results)
 
 const FIELDS: {
-  readonly [Kind in Exclude<SentCommand["kind"], "commit-segment" | "conditional">]: Field<ResultByKind[Kind]>
+  readonly [Kind in Exclude<SentCommand["kind"], CommitBatches["kind"] | "conditional">]: Field<ResultByKind[Kind]>
 } = {
   "create-topic": record({ result: result("created", "exists", "collides"), topicId: uuid("topic id") }),
   "delete-topic": record({ result: result("deleted", "unknown") }),
@@ -95,7 +96,9 @@ export const writeResult = (writer: EntryWriter, command: SentCommand, value: Re
   const pair = { kind: command.kind, command, value } as CommandAndResult
   const problem = problemOf(pair)
   if (problem !== undefined) throw new EntryError(problem, 0, "command result")
-  if (pair.kind === "commit-segment") return writeCommitResult(writer, pair.command, pair.value)
+  if (pair.kind === "commit-segment" || pair.kind === "commit-inline") {
+    return writeCommitResult(writer, pair.command, pair.value)
+  }
   if (pair.kind === "conditional") {
     const inner = pair.value.inner
     writer.u8(inner === undefined ? 0 : 1)
@@ -111,7 +114,9 @@ export const readResult = <C extends SentCommand>(reader: EntryReader, command: 
     return { inner: reader.isSet("conditions met") ? readResult(reader, command.command) : undefined } as ResultOf<C>
   }
   const value =
-    command.kind === "commit-segment" ? readCommitResult(reader, command) : FIELDS[command.kind].read(reader, [])
+    command.kind === "commit-segment" || command.kind === "commit-inline"
+      ? readCommitResult(reader, command)
+      : FIELDS[command.kind].read(reader, [])
   const problem = problemOf({ kind: command.kind, command, value } as CommandAndResult)
   return problem === undefined ? (value as ResultOf<C>) : reader.fail(problem)
 }
@@ -162,7 +167,7 @@ const misfit = (what: string): never => {
   throw new EntryError(`does not match the command: ${what}`, 0, "command result")
 }
 
-const writeCommitResult = (writer: EntryWriter, command: CommitSegment, { runs }: CommitSegmentResult): void => {
+const writeCommitResult = (writer: EntryWriter, command: CommitBatches, { runs }: CommitSegmentResult): void => {
   if (runs.length !== command.runs.length) misfit(`${runs.length} runs, but the command has ${command.runs.length}`)
   const appendTimeMs = appendTimeOf(command, runs)
   writer.varint(appendTimeMs + 1)
@@ -186,7 +191,7 @@ const isTimeCarried = (run: RunSummary, baseOffset: number): boolean =>
   run.timestampType === "append" && baseOffset >= 0
 
 /** Returns the append time, which is the same for all LogAppendTime batches, or -1 if there are none. */
-const appendTimeOf = (command: CommitSegment, runs: CommitSegmentResult["runs"]): number => {
+const appendTimeOf = (command: CommitBatches, runs: CommitSegmentResult["runs"]): number => {
   for (const [index, run] of command.runs.entries()) {
     const accepted = runs[index]!.find(({ result: batchResult }) => batchResult === "accepted")
     if (accepted === undefined || !isTimeCarried(run, accepted.baseOffset)) continue
@@ -210,7 +215,7 @@ const areSame = (left: ReadonlyArray<BatchCommitResult>, right: ReadonlyArray<Ba
     return batchResult === other.result && baseOffset === other.baseOffset && appendTimeMs === other.appendTimeMs
   })
 
-const readCommitResult = (reader: EntryReader, command: CommitSegment): CommitSegmentResult => {
+const readCommitResult = (reader: EntryReader, command: CommitBatches): CommitSegmentResult => {
   const appendTimeMs = reader.varint("append time") - 1
   const count = reader.count("runs", 2)
   if (count !== command.runs.length) reader.fail(`${count} runs, but the command has ${command.runs.length}`)

@@ -9,6 +9,9 @@ export interface DecideContext {
   readonly effects: Array<LogEffect>
   /** The number of transaction markers among the effects. */
   markerCount: number
+  /** The size and the number of the batches of inline commits among the effects. */
+  inlineBytes: number
+  inlineBatches: number
   readonly nowMs: number
   readonly databaseMs: number
   readonly reportedMs: number

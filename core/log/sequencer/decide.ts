@@ -28,6 +28,7 @@ import {
   type DeleteRecords,
   type DeleteTopic,
   type GroupCommand,
+  isCommitBatches,
   isGroupCommand,
   type NoteIndexFlushed,
   type RaiseFormat,
@@ -46,6 +47,7 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
 import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
+import { commitInline } from "./inline-commit-rules.ts"
 import { packRuns } from "./inline-rules.ts"
 import { dueCopiedOffsets } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
@@ -96,6 +98,8 @@ export const decide = (state: MutableLogState, commands: ReadonlyArray<Command>,
     overlay: new StateOverlay(state),
     effects: [],
     markerCount: 0,
+    inlineBytes: 0,
+    inlineBatches: 0,
     nowMs,
     databaseMs,
     reportedMs,
@@ -141,7 +145,7 @@ const timesPassed = (
 export const entriesNeeded = (state: MutableLogState, commands: ReadonlyArray<Command>): ReadonlyArray<number> => {
   const needed = new Set<number>()
   for (const command of commands) {
-    if (command.kind !== "commit-segment") continue
+    if (!isCommitBatches(command)) continue
     const seq = state.segments.entryNeeded(command.segmentId)
     if (seq !== undefined) needed.add(seq)
   }
@@ -159,6 +163,8 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
   switch (command.kind) {
     case "commit-segment":
       return commitSegment(context, command)
+    case "commit-inline":
+      return commitInline(context, command)
     case "create-topic":
       return createTopic(context, command)
     case "delete-topic":

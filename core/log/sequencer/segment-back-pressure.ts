@@ -5,17 +5,17 @@
  * every agent. The sequencer therefore holds back segment commits, which slows producers down. Commits that wait too
  * long fail as unconfirmed, and commits beyond the queue limit are refused. A transaction marker is a run too, so the
  * commands that write markers are held back in the same way. All other commands pass, in particular `indexed`, which
- * releases the memory.
+ * releases the memory. Inline commits are held back only when they have used up a reserve.
  *
  * Invariants: no part of a segment that is held back is appended, and segments keep their order. A segment that is
  * already committed adds no runs, so it passes and gets its original result. Memory therefore holds at most
- * `refuseAbove` runs (resident-limits.ts) plus the runs of one entry.
+ * `refuseAbove` runs (resident-limits.ts) plus that reserve and the runs of one entry.
  */
 import { Effect } from "effect"
 import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type Command, mayWriteMarkers } from "#core/log/format/command.ts"
+import { type Command, isCommitBatches, mayWriteMarkers } from "#core/log/format/command.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 
@@ -34,7 +34,9 @@ export class SegmentBackPressure {
 
   admits(command: Command): boolean {
     if (!this.isClosed) return true
-    return command.kind === "commit-segment" ? this.state.segments.has(command.segmentId) : !mayWriteMarkers(command)
+    if (!isCommitBatches(command)) return !mayWriteMarkers(command)
+    const hasReserve = this.state.residentRuns <= this.refuseAbove() + logLimits.inlineRunsReserve
+    return (command.kind === "commit-inline" && hasReserve) || this.state.segments.has(command.segmentId)
   }
 
   /** Logs when back-pressure starts and when it ends. */

@@ -5,8 +5,19 @@
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { type BatchSummary, type CommitSegment, type ResultOf, type RunSummary } from "#core/log/format/command.ts"
-import { type CommittedRun, type ExcludedBatch, type SegmentCommitted } from "#core/log/format/effect.ts"
+import {
+  type BatchSummary,
+  type CommitBatches,
+  type CommitSegment,
+  type ResultOf,
+  type RunSummary
+} from "#core/log/format/command.ts"
+import {
+  type CommitEffect,
+  type CommittedRun,
+  type ExcludedBatch,
+  type SegmentCommitted
+} from "#core/log/format/effect.ts"
 import { resultsOfRun } from "#core/log/format/run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isStaleFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
@@ -17,14 +28,12 @@ import { transactionalBatchRefusal } from "./transaction-rules.ts"
 type Exclusion = Omit<ExcludedBatch, "index">
 
 export const commitSegment = (context: DecideContext, command: CommitSegment): ResultOf<CommitSegment> => {
-  const { overlay, effects, nowMs, databaseMs, entries } = context
+  const { overlay, effects, databaseMs, entries } = context
   const first = overlay.segment(command.segmentId, entries)
-  if (first !== undefined) return resultOfSegment(first)
-  const latestMs = Math.max(nowMs, context.reportedMs) + logLimits.segmentAheadMaxMs
-  if (command.createdAtMs > latestMs) return refuseUnconfirmed(command, "clockAhead")
-  const isTooOld = command.createdAtMs + limits.orphanHorizonMs < nowMs || !overlay.isCommittable(command.createdAtMs)
-  const isTooLate = isTooOld || overlay.risks.abandoned.has(command)
-  const runs = command.runs.map((run) => (isTooLate ? refuseRun(run, "tooLate") : decideRun(context, run)))
+  if (first !== undefined) return resultOfCommit(first)
+  // This refusal has no effect, because the same command may be accepted later.
+  if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")
+  const runs = decideRuns(context, command)
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = command
   const effect: SegmentCommitted = {
     kind: "segment-committed",
@@ -45,15 +54,29 @@ export const commitSegment = (context: DecideContext, command: CommitSegment): R
     const segment = { segmentId, createdAtMs, bucketSet, segmentBytes, ackedBuckets, region }
     effects.push({ kind: "segment-at-risk", segment })
   }
-  return resultOfSegment(effect)
+  return resultOfCommit(effect)
 }
 
-const resultOfSegment = (effect: SegmentCommitted): ResultOf<CommitSegment> => ({
+/** Decides each batch. The batches of a commit that is too late are all refused. */
+export const decideRuns = (context: DecideContext, command: CommitBatches): ReadonlyArray<CommittedRun> =>
+  isTooLate(context, command)
+    ? command.runs.map((run) => refuseRun(run, "tooLate"))
+    : command.runs.map((run) => decideRun(context, run))
+
+export const isAheadOfClock = ({ nowMs, reportedMs }: DecideContext, { createdAtMs }: CommitBatches): boolean =>
+  createdAtMs > Math.max(nowMs, reportedMs) + logLimits.segmentAheadMaxMs
+
+export const isTooLate = ({ overlay, nowMs }: DecideContext, command: CommitBatches): boolean =>
+  command.createdAtMs + limits.orphanHorizonMs < nowMs ||
+  !overlay.isCommittable(command.createdAtMs) ||
+  (command.kind === "commit-segment" && overlay.risks.abandoned.has(command))
+
+export const resultOfCommit = (effect: CommitEffect): ResultOf<CommitSegment> => ({
   runs: effect.runs.map((run) => resultsOfRun(run, effect.appendTimeMs))
 })
 
-/** Rejects all batches without producing an effect, because the same command may be accepted later. */
-const refuseUnconfirmed = (command: CommitSegment, batchResult: "clockAhead"): ResultOf<CommitSegment> => ({
+/** Returns one of the results that are never stored in a run, for all batches. */
+export const refuseAll = (command: CommitBatches, batchResult: "clockAhead" | "declined"): ResultOf<CommitSegment> => ({
   runs: command.runs.map((run) => run.batches.map(() => ({ result: batchResult, baseOffset: -1, appendTimeMs: -1 })))
 })
 

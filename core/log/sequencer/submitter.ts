@@ -19,7 +19,7 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type ResultOf, type GroupCommand, type SentCommand } from "#core/log/format/command.ts"
+import { isCommitBatches, type ResultOf, type GroupCommand, type SentCommand } from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type Outcome, type Submission } from "./command-queue.ts"
 import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
@@ -228,6 +228,12 @@ export class Submitter {
     }
   })
 
+  /** Runs both loops from the first command on, so that an agent that never uses this submitter opens no stream. */
+  readonly runOnceUsed: Effect.Effect<void> = Effect.andThen(
+    this.waiting.await,
+    Effect.all([this.run, this.watchDeadlines], { concurrency: "unbounded", discard: true })
+  )
+
   /** Returns the route to the sequencer, or undefined if this agent knows of no active sequencer. */
   private route(): Route | undefined {
     const { holder, epoch } = this.tail.state
@@ -427,7 +433,7 @@ const afterResend = (command: SentCommand, received: Final): Final => {
     const { reason, cause } = received.error
     return { kind: "failed", error: new CommitLogError({ reason, outcome: "indefinite", cause }) }
   }
-  if (received.kind !== "result" || command.kind !== "commit-segment") return received
+  if (received.kind !== "result" || !isCommitBatches(command)) return received
   const { runs } = received.result as ResultOf<typeof command>
   if (runs[0]?.[0]?.result !== "tooLate") return received
   const cause = new Error("the segment is too old, and it is no longer known whether an earlier attempt committed it")

@@ -9,7 +9,7 @@ import {
   type LogStartMoved,
   type OffsetsCommitted,
   type RunsInlined,
-  type SegmentCommitted
+  type CommitEffect
 } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Pack } from "#core/log/format/inline.ts"
@@ -56,26 +56,20 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
     case "topic-restored":
     case "topic-purged":
       return checkTopic(overlay, effect)
-    case "partitions-created": {
-      const topic = overlay.topic(effect.topicId)
-      check(topic !== undefined, `grown topic ${effect.topicId} does not exist`)
-      check(
-        isPartitionCount(effect.partitions) && effect.partitions > topic.partitionCount,
-        "invalid new partition count"
-      )
-      topic.partitionCount = effect.partitions
-      return
-    }
+    case "partitions-created":
+      return checkGrowth(overlay, effect)
     case "producer-ids-allocated":
       check(effect.first === overlay.nextProducerId && effect.count > 0, "producer ids overlap or leave a gap")
       overlay.nextProducerId = effect.first + effect.count
       return
     case "segment-committed":
-      return checkSegment(overlay, effect)
+      check(effect.blockOffsets.length <= limits.segmentBlocksMax, `too many blocks: ${effect.blockOffsets.length}`)
+      return checkCommit(overlay, effect)
+    case "inline-committed":
+    case "inline-declined":
     case "runs-inlined":
-      return checkInlined(overlay, effect)
     case "runs-packed":
-      return checkPackedRange(overlay, effect.pack)
+      return checkInline(overlay, effect)
     case "producer-initialized":
     case "transaction-extended":
     case "transaction-ended":
@@ -144,11 +138,17 @@ const checkTopic = (overlay: StateOverlay, effect: Extract<LogEffect, { readonly
   }
 }
 
-const checkSegment = (overlay: StateOverlay, effect: SegmentCommitted): void => {
+const checkGrowth = (overlay: StateOverlay, { topicId, partitions }: { topicId: string; partitions: number }): void => {
+  const topic = overlay.topic(topicId)
+  check(topic !== undefined, `grown topic ${topicId} does not exist`)
+  check(isPartitionCount(partitions) && partitions > topic.partitionCount, "invalid new partition count")
+  topic.partitionCount = partitions
+}
+
+const checkCommit = (overlay: StateOverlay, effect: CommitEffect): void => {
   check(!overlay.hasSegment(effect.segmentId), `segment ${effect.segmentId} is committed again`)
   check(isTime(effect.createdAtMs) && isTime(effect.appendTimeMs), "a segment's times are out of range")
   check(effect.appendTimeMs >= 0, "a segment's append time is before 1970")
-  check(effect.blockOffsets.length <= limits.segmentBlocksMax, `too many blocks: ${effect.blockOffsets.length}`)
   overlay.addSegment(effect)
   const moment = { seq: overlay.appliedSeq + 1, atMs: effect.appendTimeMs }
   for (const run of effect.runs) {
@@ -158,13 +158,38 @@ const checkSegment = (overlay: StateOverlay, effect: SegmentCommitted): void => 
   }
 }
 
-const checkInlined = (overlay: StateOverlay, { appendTimeMs, bytes, runs }: RunsInlined): void => {
-  check(isTime(appendTimeMs) && bytes.length > 0, "inline runs have no bytes, or their time is out of range")
+const checkInline = (
+  overlay: StateOverlay,
+  effect: Extract<LogEffect, { readonly kind: `inline-${string}` | `runs-${string}` }>
+): void => {
+  switch (effect.kind) {
+    case "inline-committed":
+      checkCommit(overlay, effect)
+      return checkInlineBytes(overlay, effect)
+    case "inline-declined":
+      check(!overlay.hasSegment(effect.segmentId), `inline commit ${effect.segmentId} is declined again`)
+      return overlay.decline(effect.segmentId)
+    case "runs-inlined":
+      return checkMarkers(overlay, effect)
+    case "runs-packed":
+      return checkPackedRange(overlay, effect.pack)
+  }
+}
+
+const checkMarkers = (overlay: StateOverlay, effect: RunsInlined): void => {
+  check(
+    isTime(effect.appendTimeMs) && effect.bytes.length > 0,
+    "inline runs have no bytes, or their time is out of range"
+  )
+  checkInlineBytes(overlay, effect)
+  for (const run of effect.runs) checkRun(overlay.storedPartition(run.topicId, run.partition), run)
+}
+
+const checkInlineBytes = (overlay: StateOverlay, { bytes, runs }: Pick<RunsInlined, "bytes" | "runs">): void => {
   overlay.addInlineBytes(bytes.length)
   for (const run of runs) {
     const stored = bytes.subarray(run.byteOffset, run.byteOffset + run.byteLength)
     check(stored.length === run.byteLength && crc32c(stored) === run.crc, "an inline run does not match its bytes")
-    checkRun(overlay.storedPartition(run.topicId, run.partition), run)
   }
 }
 

@@ -1,12 +1,15 @@
 /** Tracks the inline runs that have not been packed yet, and points them at their pack [pure]. See format/inline.ts. */
 import { assert } from "#core/model/assert.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { type RunsInlined } from "#core/log/format/effect.ts"
-import { type Pack } from "#core/log/format/inline.ts"
+import { type InlineCommitted, type Pack } from "#core/log/format/inline.ts"
 import { partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionState } from "./log-state.ts"
 import { type PartitionLog } from "./partition-log.ts"
+
+export type InlineEffect = RunsInlined | InlineCommitted
 
 /** An entry whose inline runs have not been packed yet. */
 export interface InlineEntry {
@@ -30,7 +33,8 @@ export class UnpackedEntries {
     return this.list[0]?.seq ?? Infinity
   }
 
-  add(seq: number, { appendTimeMs, bytes: { byteLength } }: RunsInlined): void {
+  add(seq: number, { appendTimeMs, bytes: { byteLength } }: InlineEffect): void {
+    if (byteLength === 0) return
     const before = this.list.at(-1)?.seq === seq ? this.list.pop()!.byteLength : 0
     this.list.push({ seq, appendTimeMs, byteLength: before + byteLength })
     this.byteLength += byteLength
@@ -44,9 +48,12 @@ export class UnpackedEntries {
 
 export type UnpackedView = Readonly<Pick<UnpackedEntries, "entries" | "firstSeq" | "byteLength">>
 
-/** Returns the stand-in for a segment that the runs of this effect refer to until they are packed. */
-export const inlineSegmentOf = ({ bytes, appendTimeMs }: RunsInlined, seq: number): SegmentRef => ({
-  segmentId: UUID_ZERO,
+/**
+ * Returns the stand-in for a segment that the runs of this effect refer to until they are packed. The stand-in of
+ * transaction markers has the id zero.
+ */
+export const inlineSegmentOf = ({ bytes, appendTimeMs, ...effect }: InlineEffect, seq: number): SegmentRef => ({
+  segmentId: effect.kind === "inline-committed" ? effect.segmentId : UUID_ZERO,
   seq,
   createdAtMs: appendTimeMs,
   bucketSet: "",
@@ -65,8 +72,8 @@ type SeqRange = Pick<Pack, "firstSeq" | "throughSeq">
 
 export interface InlineRunsOfPartition<Partition = PartitionLog> {
   readonly partition: Partition
-  /** The runs in offset order, by their index in the partition. */
-  readonly runs: ReadonlyMap<number, RunRef>
+  /** The runs in offset order. */
+  readonly runs: ReadonlyArray<RunRef>
 }
 
 /** Returns the inline runs of a range of entries, in order of topic id and partition. */
@@ -78,13 +85,13 @@ export const inlineRunsIn = <Partition extends PartitionState>(
   for (const topic of state.storedTopics()) {
     for (const partition of topic.partitions) {
       if (partition.lastInlineSeq < range.firstSeq) continue
-      const runs = new Map<number, RunRef>()
+      const runs: Array<RunRef> = []
       const end = partition.countThrough(range.throughSeq)
       for (let index = partition.countThrough(range.firstSeq - 1); index < end; index += 1) {
         const run = partition.run(index)
-        if (run.segment.inlineBytes !== undefined) runs.set(index, run)
+        if (run.segment.inlineBytes !== undefined) runs.push(run)
       }
-      if (runs.size > 0) found.push({ partition, runs })
+      if (runs.length > 0) found.push({ partition, runs })
     }
   }
   return found
@@ -101,7 +108,7 @@ const placeInPack = (
   const places = new Map(pack.partitions.map((place) => [partitionKeyOf(place), place]))
   return inlineRunsIn(state, pack).map(({ partition, runs }) => {
     const key = partitionKeyOf({ topicId: partition.topic.topicId, partition: partition.partition })
-    const byteLength = runs.values().reduce((sum, run) => sum + run.byteLength, 0)
+    const byteLength = runs.reduce((sum, run) => sum + run.byteLength, 0)
     const place = places.get(key)
     assert(place?.byteLength === byteLength, `pack ${pack.segmentId} does not hold the inline runs of ${key}`)
     return { partition, runs, byteOffset: place.byteOffset }
@@ -110,8 +117,16 @@ const placeInPack = (
 
 export const checkPack = (state: StoredTopics, pack: Pack): void => void placeInPack(state, pack)
 
-/** Points the inline runs at the pack. Each run keeps the seq and the append time of the entry that committed it. */
-export const applyPack = (state: StoredTopics & { readonly unpacked: UnpackedEntries }, pack: Pack): void => {
+interface PackedState extends StoredTopics {
+  readonly unpacked: UnpackedEntries
+  residentRuns: number
+}
+
+/**
+ * Points the inline runs at the pack. Each produce request has added a run, so consecutive runs of a partition become
+ * one run, with the seq and the append time of the last. If the pack has only markers for a partition, they stay apart.
+ */
+export const applyPack = (state: PackedState, pack: Pack): void => {
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = pack
   const segments = new Map<number, SegmentRef>()
   const packedSegment = ({ seq, appendTimeMs }: SegmentRef): SegmentRef => {
@@ -130,13 +145,30 @@ export const applyPack = (state: StoredTopics & { readonly unpacked: UnpackedEnt
     return segments.get(seq)!
   }
   for (const { partition, runs, byteOffset: start } of placeInPack(state, pack)) {
-    const moved = new Map<number, RunRef>()
+    const hasRecords = runs.some(({ segment }) => segment.segmentId !== UUID_ZERO)
+    const moved: Array<RunRef> = []
     let byteOffset = start
-    for (const [index, run] of runs) {
-      moved.set(index, { ...run, segment: packedSegment(run.segment), byteOffset })
+    for (const run of runs) {
+      const packed = { ...run, segment: packedSegment(run.segment), byteOffset }
+      const isJoined = hasRecords && continues(moved.at(-1), run, partition.logStartOffset)
+      moved.push(isJoined ? join(moved.pop()!, packed) : packed)
       byteOffset += run.byteLength
     }
     partition.moveRuns(moved)
+    state.residentRuns -= runs.length - moved.length
   }
   state.unpacked.replaceWith(state.unpacked.entries.filter(({ seq }) => seq > pack.throughSeq))
 }
+
+/** A run before the log start is not joined with the next, because the log start's byte position is that of a run. */
+const continues = (before: RunRef | undefined, run: RunRef, logStartOffset: number): boolean =>
+  before?.nextOffset === run.baseOffset && (run.baseOffset > logStartOffset || run.nextOffset <= logStartOffset)
+
+const join = (first: RunRef, second: RunRef): RunRef => ({
+  ...first,
+  segment: second.segment,
+  byteLength: first.byteLength + second.byteLength,
+  crc: combineCrc32c(first.crc, second.crc, second.byteLength),
+  nextOffset: second.nextOffset,
+  maxTimestampMs: Math.max(first.maxTimestampMs, second.maxTimestampMs)
+})

@@ -35,13 +35,13 @@ import {
 import { collisionKey } from "#core/model/topic-name.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { checkLevel, LEVEL_OF_SECURITY, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
-import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import { type RunRef, type SegmentRef, segmentRefOf } from "#core/log/format/run-ref.ts"
 import { GroupLogs, type GroupRecord } from "./group-log.ts"
 import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
 import { applyTransactionEffect, retiredProducerId } from "./apply-transaction.ts"
 import { checkEffects } from "./effect-check.ts"
 import { Captures } from "./captures.ts"
-import { applyPack, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "./inline-runs.ts"
+import { applyPack, type InlineEffect, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "./inline-runs.ts"
 import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
 import { type TransactionEffect } from "#core/log/format/transaction.ts"
 import { type PartitionLog } from "./partition-log.ts"
@@ -373,11 +373,13 @@ export class MutableLogState implements LogState {
         this.nextProducerId = effect.first + effect.count
         return
       case "segment-committed":
-        this.commitSegment(effect, at.grown)
+      case "inline-committed":
+      case "inline-declined":
+        if (effect.kind === "segment-committed") this.commitSegment(effect, at.grown)
+        if (effect.kind === "inline-committed") this.commitInline(effect, at.grown)
         return this.segments.add(effect, { seq: at.row.seq, effectIndex: at.index, entry: at.row.entry })
       case "runs-inlined":
-        this.unpacked.add(this.seq, effect)
-        return this.commitRuns(inlineSegmentOf(effect, this.seq), effect.runs, at.grown)
+        return this.commitInline(effect, at.grown)
       case "runs-packed":
         return applyPack(this, effect.pack)
       case "segment-at-risk":
@@ -556,18 +558,13 @@ export class MutableLogState implements LogState {
   }
 
   private commitSegment(effect: SegmentCommitted, grown: Array<PartitionLog>): void {
-    const segment: SegmentRef = {
-      segmentId: effect.segmentId,
-      seq: this.seq,
-      createdAtMs: effect.createdAtMs,
-      bucketSet: effect.bucketSet,
-      ackedBuckets: effect.ackedBuckets,
-      segmentBytes: effect.segmentBytes,
-      blockOffsets: effect.blockOffsets,
-      appendTimeMs: effect.appendTimeMs
-    }
     this.noteUseOf(effect.bucketSet)
-    this.commitRuns(segment, effect.runs, grown)
+    this.commitRuns(segmentRefOf(effect, this.seq), effect.runs, grown)
+  }
+
+  private commitInline(effect: InlineEffect, grown: Array<PartitionLog>): void {
+    this.unpacked.add(this.seq, effect)
+    this.commitRuns(inlineSegmentOf(effect, this.seq), effect.runs, grown)
   }
 
   private commitRuns(segment: SegmentRef, runs: ReadonlyArray<CommittedRun>, grown: Array<PartitionLog>): void {

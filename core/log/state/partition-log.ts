@@ -167,19 +167,21 @@ export class PartitionLog implements PartitionState {
     assert(excludedAt === run.excluded.length, "excluded batches must be in ascending order")
     this.expireProducers(producerTimeMs, at.expirationMs, at.totals)
     this.runs ??= new RunTable()
+    // The bytes of an inline run have only the accepted batches, which already carry their append time.
+    const isInline = segment.inlineBytes !== undefined
     const added: RunRef = {
       segment,
       byteOffset: run.byteOffset,
       byteLength: run.byteLength,
       crc: run.crc,
-      timestampType: run.timestampType,
+      timestampType: isInline ? "create" : run.timestampType,
       baseOffset: run.baseOffset,
       nextOffset,
       maxTimestampMs,
-      excluded: excludedAt === 0 ? NOTHING_EXCLUDED : run.excluded.map((batch) => batch.index)
+      excluded: excludedAt === 0 || isInline ? NOTHING_EXCLUDED : run.excluded.map((batch) => batch.index)
     }
     this.runs.add(run.copied === undefined ? added : { ...added, isCopied: true })
-    if (segment.inlineBytes !== undefined) this.lastInlineSeq = segment.seq
+    if (isInline) this.lastInlineSeq = segment.seq
     if (run.copied !== undefined) this.applyTransactions(run.copied.transactions)
     this.nextOffset = nextOffset
     this.endPosition += run.byteLength
@@ -210,8 +212,8 @@ export class PartitionLog implements PartitionState {
     return (this.known = producers)
   }
 
-  /** Gives in-memory runs, by index, a new place in storage. Their offsets and bytes stay the same. */
-  moveRuns(moved: ReadonlyMap<number, RunRef>): void {
+  /** Gives in-memory runs a new place in storage. See `RunTable.replace`. */
+  moveRuns(moved: ReadonlyArray<RunRef>): void {
     assert(this.runs !== undefined, "cannot move runs in a partition that has none")
     this.beforeChange()
     this.runs.replace(moved)

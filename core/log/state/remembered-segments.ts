@@ -1,6 +1,6 @@
 /**
  * Remembers the segments that were committed within the orphan horizon (the last `limits.orphanHorizonMs`), so that a
- * retried commit gets its original result [pure].
+ * retried commit gets its original result [pure]. Inline commits are remembered here too, as if they were segments.
  *
  * Invariants:
  * - A segment is committed at most once, however late and however often its command arrives. Its id is forgotten only
@@ -16,7 +16,7 @@ import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect, type CommitEffect } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 
 export interface RememberedSegment {
@@ -68,13 +68,14 @@ export class RememberedSegments {
     segmentId: Uuid,
     entries: ReadonlyMap<number, Uint8Array>,
     decoded: Map<number, ReadonlyArray<LogEffect>>
-  ): SegmentCommitted | undefined {
+  ): CommitEffect | undefined {
     const found = this.byId.get(segmentId)
     if (found === undefined) return undefined
     const effects = decoded.get(found.seq) ?? this.decode(found, entries)
     decoded.set(found.seq, effects)
     const effect = effects[found.effectIndex]
-    if (effect?.kind === "segment-committed" && effect.segmentId === segmentId) return effect
+    const isCommit = effect?.kind === "segment-committed" || effect?.kind === "inline-committed"
+    if (isCommit && effect.segmentId === segmentId) return effect
     throw new Error(`entry ${found.seq} does not hold segment ${segmentId}`)
   }
 
@@ -87,7 +88,7 @@ export class RememberedSegments {
 
   /** Remembers a segment. `entry` contains the effect at `effectIndex`, and must not be modified. */
   add(
-    effect: SegmentCommitted,
+    effect: Pick<CommitEffect, "segmentId" | "createdAtMs">,
     at: { readonly seq: number; readonly effectIndex: number; readonly entry: Uint8Array }
   ): void {
     const { segmentId, createdAtMs } = effect
@@ -96,6 +97,15 @@ export class RememberedSegments {
     this.remember({ segmentId, seq: at.seq, effectIndex: at.effectIndex, createdAtMs })
     while (this.byId.size > logLimits.segmentsRemembered) this.forgetOldest()
     this.keepEntry(at.seq, at.entry)
+  }
+
+  /** Returns the number of segments that were created in or after the second of this time. */
+  countSince(timeMs: number): number {
+    let count = 0
+    for (let at = this.seconds.length - 1; at >= 0 && lastMsOf(this.seconds[at]!) >= timeMs; at -= 1) {
+      count += this.slices.get(this.seconds[at]!)!.length
+    }
+    return count
   }
 
   /** Returns the seq of the oldest entry that may be needed to return the original result of a retried commit. */

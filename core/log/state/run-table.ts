@@ -141,10 +141,25 @@ export class RunTable {
     this.count += 1
   }
 
-  /** Replaces runs, by index, with runs that have the same offsets, size and excluded batches. */
-  replace(runs: ReadonlyMap<number, RunRef>): void {
+  /**
+   * Replaces runs with the given runs, which are in offset order. Each takes the place of one or more consecutive runs,
+   * whose offsets and total size it must have.
+   */
+  replace(runs: ReadonlyArray<RunRef>): void {
     if (this.isShared) this.reallocate(capacityFor(this.count))
-    for (const [index, run] of runs) this.write(this.rowOf(index), run)
+    const start = this.runIndexOf(runs[0]!.baseOffset)
+    const old = Array.from({ length: this.count - start }, (_, index) => this.run(start + index))
+    this.segments.fill(undefined, this.first + start, this.first + this.count)
+    this.count = start
+    let next = 0
+    let nextOffset = runs[0]!.baseOffset
+    for (const run of old) {
+      if (run.baseOffset < nextOffset) continue
+      const added = run.baseOffset === runs[next]?.baseOffset ? runs[next++]! : run
+      this.add(added)
+      nextOffset = added.nextOffset
+    }
+    assert(next === runs.length && nextOffset === old.at(-1)!.nextOffset, "new runs must have the offsets of old runs")
   }
 
   /** Drops the first runs. One entry drops runs from every partition, so this method normally copies nothing. */

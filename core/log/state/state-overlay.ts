@@ -9,7 +9,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs, type SecurityTableName } from "#core/log/format/command.ts"
 import { type Pack } from "#core/log/format/inline.ts"
-import { type LogEffect, type SegmentCommitted, type TopicRestored } from "#core/log/format/effect.ts"
+import { type LogEffect, type CommitEffect, type TopicRestored } from "#core/log/format/effect.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -84,7 +84,8 @@ export class StateOverlay {
   private roomToKeep: { topics: number; partitions: number } | undefined = undefined
   private readonly createdByName = new Map<string, TopicOverlay>()
   private readonly createdByCollisionKey = new Map<string, TopicOverlay>()
-  private readonly committed = new Map<Uuid, SegmentCommitted>()
+  private readonly committed = new Map<Uuid, CommitEffect>()
+  private readonly declined = new Set<Uuid>()
   private readonly configured = new Map<string, Configs>()
   private readonly security: Partial<Record<SecurityTableName, SecurityTableOverlay>> = {}
   /** Caches decoded entries by seq, because after a failover agents resend many commits that are in the same entry. */
@@ -233,10 +234,14 @@ export class StateOverlay {
   }
 
   hasTopicConfig(topicId: Uuid, name: string): boolean {
+    return this.topicConfig(topicId, name) !== undefined
+  }
+
+  topicConfig(topicId: Uuid, name: string): string | undefined {
     const changed =
       this.configured.size === 0 ? undefined : this.configured.get(keyOfResource({ type: "topic", name: topicId }))
-    if (changed !== undefined) return changed.some(([key]) => key === name)
-    return this.state.topicById(topicId)?.configs.has(name) === true
+    if (changed !== undefined) return changed.find(([key]) => key === name)?.[1]
+    return this.state.topicById(topicId)?.configs.get(name)
   }
 
   configure(resource: ConfigResource, configs: Configs): void {
@@ -251,7 +256,7 @@ export class StateOverlay {
   }
 
   /** Returns the effect that committed this segment, in this overlay or earlier. */
-  segment(segmentId: Uuid, entries: ReadonlyMap<number, Uint8Array>): SegmentCommitted | undefined {
+  segment(segmentId: Uuid, entries: ReadonlyMap<number, Uint8Array>): CommitEffect | undefined {
     return this.committed.get(segmentId) ?? this.state.segments.get(segmentId, entries, this.decoded)
   }
 
@@ -269,16 +274,27 @@ export class StateOverlay {
    */
   mayHaveAddedSince(seq: number, isMatch: (segment: SegmentAddress) => boolean): boolean {
     if (this.indexedSeq > seq) return true
-    if ([...this.committed.values(), ...this.rewrites.open.flatMap(outputsOf)].some(isMatch)) return true
+    const committed = this.committed.values().filter((effect) => effect.kind === "segment-committed")
+    if ([...committed, ...this.rewrites.open.flatMap(outputsOf)].some(isMatch)) return true
     const { segments } = atOnce(residentSegments(this.state))
     return segments.values().some((segment) => segment.seq > seq && isMatch(segment))
   }
 
   hasSegment(segmentId: Uuid): boolean {
-    return this.committed.has(segmentId) || this.state.segments.has(segmentId)
+    return this.committed.has(segmentId) || this.declined.has(segmentId) || this.state.segments.has(segmentId)
+  }
+
+  decline(declinedId: Uuid): void {
+    this.declined.add(declinedId)
+  }
+
+  /** Returns the number of remembered commits that were created in or after the second of this time. */
+  countCommitsSince(timeMs: number): number {
+    return this.committed.size + this.state.segments.countSince(timeMs)
   }
 
   addInlineBytes(byteLength: number): void {
+    if (byteLength === 0) return
     this.unpackedBytes += byteLength
     this.firstUnpackedSeq = Math.min(this.firstUnpackedSeq, this.appliedSeq + 1)
   }
@@ -291,7 +307,7 @@ export class StateOverlay {
     this.firstUnpackedSeq = next?.seq ?? (this.unpackedBytes > 0 ? this.appliedSeq + 1 : Infinity)
   }
 
-  addSegment(effect: SegmentCommitted): void {
+  addSegment(effect: CommitEffect): void {
     this.committed.set(effect.segmentId, effect)
   }
 }

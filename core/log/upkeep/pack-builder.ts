@@ -83,7 +83,7 @@ const lastSeqWithin = (entries: ReadonlyArray<InlineEntry>, bytesMax: number): n
 const runsInCommitOrder = (state: LogState, range: Pick<Pack, "firstSeq" | "throughSeq">): ReadonlyArray<InlineRun> =>
   inlineRunsIn(state, range)
     .flatMap(({ partition: { topic, partition }, runs }) =>
-      Array.from(runs.values(), (run) => ({ topicId: topic.topicId, partition, run }))
+      runs.map((run) => ({ topicId: topic.topicId, partition, run }))
     )
     .sort((left, right) => left.run.segment.seq - right.run.segment.seq)
 

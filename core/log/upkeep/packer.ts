@@ -3,8 +3,9 @@
  * sequencer's agent writes packs.
  *
  * After an idle period, the first inline runs are packed immediately, because a database that loses rows also loses
- * the runs that are not packed yet. Later packs follow at most once per `logLimits.packIntervalMs`, unless a full pack
- * is waiting or the previous pack had to end early. A cluster without inline runs writes nothing.
+ * the runs that are not packed yet. Later packs follow at most once per `logLimits.packIntervalMs` if markers are
+ * waiting, and otherwise once per `logLimits.recordPackIntervalMs`. A pack does not wait if it is full, or if the
+ * previous pack had to end early. A cluster without inline runs writes nothing.
  *
  * The packer has no state that a successor would need. Each attempt builds a new segment from the log state, and the
  * sequencer accepts only a pack that starts at the oldest unpacked entry and is within the orphan horizon. A crash, a
@@ -22,6 +23,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import { packIdOf } from "#core/log/format/inline.ts"
 import { inSlices } from "#core/log/tail/in-slices.ts"
+import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { packSlices } from "./pack-builder.ts"
 
 interface PackerOptions {
@@ -37,6 +39,10 @@ interface Packer extends PackerOptions {
   readonly hasWork: Latch.Latch
   /** A latch that is open while the unpacked runs fill a pack. */
   readonly isFull: Latch.Latch
+  /** A latch that is open while the unpacked runs fill a pack, or may include a marker. */
+  readonly isUrgent: Latch.Latch
+  /** No entry after this seq has written a marker. */
+  markerSeq: number
   /** The time at which the last pack was built that left no inline runs behind. */
   caughtUpMs: number
 }
@@ -49,18 +55,25 @@ export const layer = (options: PackerOptions): Layer.Layer<never, never, Service
 const start = Effect.fnUntraced(function* (
   options: PackerOptions
 ): Effect.fn.Return<void, never, Services | Scope.Scope> {
+  const log = yield* CommitLog
   const packer: Packer = {
     ...options,
-    log: yield* CommitLog,
+    log,
     sequencer: yield* SequencerView,
     store: yield* SegmentStore,
     entropy: yield* Entropy,
     hasWork: Latch.makeUnsafe(),
     isFull: Latch.makeUnsafe(),
+    isUrgent: Latch.makeUnsafe(),
+    markerSeq: log.state.seq,
     caughtUpMs: Number.NEGATIVE_INFINITY
   }
   const update = (): void => updateLatches(packer)
-  const subscriptions = [packer.log.onApplied(update), packer.sequencer.onChange(update)]
+  const onApplied = ({ seq, effects, isFromCheckpoint }: AppliedEntry): void => {
+    if (isFromCheckpoint === true || effects.some(({ kind }) => kind === "runs-inlined")) packer.markerSeq = seq
+    update()
+  }
+  const subscriptions = [log.onApplied(onApplied), packer.sequencer.onChange(update)]
   yield* Effect.addFinalizer(() => Effect.sync(() => subscriptions.forEach((unsubscribe) => unsubscribe())))
   update()
   yield* observeUnpacked(packer)
@@ -75,7 +88,9 @@ const hasWork = ({ sequencer, log }: Packer): boolean => sequencer.isActing() &&
 
 const updateLatches = (packer: Packer): void => {
   setOpen(packer.hasWork, hasWork(packer))
-  setOpen(packer.isFull, packer.log.state.unpacked.byteLength >= logLimits.packBytes)
+  const { byteLength, firstSeq } = packer.log.state.unpacked
+  setOpen(packer.isFull, byteLength >= logLimits.packBytes)
+  setOpen(packer.isUrgent, byteLength >= logLimits.packBytes || firstSeq <= packer.markerSeq)
 }
 
 const setOpen = (latch: Latch.Latch, isOpen: boolean): void => void (isOpen ? latch.openUnsafe() : latch.closeUnsafe())
@@ -83,10 +98,15 @@ const setOpen = (latch: Latch.Latch, isOpen: boolean): void => void (isOpen ? la
 const packWhenDue = Effect.fnUntraced(function* (packer: Packer) {
   updateLatches(packer)
   yield* packer.hasWork.await
-  const waitMs = packer.caughtUpMs + logLimits.packIntervalMs - (yield* monotonicMs)
-  if (waitMs > 0) yield* Effect.raceFirst(Effect.sleep(waitMs), packer.isFull.await)
+  yield* waitUntil(packer.caughtUpMs + logLimits.packIntervalMs, packer.isFull)
+  yield* waitUntil(packer.caughtUpMs + logLimits.recordPackIntervalMs, packer.isUrgent)
   // If this agent is deposed during the attempt, the failure does not matter, because its successor packs the runs.
   yield* Effect.catch(writePack(packer), (error) => (hasWork(packer) ? Effect.fail(error) : Effect.void))
+})
+
+const waitUntil = Effect.fnUntraced(function* (untilMs: number, orOpen: Latch.Latch) {
+  const waitMs = untilMs - (yield* monotonicMs)
+  if (waitMs > 0 && !orOpen.isOpen()) yield* Effect.raceFirst(Effect.sleep(waitMs), orOpen.await)
 })
 
 const writePack = Effect.fnUntraced(function* (packer: Packer) {

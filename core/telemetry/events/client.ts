@@ -14,6 +14,11 @@ export const CLIENT_EVENTS = {
   ),
   "produce.producer_limit_reached": warning("refused a new producer: the principal has reached its producer limit"),
   "produce.segment_not_committed": warning("could not commit a segment: its producers receive an error"),
+  "produce.inline_not_committed": warning("could not commit inline batches: their producers receive an error"),
+  "produce.inline_paused": info(
+    "the agent writes the batches of inline topics to segments: they exceed its budget, or the sequencer declined them"
+  ),
+  "produce.inline_resumed": info("the agent writes the batches of inline topics inline again"),
   "produce.segment_too_old": error(
     "the sequencer refused a segment as too old: this agent was paused, or the database's clock was set forward"
   ),

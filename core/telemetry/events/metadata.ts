@@ -63,8 +63,10 @@ export const METADATA_EVENTS = {
   "checkpoint.skipped": warning("skipped a checkpoint because it covers commit log entries that the database has lost"),
   "checkpoint.damaged": error("a checkpoint in the metadata database is damaged"),
   "checkpoint.verification_failed": error("the agent wrote a checkpoint and read it back, but the contents differ"),
-  "pack.written": debug("wrote transaction markers from the commit log to a segment"),
-  "pack.failed": warning("could not write transaction markers from the commit log to a segment; retrying"),
+  "pack.written": debug("wrote inline records and transaction markers from the commit log to a segment"),
+  "pack.failed": warning(
+    "could not write inline records and transaction markers from the commit log to a segment; retrying"
+  ),
   "index.flushed": debug("wrote part of the in-memory index to index pages"),
   "index.flush_failed": warning(
     "could not write index pages, write a checkpoint, or delete old commit log entries; retrying"

@@ -1,8 +1,11 @@
-/** Builds log states with transaction markers, and packs them, for the tests of inline runs. */
+/** Builds log states with transaction markers and inline records, and packs them, for the tests of inline runs. */
 import { assert } from "@effect/vitest"
 import { type Command } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { type Pack, packIdOf } from "#core/log/format/inline.ts"
+import { sealInline } from "#core/log/format/inline-command.ts"
+import { inlineIdOf } from "#core/log/format/inline-id.ts"
+import { summarizeBatch } from "#core/segment/segment-summary.ts"
+import { type CommitInline, type Pack, packIdOf } from "#core/log/format/inline.ts"
 import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type TopicPartition, type TransactionOutcome } from "#core/log/format/transaction.ts"
 import { type LogState, type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
@@ -90,3 +93,41 @@ export const addRecords = (state: MutableLogState): { readonly segmentId: string
   settle(state, [commitOf(state.seq, runs, { segmentBytes, blockOffsets })])
   return { segmentId, bytes: Buffer.concat(chunks) }
 }
+
+export interface InlineBatch {
+  readonly value: string
+  readonly partition?: number
+  readonly timestampType?: "create" | "append"
+  /** The base sequence. A batch with a sequence belongs to the idempotent producer 7. */
+  readonly sequence?: number
+}
+
+export const segmentBatchOf = ({ value, partition = 0, timestampType = "create", sequence }: InlineBatch) => {
+  const producer = sequence === undefined ? {} : { producerId: 7, producerEpoch: 0, baseSequence: sequence }
+  const batch = buildBatch({
+    records: [{ key: null, value: Buffer.from(value) }],
+    timestampMs: NOW_MS - 5,
+    ...producer
+  })
+  return { topicId: TOPIC, partition, timestampType, batch, summary: summarizeBatch(batch, 0, timestampType) }
+}
+
+/** Returns the inline commit with this number. */
+export const inlineCommitOf = (
+  number: number,
+  batches: ReadonlyArray<InlineBatch>,
+  { previousId, createdAtMs = NOW_MS - 100 }: { previousId?: string; createdAtMs?: number } = {}
+): CommitInline => {
+  const builder = new SegmentBuilder()
+  for (const batch of batches) builder.add(segmentBatchOf(batch))
+  const segmentId = inlineIdOf(number.toString(16).padStart(12, "0"), createdAtMs)
+  return sealInline(builder, { segmentId, createdAtMs }, previousId).command
+}
+
+/** Returns the command that sets `meridian.inline` on the topic "orders". */
+export const setInlineOf = (state: LogState, value: string): Command => ({
+  kind: "configure",
+  resource: { type: "topic", name: TOPIC },
+  before: [...state.topicById(TOPIC)!.configs],
+  after: [["meridian.inline", value]]
+})

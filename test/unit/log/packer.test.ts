@@ -16,7 +16,14 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { withLimits } from "../../limits.ts"
 import { LogCollector } from "../../log-collector.ts"
 import { observedMetrics } from "../bin/observed-metrics.ts"
-import { initProducerOf, MARKER_BYTES, residentRunsOf, transactionOf } from "./inline-builders.ts"
+import {
+  initProducerOf,
+  inlineCommitOf,
+  setInlineOf,
+  MARKER_BYTES,
+  residentRunsOf,
+  transactionOf
+} from "./inline-builders.ts"
 import { batchOf, commitOf, createTopicOf, runOf, TOPIC } from "./log-builders.ts"
 import {
   agentOf,
@@ -103,6 +110,25 @@ describe("the packer", () => {
       const [one, two] = buckets.puts
       assert.deepEqual(buckets.puts.map(isPackId), [true, true])
       for (const agent of [first, second]) assert.deepEqual(markerSegments(agent), [one, two, two, two])
+    })
+  )
+
+  it.effect("waits longer for records alone, but packs a marker behind them as soon as before", () =>
+    Effect.gen(function* () {
+      const { buckets, first, second } = yield* startCluster()
+      yield* withLimits({ recordPackIntervalMs: 5 * INTERVAL_MS })
+      yield* inTime(first.log.submit(setInlineOf(first.log.state, "true")))
+      const produce = (number: number) =>
+        inTime(second.log.submit(inlineCommitOf(number, [{ value: "v" }], { createdAtMs: second.log.nowMs() })))
+      yield* Effect.forEach([1, 2], produce)
+      yield* wait(3 * INTERVAL_MS)
+      assert.lengthOf(buckets.puts, 1)
+      yield* wait(3 * INTERVAL_MS)
+      assert.lengthOf(buckets.puts, 2)
+      yield* produce(3)
+      yield* wait(INTERVAL_MS)
+      yield* transact(first)
+      assert.lengthOf(buckets.puts, 3)
     })
   )
 

@@ -159,7 +159,7 @@ describe("a table of runs", () => {
     table.add(second)
     extended.add(runAfter([first], 0, 3, random))
     const moved = { ...first, byteOffset: 7 }
-    table.replace(new Map([[0, moved]]))
+    table.replace([moved])
     assertEqual(before, [first])
     assertEqual(table, [moved, second])
   })

@@ -4,6 +4,7 @@ import { TestClock } from "effect/testing"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
+import { type InlineOptions } from "#core/produce/inline-route.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type CommitSegment } from "#core/log/format/command.ts"
@@ -43,7 +44,7 @@ export interface Commit {
   readonly done: Deferred.Deferred<void, CommitLogError>
 }
 
-export interface SetUp {
+export interface SetUp extends Partial<InlineOptions> {
   readonly segmentBytes?: number
   readonly flushIntervalMs?: number
   readonly putBudgetPerSecond?: number
@@ -63,6 +64,7 @@ export const setUp = (options: SetUp) =>
     const storedTopicById = (topicId: string) => ({ configs: configs.get(topicId) ?? new Map() })
     const place = (topicId: string, placement: string) =>
       configs.set(topicId, new Map([["meridian.placement", placement]]))
+    const makeInline = (topicId: string) => configs.set(topicId, new Map([["meridian.inline", "true"]]))
     const store = Layer.succeed(SegmentStore, {
       write: (address, chunks) =>
         Effect.suspend(() => {
@@ -88,7 +90,7 @@ export const setUp = (options: SetUp) =>
             )
           })
         })) as never,
-      state: Object.assign(createLogState(0), { storedTopicById }),
+      state: Object.assign(createLogState(0), { storedTopicById, formatLevel: 5 }),
       nowMs: () => LOG_TIME_MS,
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
@@ -102,12 +104,15 @@ export const setUp = (options: SetUp) =>
       segmentIdOf: (random) => random,
       keep: ({ segmentId }) => void kept.push(segmentId)
     })
-    const layer = SegmentBuffer.layer({
-      segmentBytes: options.segmentBytes ?? 1_000_000,
-      flushIntervalMs: options.flushIntervalMs ?? 250,
-      putBudgetPerSecond: options.putBudgetPerSecond ?? 0,
-      segmentsInFlight: options.segmentsInFlight ?? 4
-    }).pipe(Layer.provide([store, log, entropy, cache, unpublishedMetrics]))
+    const layer = SegmentBuffer.layer(
+      {
+        segmentBytes: options.segmentBytes ?? 1_000_000,
+        flushIntervalMs: options.flushIntervalMs ?? 250,
+        putBudgetPerSecond: options.putBudgetPerSecond ?? 0,
+        segmentsInFlight: options.segmentsInFlight ?? 4
+      },
+      { inlineBytesPerSecond: 1_000_000, inlineBatchesPerSecond: 1_000, checkInline: () => undefined, ...options }
+    ).pipe(Layer.provide([store, log, entropy, cache, unpublishedMetrics]))
     const buffer = yield* Effect.map(
       Layer.build(layer),
       (context) => context.mapUnsafe.get(SegmentBuffer.key) as SegmentBuffer["Service"]
@@ -123,7 +128,7 @@ export const setUp = (options: SetUp) =>
     const groupMs = options.flushIntervalMs === 0 ? produceLimits.groupFlushMs : 0
     const settle = Effect.all([settleNow, TestClock.adjust(groupMs), settleNow])
     const written = (index: number) => Deferred.succeed(writes[index]!.done, { ackedBuckets: ["a", "b"] })
-    return { append, place, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
+    return { append, place, makeInline, refuse: buffer.refuse, writes, kept, commits, settle, settleNow, written }
   })
 
 export const quorumNotReached = ({ segmentId }: Write): QuorumNotReached =>

@@ -1,0 +1,26 @@
+/**
+ * Watches whether PostgreSQL's commits wait for a synchronous standby. While `synchronous_standby_names` is set, no
+ * commit completes without one. The answer is unknown after a failed query, because a failover may have changed it.
+ */
+import { Effect, type Scope } from "effect"
+import { metadataStoreLimits } from "#backends/metadata/limits.ts"
+import { type PostgresDatabase } from "./database.ts"
+import { readStandbyNames } from "./statements.ts"
+
+/** Reads the setting once before it returns. The returned function does no I/O. */
+export const watchStandby = Effect.fnUntraced(function* (
+  database: PostgresDatabase
+): Effect.fn.Return<() => boolean | undefined, never, Scope.Scope> {
+  let hasStandby: boolean | undefined
+  const query = database.call({ operation: "standby", kind: "read" }, async (run) => {
+    const [row] = (await run(readStandbyNames)).rows
+    return row?.["has_standby"] === true
+  })
+  const refresh = Effect.map(
+    Effect.orElseSucceed(query, () => undefined),
+    (answer) => (hasStandby = answer)
+  )
+  yield* refresh
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(refresh, metadataStoreLimits.postgresStandbyReadMs)))
+  return () => hasStandby
+})
