@@ -7,7 +7,7 @@
  * The agent writes nothing during that time.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { activeBucketSets, bucketMembersIn } from "./bucket-members.ts"
+import { activeBucketSets, type BucketMembers, bucketMembersIn } from "./bucket-members.ts"
 import { REGIONS_RESOURCE } from "./drained-regions.ts"
 import { deriveLocalSets } from "./local-sets.ts"
 import { type BucketSets, type Topology, type TopologyBucketSet } from "./topology/topology.ts"
@@ -25,7 +25,7 @@ export class ActiveBucketSets implements BucketSets {
 
   constructor(declared: Declared) {
     this.#declared = declared
-    this.#sets = this.#withLocalSets(declared.bucketSets)
+    this.#sets = this.#derive(new Map())
   }
 
   follow(state: State): void {
@@ -45,12 +45,14 @@ export class ActiveBucketSets implements BucketSets {
     const configs = this.#state?.configsOf(REGIONS_RESOURCE)
     if (configs === undefined || configs === this.#configs) return this.#sets
     this.#configs = configs
-    this.#sets = this.#withLocalSets(activeBucketSets(this.#declared, bucketMembersIn(configs)))
+    this.#sets = this.#derive(bucketMembersIn(configs))
     return this.#sets
   }
 
-  #withLocalSets(sets: Sets): Sets {
-    return new Map([...sets, ...deriveLocalSets(this.#declared.buckets, [...sets.values()])])
+  #derive(members: BucketMembers): Sets {
+    const sets = activeBucketSets(this.#declared, members)
+    const isAgreed = (bucket: string): boolean => members.size === 0 || members.get(bucket)?.state === "counts"
+    return new Map([...sets, ...deriveLocalSets(this.#declared.buckets, [...sets.values()], isAgreed)])
   }
 }
 

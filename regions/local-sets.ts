@@ -24,14 +24,18 @@ const QUORUM_ZONES_MIN = 3
 
 type Buckets = ReadonlyArray<Pick<TopologyBucket, "name" | "region" | "zone">>
 
-/** Returns the local set of each region that has one, by name. `sets` are the declared sets with their current members. */
+/**
+ * Returns the local set of each region that has one, by name. `sets` are the declared sets with their current members.
+ * `isAgreed` must be false for the buckets of a set that is new in the topology, until the log lists them.
+ */
 export const deriveLocalSets = (
   buckets: Buckets,
-  sets: ReadonlyArray<TopologyBucketSet>
+  sets: ReadonlyArray<TopologyBucketSet>,
+  isAgreed: (bucket: string) => boolean = () => true
 ): ReadonlyMap<string, TopologyBucketSet> =>
   new Map(
     [...Map.groupBy(buckets, ({ region }) => region)].flatMap(([region, ofRegion]) => {
-      const set = deriveLocalSet(localSetOf(region), ofRegion, sets)
+      const set = deriveLocalSet(localSetOf(region), ofRegion, sets, isAgreed)
       return set === undefined ? [] : [[set.name, set]]
     })
   )
@@ -39,9 +43,12 @@ export const deriveLocalSets = (
 const deriveLocalSet = (
   name: string,
   ofRegion: Buckets,
-  sets: ReadonlyArray<TopologyBucketSet>
+  sets: ReadonlyArray<TopologyBucketSet>,
+  isAgreed: (bucket: string) => boolean
 ): TopologyBucketSet | undefined => {
-  const members = ofRegion.filter((bucket) => sets.some((set) => set.buckets.includes(bucket.name)))
+  const members = ofRegion.filter(
+    (bucket) => isAgreed(bucket.name) && sets.some((set) => set.buckets.includes(bucket.name))
+  )
   const targets = ofRegion.filter((bucket) => sets.some((set) => set.moves?.to.includes(bucket.name)))
   const zonal = members.filter(isZonal)
   const zones = new Set(zonal.map(({ zone }) => zone)).size
@@ -56,6 +63,7 @@ const deriveLocalSet = (
   const buckets = written.map((bucket) => bucket.name)
   const moves = written === zonal ? movesWithin(ofRegion, buckets, sets) : undefined
   const others = ofRegion.map((bucket) => bucket.name).filter((each) => !buckets.includes(each))
+  const leaving = others.filter((each) => moves?.to.includes(each) !== true)
   return {
     name,
     buckets,
@@ -63,7 +71,8 @@ const deriveLocalSet = (
       ? { writes: Math.floor(zones / 2) + 1, failureDomain: "zone" }
       : { writes: 1, failureDomain: "region" }),
     ...(moves === undefined ? {} : { moves }),
-    leaving: others.filter((each) => moves?.to.includes(each) !== true)
+    leaving,
+    evacuated: leaving.filter((each) => sets.some((set) => set.evacuated?.includes(each)))
   }
 }
 

@@ -1,6 +1,6 @@
 /** Finds the topics whose placement is `local:REGION`, and the regions that they are pinned to [synchronous]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 
 type State = Pick<LogState, "topics" | "usedLocalSets">
 
@@ -16,3 +16,24 @@ export const followPinnedRegions = (state: State): (() => ReadonlyArray<string>)
     return regions
   }
 }
+
+/** Returns the names of the live topics that are pinned to the region, and of the deleted ones that are not purged yet. */
+export const pinnedTopicsOf = (
+  state: Pick<LogState, "topics" | "keptTopics" | "usedLocalSets">,
+  region: string
+): { readonly live: ReadonlyArray<string>; readonly deleted: ReadonlyArray<string> } => {
+  if (!state.usedLocalSets.has(localSetOf(region))) return { live: [], deleted: [] }
+  const namesOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
+    topics.flatMap(({ name, configs }) => (pinnedRegionOf(configs) === region ? [name] : []))
+  return {
+    live: namesOf(state.topics()),
+    deleted: namesOf(Array.from(state.keptTopics.values(), ({ topic }) => topic))
+  }
+}
+
+const TOPICS_NAMED = 5
+
+/** Lists the first few topics for a message. */
+export const topicsText = (names: ReadonlyArray<string>): string =>
+  names.slice(0, TOPICS_NAMED).join(", ") +
+  (names.length > TOPICS_NAMED ? ` and ${names.length - TOPICS_NAMED} more` : "")

@@ -29,6 +29,7 @@ import * as Membership from "#regions/membership.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { type ClientListener, registeredAddresses } from "#regions/topology/listeners.ts"
+import { watchLocalSets } from "#replication/buckets/local-needs.ts"
 import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
 import * as RegionCommand from "#replication/buckets/region-command.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
@@ -160,7 +161,7 @@ const checkBuckets = ({ ownership, stores }: Parts) =>
       stores.bucketSets.follow(tail.state)
       yield* ownership.keep
       const ours = ownership.buckets.flatMap(({ bucket, isOpen }) => (isOpen() ? [bucket] : []))
-      yield* refuseOlderDatabase({ store, state: tail.state, bucketSet: QUORUM_SET }, ours)
+      yield* refuseOlderDatabase({ store, state: tail.state, bucketSets: stores.bucketSets.all() }, ours)
     })
   )
 
@@ -185,7 +186,14 @@ const commitLog = ({ topology, settings, agent, peerHost, log, gate }: Parts) =>
     log: { ...log, retentionCheckMs: settings.retentionCheckMs, formatUpgradeDelayMs: settings.formatUpgradeDelayMs }
   })
 
-const backgroundWork = ({ topology, settings, stores, copies, scrubCheckMs = scrubLimits.scrubScanMs }: Parts) =>
+const backgroundWork = ({
+  topology,
+  settings,
+  stores,
+  copies,
+  checkPlacement,
+  scrubCheckMs = scrubLimits.scrubScanMs
+}: Parts) =>
   Layer.mergeAll(
     Scrub.layer({
       ...copies,
@@ -201,7 +209,7 @@ const backgroundWork = ({ topology, settings, stores, copies, scrubCheckMs = scr
       intervalMs: settings.freeIntervalMs,
       delayMs: settings.freeDelayMs
     }),
-    Mirrors.layer(settings),
+    Mirrors.layer(settings, checkPlacement),
     Rewriter.layer({ ...stores, regions: topology.regions, settings })
   )
 
@@ -233,10 +241,12 @@ const kafkaListeners = ({
  * The objects that manage topology changes outlive this composition. This layer gives them access to the cluster's
  * state while the composition runs.
  */
-const attachTopologyChanges = ({ topology, changes }: Parts) =>
+const attachTopologyChanges = ({ topology, stores, changes }: Parts) =>
   Layer.effectDiscard(
     Effect.gen(function* () {
-      yield* changes.knownBuckets.attach(topology, (yield* MoveStatus).completeBuckets)
+      const { store, tail } = yield* FollowedLog.FollowedLog
+      const localSets = yield* watchLocalSets({ store, state: tail.state, shard: SHARD }, stores.bucketSets)
+      yield* changes.knownBuckets.attach(topology, (yield* MoveStatus).completeBuckets, localSets)
       yield* changes.peerRollout.attach(topology.security.peers)
       yield* changes.restartTurns.attach((yield* AgentStatus.AgentStatus).notReady)
     })

@@ -21,7 +21,7 @@
  * of the block may belong to topics that still are, so exactly the needed runs are read.
  */
 import { BoundedMap } from "#core/model/bounded-map.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type BlockAddress, blockKeyOf, type ByteRange, endOf, type NeededRun, totalBytesOf } from "./blocks.ts"
 import { fetchLimits } from "./limits.ts"
 
@@ -72,7 +72,8 @@ export class ReadPolicy {
 
   /** Returns the ranges to read for a cache miss, or undefined to read the whole block. The caller must do so. */
   chooseRanges(block: BlockAddress, runs: ReadonlyArray<NeededRun>): ReadonlyArray<RunRange> | undefined {
-    if (this.#isForeign(block)) return totalBytesOf(runs) === block.byteLength ? undefined : rangesOf(runs, 0)
+    if (isForeignSet(block.segment.bucketSet, this.#region))
+      return totalBytesOf(runs) === block.byteLength ? undefined : rangesOf(runs, 0)
     const key = blockKeyOf(block)
     if (this.#isAwaitedAtTail(block, key)) {
       this.noteLoadedNew(key)
@@ -94,7 +95,7 @@ export class ReadPolicy {
 
   /** Returns whether a miss of runs of this total size would probably read the whole block. It changes nothing. */
   expectsWhole(block: BlockAddress, runBytes: number): boolean {
-    if (this.#isForeign(block)) return runBytes === block.byteLength
+    if (isForeignSet(block.segment.bucketSet, this.#region)) return runBytes === block.byteLength
     const key = blockKeyOf(block)
     return runBytes >= MOST * block.byteLength || this.#isAwaitedAtTail(block, key) || this.#isSharingExpected(key)
   }
@@ -117,10 +118,6 @@ export class ReadPolicy {
       simulated.isCellNeeded[cell] = 1
     }
     if (simulated.cellsNeeded >= MOST * CELLS) this.#count(simulated, true)
-  }
-
-  #isForeign({ segment }: BlockAddress): boolean {
-    return (regionOfLocalSet(segment.bucketSet) ?? this.#region) !== this.#region
   }
 
   #isAwaitedAtTail({ segment }: BlockAddress, key: string): boolean {

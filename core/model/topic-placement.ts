@@ -59,6 +59,10 @@ export const localSetOf = (region: string): string => LOCAL_SET_PREFIX + region
 export const regionOfLocalSet = (bucketSet: string): string | undefined =>
   bucketSet.startsWith(LOCAL_SET_PREFIX) ? bucketSet.slice(LOCAL_SET_PREFIX.length) : undefined
 
+/** Whether the set is the local set of another region. Background work must not read its segments from `region`. */
+export const isForeignSet = (bucketSet: string, region: string): boolean =>
+  (regionOfLocalSet(bucketSet) ?? region) !== region
+
 /** Returns the bucket set to which new segments and rewrites of a topic with this placement are written. */
 export const bucketSetOf = (placement: TopicPlacement): string =>
   placement.kind === "local" ? localSetOf(placement.region) : QUORUM_SET

@@ -15,13 +15,14 @@
  * - The scrub has checked the segments of all periods up to that removal, and for `evacuationNoticeMs` after it,
  *   because agents that had not seen the removal yet may still have relied on the leaving bucket. A period is checked
  *   only when none of its segments can be committed any more, so this takes some minutes even if nothing is missing.
- * - No missing copy is waiting for repair.
+ * - No missing copy is waiting for repair. The local sets of other regions do not matter.
  */
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataError, type MetadataStore, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type BucketMember } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
+import { isLocalCopy } from "../repair/repair-plan.ts"
 import { type IncarnationOf } from "./incarnation.ts"
 import { readProgress } from "#replication/copies/progress.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
@@ -84,7 +85,7 @@ const countMissingCopies = Effect.fnUntraced(function* (store: MetadataStore["Se
   while (count < scrubLimits.evacuationRowsCounted) {
     const query = { ...(after === undefined ? {} : { after }), limit: repairLimits.repairRowsPerPage }
     const rows = yield* store.missingCopies(query)
-    count += rows.filter(({ bucket }) => buckets.has(bucket)).length
+    count += rows.filter((row) => buckets.has(row.bucket) && !isLocalCopy(row)).length
     if (rows.length < repairLimits.repairRowsPerPage) break
     after = rows.at(-1)
   }

@@ -1,11 +1,12 @@
 /**
- * Reports to the topology watch which buckets the cluster still needs, according to the log
- * (regions/bucket-members.ts). The watch keeps running while the agent restarts with a new topology. During that
+ * Reports to the topology watch which buckets and regions the cluster still needs, according to the log
+ * (regions/bucket-members.ts, local-needs.ts). The watch keeps running while the agent restarts with a new topology. During that
  * restart, the watch gets the buckets that were needed when the agent stopped.
  */
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { localSetOf } from "#core/model/topic-placement.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import {
   type BucketMembers,
@@ -20,20 +21,25 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { movesRefusal, movesWarnings } from "#replication/tiering/moves-change.ts"
 import { type MoveStatus } from "#replication/tiering/tiering.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { candidateRegionsOf, localNeedOf, type LocalSets, lostRegionProblem, type NeededRegion } from "./local-needs.ts"
 
-type Declared = Pick<Topology, "buckets" | "bucketSets">
+type Declared = Pick<Topology, "regions" | "buckets" | "bucketSets">
 
 interface Needed {
   readonly members: BucketMembers
   readonly topology: Declared
   /** For each bucket set, the buckets that have all segments that tiering has moved. */
   readonly complete: ReadonlyMap<string, ReadonlyArray<string>>
+  readonly regions: ReadonlyArray<NeededRegion>
 }
+
+const NO_LOCAL_SETS: LocalSets = { get: () => undefined, hasSegments: () => false }
 
 interface Run {
   readonly log: CommitLog["Service"]
   readonly topology: Declared
   readonly completeBuckets: MoveStatus["Service"]["completeBuckets"]
+  readonly localSets: LocalSets
 }
 
 export class KnownBuckets {
@@ -48,14 +54,15 @@ export class KnownBuckets {
   readonly attach = Effect.fnUntraced(function* (
     this: KnownBuckets,
     topology: Declared,
-    completeBuckets: Run["completeBuckets"] = () => []
+    completeBuckets: Run["completeBuckets"] = () => [],
+    localSets: LocalSets = NO_LOCAL_SETS
   ) {
     const log = yield* CommitLog
     for (const why of movesWarnings(this.#last?.topology ?? topology, topology)) {
       yield* logEvent("topology.durability_reduced", { why })
     }
     yield* Effect.acquireRelease(
-      Effect.sync(() => (this.#run = { log, topology, completeBuckets })),
+      Effect.sync(() => (this.#run = { log, topology, completeBuckets, localSets })),
       () =>
         Effect.sync(() => {
           this.#last = this.#needed()
@@ -67,7 +74,7 @@ export class KnownBuckets {
   })
 
   /**
-   * Returns an error message if the topology lacks a bucket that is still needed. Before the agent's first start it
+   * Returns an error message if the topology lacks a bucket or region that is still needed. Before the agent's first start it
    * always returns undefined.
    */
   readonly lackedBy = (declared: Declared): string | undefined => {
@@ -75,7 +82,9 @@ export class KnownBuckets {
     const needed = this.#needed()
     if (needed === undefined) return undefined
     const isMissing = (name: string): boolean => !buckets.some((bucket) => bucket.name === name)
-    const refusal = movesRefusal(needed.topology, declared, (set) => needed.complete.get(set) ?? [])
+    const refusal =
+      needed.regions.map((region) => lostRegionProblem(region, declared)).find((problem) => problem !== undefined) ??
+      movesRefusal(needed.topology, declared, (set) => needed.complete.get(set) ?? [])
     if (refusal !== undefined) return refusal
     const lacked = [...needed.members].find(([name, { state }]) => state !== "left" && isMissing(name))
     if (lacked === undefined) return takenProblem(needed.members, declared)
@@ -92,12 +101,17 @@ export class KnownBuckets {
 
   #needed(): Needed | undefined {
     if (this.#run === undefined) return this.#last
-    const { log, topology, completeBuckets } = this.#run
+    const { log, topology, completeBuckets, localSets } = this.#run
     const noted = bucketMembersOf(log.state)
     return {
       members: noted.size === 0 ? declaredMembers(topology) : noted,
       topology,
-      complete: new Map([...topology.bucketSets.keys()].map((set) => [set, completeBuckets(set)]))
+      complete: new Map([...topology.bucketSets.keys()].map((set) => [set, completeBuckets(set)])),
+      regions: [...candidateRegionsOf(log.state, topology)].flatMap((region) => {
+        const set = localSetOf(region)
+        const why = localNeedOf(log.state, region, localSets.hasSegments(set))
+        return why === undefined ? [] : [{ region, why, set: localSets.get(set) }]
+      })
     }
   }
 

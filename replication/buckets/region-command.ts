@@ -1,7 +1,8 @@
 /**
  * Handles the cluster command `region`, which takes a region out of service or returns it to service.
  *
- * - `drain` redirects the region's clients. The region's buckets keep receiving writes.
+ * - `drain` redirects the region's clients. The region's buckets keep receiving writes, and its agents keep
+ *   serving the topics that are pinned to it.
  * - `evacuate` also removes the region's buckets from the quorum, so that the region can be switched off once they are
  *   in the state `left`. evacuation.ts describes the whole process.
  * - `restore` undoes a drain or an evacuation, at any time.
@@ -13,7 +14,7 @@ import { Context, Effect, Layer } from "effect"
 import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
@@ -21,6 +22,7 @@ import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { refusal } from "#core/protocol/outcome.ts"
+import { pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { type ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import {
@@ -42,6 +44,7 @@ import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
 import { type EvacuationProgress, readEvacuationProgress } from "./evacuation.ts"
 import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { hasLiveSegments, localNeedOf } from "./local-needs.ts"
 
 const ACTIONS = ["drain", "evacuate", "restore"] as const
 export type RegionAction = (typeof ACTIONS)[number]
@@ -52,6 +55,8 @@ export interface RegionResponse {
   readonly drained: ReadonlyArray<string>
   /** The region has buckets only, so it has no clients to move. */
   readonly isBucketsOnly?: true
+  /** The topics that a drained region keeps serving, as text for a message. The field is absent if there are none. */
+  readonly pinnedTopics?: string
   /**
    * The remaining work for each of the region's buckets that is still `leaving`. It is present for `evacuate`, and for
    * `watch` unless the region has been restored.
@@ -68,6 +73,7 @@ export interface RegionParts {
   readonly topology: Pick<Topology, "regions" | "buckets" | "bucketSets">
   readonly bucketSets: ActiveBucketSets
   readonly incarnationOf: IncarnationOf
+  readonly shard: number
 }
 
 type Change = (action: RegionRequest, region: string) => Effect.Effect<RegionResponse, CommandRefused>
@@ -128,6 +134,7 @@ const makeChange = (cluster: Cluster): Change =>
     if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
     // Another agent may have made a change a moment ago.
     yield* Effect.mapError(log.barrier, ({ message }) => unavailable(message))
+    if (action === "evacuate") yield* refuseWithLocalTopics(cluster, region)
     const before = bucketMembersOf(log.state)
     const nowMs = Math.max(1, log.nowMs())
     // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
@@ -150,6 +157,8 @@ const makeChange = (cluster: Cluster): Change =>
       return yield* errorCode === errorCodes.INVALID_REQUEST ? refused("invalid", message) : unavailable(message)
     }
     const drained = [...drainedRegions(log.state)]
+    const { live } = pinnedTopicsOf(log.state, region)
+    if (action === "drain" && live.length > 0) return { drained, pinnedTopics: topicsText(live) }
     if (action !== "evacuate") return { drained, ...kind }
     const rest = yield* Effect.mapError(readRemainingWork(cluster, region), ({ message }) => unavailable(message))
     return { drained, ...kind, rest, writes: waitsOf(cluster, region) }
@@ -177,6 +186,15 @@ const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }:
   const older = others.flatMap(({ agent, isOlder }) => (isOlder ? [agent] : []))
   if (older.length > 0)
     yield* refused("invalid", `${older.join(", ")}: these agents run an older version: upgrade them first`)
+})
+
+const refuseWithLocalTopics = Effect.fnUntraced(function* ({ log: { state }, store, shard }: Cluster, region: string) {
+  const hasSegments = yield* Effect.mapError(
+    hasLiveSegments({ store, state, shard }, localSetOf(region)),
+    ({ message }) => unavailable(message)
+  )
+  const why = localNeedOf(state, region, hasSegments)
+  if (why !== undefined) yield* refused("invalid", `${region} cannot be evacuated, because ${why}`)
 })
 
 interface Request {

@@ -16,6 +16,7 @@ import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type SegmentList } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
@@ -67,18 +68,25 @@ interface Round {
   readonly marker: Marker
   /** The failure of a deletion. The round then deletes nothing more, but continues to find garbage. */
   held: DeleteError | undefined
+  /** The failures of deletions in local sets, by set. Each stops only the deletions of its own set. */
+  readonly heldLocally: Map<string, DeleteError>
 }
+
+const roundOf = (memory: RoundMemory, marker: Marker): Round => ({
+  memory,
+  marker,
+  held: undefined,
+  heldLocally: new Map()
+})
+
+const failureOf = ({ held, heldLocally }: Round): DeleteError | undefined => held ?? heldLocally.values().next().value
 
 /** Returns the time that the scan of the index took. */
 export const runFullRound = Effect.fnUntraced(function* (memory: RoundMemory): Effect.fn.Return<number, RoundError> {
   const { store, log, bucketSets } = memory.parts
   const beganAtMs = yield* monotonicMs
   yield* log.ownBarrier
-  const round: Round = {
-    memory,
-    marker: yield* markLive({ store, state: log.state }, log.databaseMs()),
-    held: undefined
-  }
+  const round = roundOf(memory, yield* markLive({ store, state: log.state }, log.databaseMs()))
   const scanMs = (yield* monotonicMs) - beganAtMs
   memory.waits.beginRound(log.steadyMs(), yield* monotonicMs)
   const startWaits = (garbage: ReadonlyArray<SegmentList>) => noteTimestamps(memory, garbage.map(foundAtMsOf))
@@ -86,7 +94,8 @@ export const runFullRound = Effect.fnUntraced(function* (memory: RoundMemory): E
     const deleter = { ...deleterOf(round, set), onWaiting: startWaits }
     yield* sweepRange({ ...sweepOf(round, set), onFound: startWaits, deleter }, ALL_TIME)
   }
-  if (round.held !== undefined) return yield* round.held
+  const failure = failureOf(round)
+  if (failure !== undefined) return yield* failure
   memory.doneAtMs = beganAtMs
   return scanMs
 })
@@ -114,7 +123,7 @@ export const runIncrementalRound = Effect.fnUntraced(function* (
   if (!summaries.every((summary) => summary !== undefined)) return true
   // After this barrier, the log state includes every change for which a task was read.
   yield* log.ownBarrier
-  const round: Round = { memory, marker: markRanges({ store, state: log.state }, summaries), held: undefined }
+  const round = roundOf(memory, markRanges({ store, state: log.state }, summaries))
   const endAtMs = (yield* monotonicMs) + Math.max(parts.intervalMs, gcLimits.gcRoundMs)
   const left = new Set(jobsOf(memory, tasks))
   let failure: RoundError | undefined
@@ -130,7 +139,7 @@ export const runIncrementalRound = Effect.fnUntraced(function* (
     failure ??= error
   })
   yield* Effect.forEach([...left], attempt, { concurrency: gcLimits.gcSweepsAtOnce, discard: true })
-  failure ??= round.held
+  failure ??= failureOf(round)
   if (failure !== undefined) return yield* failure
   const [oldest] = left
   const lateMs = oldest === undefined ? -Infinity : log.databaseMs() - oldest.dueAtMs
@@ -222,10 +231,11 @@ const deleterOf = (round: Round, set: TopologyBucketSet) => {
   return {
     isDue: (foundAtMs: number) => waits.isOver(foundAtMs, parts.delayMs),
     delete: Effect.fnUntraced(function* (segments: ReadonlyArray<ListedSegment>) {
-      if (round.held !== undefined) return false
+      if (round.held !== undefined || round.heldLocally.has(set.name)) return false
       const result = yield* Effect.result(deleteSegments(parts, set, segments))
       if (Result.isFailure(result)) {
-        round.held = result.failure
+        if (regionOfLocalSet(set.name) === undefined) round.held = result.failure
+        else round.heldLocally.set(set.name, result.failure)
         return false
       }
       collected.segments += segments.length

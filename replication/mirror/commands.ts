@@ -19,6 +19,7 @@ import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument } from "./mirror-document.ts"
 import { type Failure, failureText, MirrorError } from "./mirror-error.ts"
+import { documentPlacementProblem, foreignReadProblem } from "./mirror-placement.ts"
 import { type TopicProblem, MirrorReport } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 import { type MirrorStatus, buildStatus } from "./mirror-status.ts"
@@ -126,6 +127,8 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
+  const placementProblem = documentPlacementProblem(cluster, document)
+  if (placementProblem !== undefined) return yield* invalid(placementProblem)
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
   // Success on another agent would not help, because every agent must be able to open the client.
   const mirror = yield* Effect.mapError(cluster.open(document, "preview"), ({ message }) => invalid(message))
@@ -238,6 +241,13 @@ const isKeyCheck = Schema.is(
   Schema.Struct({ ...Place.fields, endOffset: Schema.Natural, hasDeletedKeys: Schema.Boolean })
 )
 
+/** The refusal is `unavailable`, so that the command tries its other bootstrap addresses. */
+const readablePartitionOf = (cluster: Cluster, args: CommandArguments & typeof Place.Type) =>
+  Effect.tap(partitionOf(cluster, args), ({ state }) => {
+    const problem = foreignReadProblem(state.topic, cluster.directory.self.region)
+    return problem === undefined ? Effect.void : Effect.fail(unavailable(problem))
+  })
+
 const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: CommandArguments & typeof Place.Type) {
   const { document } = yield* findMirror(cluster, args)
   const topic = (yield* mirrorTopicsOf(cluster, args)).find(({ name }) => name === args.topic)
@@ -250,13 +260,13 @@ const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: Command
 
 const verify: Act<VerifiedPartition> = Effect.fnUntraced(function* (cluster, args) {
   if (!isVerifyRequest(args)) return yield* invalid("arguments: must be { name, topic, partition, range }")
-  const { document, state } = yield* partitionOf(cluster, args)
+  const { document, state } = yield* readablePartitionOf(cluster, args)
   return yield* verifyPartition(yield* cluster.open(document, "verify"), state, args.range)
 })
 
 const keys: Act<RangeKeys> = Effect.fnUntraced(function* (cluster, args) {
   if (!isKeysRequest(args)) return yield* invalid("arguments: must be { name, topic, partition, offset }")
-  const { document, state } = yield* partitionOf(cluster, args)
+  const { document, state } = yield* readablePartitionOf(cluster, args)
   return yield* readKeys(yield* cluster.open(document, "verify"), state, args.offset)
 })
 

@@ -4,9 +4,13 @@
  * A value that the source topic inherits from its brokers is therefore set explicitly if this cluster has a different
  * default. Otherwise a topic that the source retains for a year would lose all but one week of its records when it is
  * promoted.
+ *
+ * The source's `meridian.*` configs are never followed, because they refer to the regions and the database of the source.
  */
 import { type TopicConfig } from "#core/client/topic-configs.ts"
+import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { topicConfigByName, topicDefaultOf, validateTopicConfig } from "#core/config/topic-config.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { isIncluded } from "./topic-patterns.ts"
 
@@ -16,19 +20,25 @@ export interface FollowedSettings {
   readonly skipped: ReadonlyArray<string>
 }
 
-/** `defaults` holds the cluster-wide dynamic broker configs of this cluster. */
+/**
+ * `defaults` holds the cluster-wide dynamic broker configs of this cluster. `existing` holds the configs of the mirror
+ * topic, if it has been created. The topic keeps its placement, unless the document sets one.
+ */
 export const followedSettings = (
   mirror: Pick<MirrorDocument, "settings" | "followSettings">,
   configs: ReadonlyArray<TopicConfig>,
-  defaults: ReadonlyMap<string, string>
+  defaults: ReadonlyMap<string, string>,
+  existing?: ReadonlyMap<string, string>
 ): FollowedSettings => {
+  const placement = (existing ?? withDefaultPlacement(new Map(), defaults)).get(PLACEMENT_CONFIG)
   const settings = new Map(pinnedSettings(mirror))
+  if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) settings.set(PLACEMENT_CONFIG, placement)
   const skipped: Array<string> = []
   for (const { name, value, from } of configs) {
     if (value === null || settings.has(name)) continue
     if (from === "cluster" && (!isWorthCopying(name) || value === topicDefaultOf(name, defaults))) continue
     if (!isIncluded(mirror.followSettings, name)) continue
-    if (validateTopicConfig(name, value) === undefined) settings.set(name, value)
+    if (!name.startsWith("meridian.") && validateTopicConfig(name, value) === undefined) settings.set(name, value)
     else skipped.push(name)
   }
   return { settings, skipped }

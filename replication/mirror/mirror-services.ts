@@ -1,5 +1,6 @@
 /** The services of an agent that mirrors use. */
 import { type Clock } from "effect"
+import { type PlacementCheck } from "#core/agent/placement-check.ts"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
@@ -19,6 +20,7 @@ export interface MirrorServices {
   readonly runs: RunReader["Service"]
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock
+  readonly checkPlacement: PlacementCheck
 }
 
 /** A mirror together with a Kafka client for its source. */

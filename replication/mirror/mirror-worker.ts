@@ -11,9 +11,9 @@ import { clientLimits } from "#core/client/limits.ts"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { makeReader } from "#core/client/reader.ts"
 import { readBytePosition } from "#core/fetch/byte-position.ts"
-import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { makeByteLimit } from "./byte-limit.ts"
 import { repeatOnChanges } from "./config-watch.ts"
@@ -21,7 +21,7 @@ import { mirrorLimits } from "./limits.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
 import { type MirrorReport } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
+import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { MissedNotes } from "./missed-notes.ts"
 import {
@@ -122,17 +122,17 @@ const check = Effect.fnUntraced(function* (worker: Worker) {
  */
 const assign = (worker: Worker): void => {
   const { document, log, directory, followers } = worker
-  const agents = agentsForRole("mirror", directory.members())
+  const members = directory.members()
   const topics = topicsOfMirror(log.state, document.name).filter((topic) => !isSealed(topic))
   const assignedBy = [
-    ...agents.map(({ session }) => session),
-    ...topics.map(({ topicId, partitions }) => `${topicId}/${partitions.length}`)
+    ...members.map(({ session }) => session),
+    ...topics.map(({ topicId, partitions, configs }) => `${topicId}/${partitions.length}/${pinnedRegionOf(configs)}`)
   ].join()
   if (assignedBy === worker.assignedBy) return
   worker.assignedBy = assignedBy
   const startOffsets = new Map(
     topics.flatMap((topic) => {
-      const starts = startOffsetsOf(topic)
+      const [starts, agents] = [startOffsetsOf(topic), copiersOf(topic, members)]
       return topic.partitions
         .filter(({ partition }) => isOwner(directory.self, agents, topic.topicId, partition))
         .map((state) => [state, starts[state.partition] ?? 0] as const)

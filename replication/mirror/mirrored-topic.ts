@@ -1,6 +1,7 @@
 /** Reads the mirror state that is stored in the configs of a mirror topic (core/model/mirror-config.ts) [pure]. */
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { agentsForRole } from "#core/model/agent-profile.ts"
 import {
   MIRROR_DIVERGED_CONFIG,
   MIRROR_SEALED_CONFIG,
@@ -9,7 +10,9 @@ import {
   MIRROR_START_CONFIG,
   MIRROR_TRANSACTIONAL_CONFIG
 } from "#core/model/mirror-config.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type AgentRecord } from "#core/ports/metadata-store.ts"
 
 type Topic = Pick<TopicState, "configs">
 
@@ -25,6 +28,13 @@ export const placesOf = (topic: string, partitions: number): ReadonlyArray<Parti
   Array.from({ length: partitions }, (_, partition) => ({ topic, partition }))
 
 export const placeText = ({ topic, partition }: PartitionPlace): string => `${topic}/${partition}`
+
+/** Returns the agents that copy the topic's partitions. A pinned topic has none while its region is down. */
+export const copiersOf = ({ configs }: Topic, members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
+  const pinnedRegion = pinnedRegionOf(configs)
+  const candidates = members.filter(({ region }) => region === (pinnedRegion ?? region))
+  return agentsForRole("mirror", members, candidates)
+}
 
 export const isSealed = ({ configs }: Topic): boolean => configs.has(MIRROR_SEALED_CONFIG)
 

@@ -6,6 +6,7 @@
  * Mirrors have their own segment buffer, because they write a lot of data and producers must not wait behind them.
  */
 import { Clock, Context, Effect, Fiber, Layer, type Scope } from "effect"
+import { type PlacementCheck } from "#core/agent/placement-check.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
@@ -41,8 +42,8 @@ export class Mirrors extends Context.Service<
   }
 >()("meridian/replication/mirror/Mirrors") {}
 
-export const layer = (settings: Settings) =>
-  Layer.effect(Mirrors, make(settings)).pipe(
+export const layer = (settings: Settings, checkPlacement: PlacementCheck) =>
+  Layer.effect(Mirrors, make(settings, checkPlacement)).pipe(
     Layer.provide(IndexPages.layer),
     Layer.provide(SegmentBuffer.layer(settings))
   )
@@ -58,7 +59,7 @@ interface Running {
 
 const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
 
-const make = Effect.fnUntraced(function* (settings: Settings) {
+const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: PlacementCheck) {
   const services: MirrorServices = {
     log: yield* CommitLog,
     directory: yield* PeerDirectory,
@@ -68,7 +69,8 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
     pages: yield* IndexPages,
     runs: yield* RunReader,
     entropy: yield* Entropy,
-    clock: yield* Clock.Clock
+    clock: yield* Clock.Clock,
+    checkPlacement
   }
   const connector = yield* Connector
   const secrets = { allowed: settings.mirrorSecrets, resolve: yield* SourceSecurity }

@@ -83,7 +83,10 @@ export const surveyTopics = Effect.fnUntraced(function* ({
     const plan = planTopic(document.name, {
       source: topic,
       name,
-      settings: "_tag" in configs ? undescribedText(configs) : followedSettings(document, configs, defaults),
+      settings:
+        "_tag" in configs
+          ? undescribedText(configs)
+          : followedSettings(document, configs, defaults, mirrorTopics.get(topic.name)?.configs),
       topic: state.topicByCollisionKey(collisionKey(name)),
       wasPromoted: promoted.has(topic.name)
     })

@@ -34,6 +34,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { bytesOf } from "#core/model/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type ObjectBody, type ObjectStoreError } from "#core/ports/object-store.ts"
 import {
   QuorumNotReached,
@@ -113,11 +114,10 @@ const write = Effect.fnUntraced(function* (
   chunks: ObjectBody,
   options: WriteOptions
 ): Effect.fn.Return<SegmentWritten, QuorumNotReached> {
-  const { counters } = writer
-  counters.writesStarted++
+  countWrite(writer, address, "writesStarted")
   const set = writer.sets.get(address.bucketSet)
   if (set === undefined) {
-    counters.writesFailed++
+    countWrite(writer, address, "writesFailed")
     const failures = [`bucket set ${address.bucketSet} is not in the topology`]
     return yield* new QuorumNotReached({ segmentId: address.segmentId, needed: 1, acked: [], failures })
   }
@@ -333,7 +333,7 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
     return failIfUnreachable(writer, work)
   }
   work.phase = "acknowledged"
-  writer.counters.writesAcknowledged++
+  countWrite(writer, work.address, "writesAcknowledged")
   countSkips(work)
   for (const other of work.copies) {
     if (other.status === "failed" || other.status === "skipped") reportMissing(writer, other)
@@ -400,7 +400,7 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
   const mayReturnEarly = work.inRegion !== undefined && coversRegion(writer, work, "acknowledged", "running", "waiting")
   if (mayReturnEarly && hasPendingCopies(work)) return
   work.phase = "failed"
-  writer.counters.writesFailed++
+  countWrite(writer, work.address, "writesFailed")
   countSkips(work)
   const failures = work.copies.flatMap((copy) =>
     copy.status === "failed" || copy.status === "skipped" ? [`${copy.state.bucket.name}: ${copy.failure}`] : []
@@ -423,6 +423,15 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
  */
 const countSkips = ({ copies }: Write): void => {
   for (const { status, state } of copies) if (status === "skipped") state.counters.putSkips++
+}
+
+/** Writes to a local set are not counted, because they do not show whether this agent reaches a quorum (write-check.ts). */
+const countWrite = (
+  { counters }: Writer,
+  { bucketSet }: SegmentAddress,
+  counter: "writesStarted" | "writesAcknowledged" | "writesFailed"
+): void => {
+  if (regionOfLocalSet(bucketSet) === undefined) counters[counter]++
 }
 
 const hasWriteFailed = ({ write: work }: Copy): boolean => work.phase === "failed"

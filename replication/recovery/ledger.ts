@@ -134,6 +134,13 @@ export class RecoveryLedger {
     })
   }
 
+  topicPinned(topicId: Uuid, region: string): void {
+    this.#topics.set(`${topicId} pinned`, (isDryRun) => {
+      const fate = `${isDryRun ? "will be" : "is"} pinned to it. Check its placement`
+      return `topic ${this.#state.topicById(topicId)!.name} has records that are stored only in ${region}, and ${fate}`
+    })
+  }
+
   summary(isDryRun: boolean): string {
     const { restored, duplicate, refused, leftOut } = this.#segments
     const duplicates = this.#batches.get("duplicate") ?? 0

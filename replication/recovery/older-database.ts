@@ -19,6 +19,7 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { parseSegmentKey, segmentKeyFirst, segmentKeyPrefix } from "#core/segment/segment-key.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { scrubLimits } from "../scrub/limits.ts"
 import { readRestoreGuards } from "../scrub/restore-guard.ts"
 
@@ -26,7 +27,8 @@ interface Parts {
   readonly store: MetadataStore["Service"]
   /** The log state, which must have applied the whole log. */
   readonly state: LogState & { readonly shard: number }
-  readonly bucketSet: string
+  /** All sets, including the local sets that this log has never used. */
+  readonly bucketSets: ReadonlyArray<Pick<TopologyBucketSet, "name">>
 }
 
 /**
@@ -55,11 +57,15 @@ export const refuseOlderDatabase = Effect.fnUntraced(function* (
   return yield* new CommitLogError({ reason: "LogStopped", outcome: "definite", cause: lossError(state) })
 })
 
-const hasLaterRecords = Effect.fnUntraced(function* ({ store, state, bucketSet }: Parts, bucket: Bucket) {
+const hasLaterRecords = Effect.fnUntraced(function* ({ store, state, bucketSets }: Parts, bucket: Bucket) {
   const { later } = yield* readRestoreGuards(store, [bucket])
   if (later === undefined) return false
-  const after = segmentKeyFirst({ createdAtMs: state.timeMs + 1, bucketSet })
-  const [first] = yield* bucket.store.list({ prefix: segmentKeyPrefix(bucketSet), after, limit: 1 })
-  const address = first === undefined ? undefined : parseSegmentKey(first.key)
-  return address !== undefined && address.createdAtMs <= later.atMs && !state.segments.has(address.segmentId)
+  for (const { name: bucketSet } of bucketSets) {
+    const after = segmentKeyFirst({ createdAtMs: state.timeMs + 1, bucketSet })
+    const [first] = yield* bucket.store.list({ prefix: segmentKeyPrefix(bucketSet), after, limit: 1 })
+    const address = first === undefined ? undefined : parseSegmentKey(first.key)
+    if (address !== undefined && address.createdAtMs <= later.atMs && !state.segments.has(address.segmentId))
+      return true
+  }
+  return false
 })

@@ -9,17 +9,20 @@
  *     | of an unknown partition         | Partitions were added   | Adds them                                  |
  *     | of producers, in a mirror topic | The topic was promoted  | Promotes it                                |
  *     | of a promotion's abort markers  | The topic was promoted  | Promotes it                                |
+ *     | in the local set of a region    | The topic was pinned    | Pins it                                    |
  *
  * Segments do not contain topic names, so the name comes from `--topic-name` or is `recovered-ID`.
  */
 import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
+import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { isMirrorConfig, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
+import { INLINE_CONFIG, pinnedRegionOf, PLACEMENT_CONFIG, placementText } from "#core/model/topic-placement.ts"
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { sourceNameOf } from "../mirror/mirrored-topic.ts"
@@ -111,6 +114,25 @@ export const ensurePartition = Effect.fnUntraced(function* (
   if (partitions <= before) return
   yield* recovery.submit({ kind: "create-partitions", topicId, partitions, mayBeDone: false })
   ledger.partitionsAdded(topicId, before)
+})
+
+/**
+ * Pins a topic that has records in the region's local set. Otherwise the agents would move those records to all
+ * regions. The recovery never unpins a topic, because a segment of another set may be older than the topic's placement.
+ */
+export const ensurePinned = Effect.fnUntraced(function* (
+  { state, recovery, ledger }: TopicParts,
+  topicId: Uuid,
+  region: string
+): Effect.fn.Return<void, RecoveryFailed> {
+  const configs = state.topicById(topicId)?.configs
+  if (configs === undefined || pinnedRegionOf(configs) === region) return
+  const pinned = new Map(configs).set(PLACEMENT_CONFIG, placementText({ kind: "local", region }))
+  pinned.delete(INLINE_CONFIG)
+  const [before, after] = [sortedConfigs(configs), sortedConfigs(pinned)]
+  yield* recovery.submit({ kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
+  yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
+  ledger.topicPinned(topicId, region)
 })
 
 /** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */

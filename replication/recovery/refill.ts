@@ -19,7 +19,7 @@ import { type MutableLogState, type PartitionState } from "#core/log/state/log-s
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { bucketSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -273,6 +273,12 @@ const failure = ({ topic, partition }: PartitionState, { baseOffset, nextOffset 
     message: `${topic.name}/${partition} offsets ${baseOffset} to ${nextOffset - 1} cannot be rewritten: ${why}`
   })
 
+/** Returns the topic's set, unless the lost log's newest output shows that the topic was pinned after the backup. */
+const refillSetOf = ({ partition, later: [newest] }: PartitionLoss): string => {
+  const laterSet = newest?.segment.bucketSet ?? QUORUM_SET
+  return regionOfLocalSet(laterSet) === undefined ? bucketSetOf(placementOf(partition.topic.configs)) : laterSet
+}
+
 /**
  * Writes the piece as the output of a new plan, and completes that plan. Unavailable buckets get their copies from a
  * later scrub.
@@ -287,7 +293,7 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
   const plan = {
     kind: "merge",
     createdAtMs: state.timeMs,
-    bucketSet: QUORUM_SET,
+    bucketSet: refillSetOf(refiller.loss),
     parameters: [],
     outputs: [output]
   } as const
@@ -295,7 +301,12 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
   builder.add(Buffer.concat(open.batches))
   builder.endPiece()
   const { chunks, written } = builder.seal(open.appendTimeMs)
-  const set = refiller.bucketSets.get(QUORUM_SET)!
+  const set = refiller.bucketSets.get(plan.bucketSet)
+  if (set === undefined) {
+    return yield* Effect.fail(
+      failure(refiller.loss.partition, open, `the topology has no bucket set ${plan.bucketSet}`)
+    )
+  }
   const { should } = bucketsOf(set, plan.createdAtMs, yield* store.now)
   const buckets = refiller.buckets.filter(({ name }) => should.includes(name))
   const needed = Math.min(set.writes, should.length)

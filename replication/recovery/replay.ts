@@ -22,6 +22,7 @@ import { type CommitLogError } from "#core/log/commit-log.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
@@ -42,7 +43,7 @@ import {
   resolveAuthor
 } from "./mirror-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
-import { ensurePartition, promoteTopic, type TopicParts } from "./recovered-topics.ts"
+import { ensurePartition, ensurePinned, promoteTopic, type TopicParts } from "./recovered-topics.ts"
 import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
@@ -241,7 +242,7 @@ interface Prepared {
 }
 
 /**
- * Creates, extends or promotes topics so that the log accepts the segment, and trims mirrored runs so that they start
+ * Creates, extends, pins or promotes topics so that the log accepts the segment, and trims mirrored runs so that they start
  * at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
@@ -251,6 +252,8 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
   for (const run of found.runs.toReversed()) {
     if (partitionOf(replay, run) === undefined) yield* ensurePartition(replay, run, found.stored.key)
   }
+  const region = regionOfLocalSet(found.bucketSet)
+  if (region !== undefined) for (const { topicId } of found.runs) yield* ensurePinned(replay, topicId, region)
   const segment = yield* resolveAuthor(replay, found)
   // These runs are not in the source, so a mirror that continued after them would diverge from it.
   const ownRuns = segment.author === "producers" ? segment.runs : (segment.promotionRuns ?? [])

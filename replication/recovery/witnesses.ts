@@ -4,6 +4,9 @@
  * If `writes` of n buckets acknowledged a segment, any n - writes + 1 of the buckets include one that has the segment.
  * A segment that tiering has deleted from its source buckets is in every bucket of `movesTo`. A bucket that was
  * recreated empty after the backup is not counted even if it responds, because it has lost its segments.
+ *
+ * The buckets of a local set are all in one region, which may be the region that was lost together with the database.
+ * If too few of them are available, that is a blind spot, and does not prevent the recovery of the other sets.
  */
 import { Effect } from "effect"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -48,6 +51,20 @@ export const unavailableText = (
 export interface BlindSpot {
   readonly untilMs: number
   readonly text: string
+}
+
+/** Returns the blind spot of a local set that has too few available buckets, or undefined if it has enough. */
+export const localBlindSpotOf = (
+  set: TopologyBucketSet,
+  available: ReadonlyArray<Bucket>,
+  { fromMs, nowMs }: { readonly fromMs: number; readonly nowMs: number }
+): BlindSpot | undefined => {
+  const why = unavailableText(witnessGroupsOf(set, nowMs - fromMs), available)
+  if (why === undefined) return undefined
+  return {
+    untilMs: nowMs,
+    text: `segments of pinned topics may be missing: ${why}. Run the recovery again when they are`
+  }
 }
 
 export const findBlindSpots = Effect.fnUntraced(function* (

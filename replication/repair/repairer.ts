@@ -38,7 +38,7 @@ import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
 import { Backlog } from "./backlog.ts"
 import { type CopyPlace } from "../copies/copy-sources.ts"
 import { repairLimits } from "./limits.ts"
-import { addressOf, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
+import { addressOf, isLocalCopy, repairersOf, restAfterScan, type RowKey, rowKeyOf, shareOf } from "./repair-plan.ts"
 
 export interface RepairOptions extends CopyPlace, CopyBudget {
   /** The timeout of small reads. */
@@ -170,11 +170,13 @@ const readRowsAfter = Effect.fnUntraced(function* (
   const members = peers.members()
   const share = shareOf(peers.self, repairersOf(target, repairer, members), members)
   if (share === undefined) return { mine, last: undefined }
+  // The copies of a local set wait until an agent of its region can repair them.
+  const mayRepair = (row: MissingCopy): boolean => target.region === peers.self.region || !isLocalCopy(row)
   let after = begin ?? { segmentId: share.firstId, bucket: "" }
   while (mine.length < repairLimits.repairRowsKnown) {
     const rows = yield* engine.store.missingCopies({ after, limit: repairLimits.repairRowsPerPage })
     yield* logUnknownBuckets(engine, rows)
-    const found = rows.filter((row) => row.bucket === bucket && share.includes(row.segmentId))
+    const found = rows.filter((row) => row.bucket === bucket && share.includes(row.segmentId) && mayRepair(row))
     mine.push(...found)
     if (backlog.saw(found, monotonicMsOf(engine.clock))) {
       yield* logEvent("repair.started", { bucket, seenSoFar: found.length })

@@ -5,11 +5,15 @@
  * The caller chooses how to repair. `meridian scrub` copies at once, an agent records missing copies for repair, and a
  * dry run changes nothing. Memory holds only one page of the listing and the copy engine's buffers.
  *
+ * A scrub never reads the segments of another region's local set. It only lists them, and records their defects for the
+ * agents of that region.
+ *
  * Orphans are deleted one page at a time. Their rows in `missing_copies` are deleted first, because a row that outlived
  * all copies would report a lost segment forever. Every step may be interrupted and repeated.
  */
 import { Array as Arr, Effect, Schedule } from "effect"
 import { limits } from "#core/model/limits.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MissingCopy } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -179,11 +183,11 @@ const settlePage = Effect.fnUntraced(function* (
  * because all copies of one listing page would not fit in memory.
  */
 const readDeep = Effect.fnUntraced(function* (
-  { deepRate, engine }: BucketScrubber,
+  { deepRate, engine, set }: BucketScrubber,
   bucket: Bucket,
   segments: ReadonlyArray<ExpectedSegment>
 ): Effect.fn.Return<ReadonlyArray<Defect>, ObjectStoreError> {
-  if (deepRate === undefined) return []
+  if (deepRate === undefined || isForeignSet(set.name, engine.region)) return []
   const faults = yield* Effect.forEach(
     segments,
     (segment) =>
@@ -244,13 +248,15 @@ const repairDefects = Effect.fnUntraced(function* (
   { kind, defects }: { readonly kind: "missing" | "damaged"; readonly defects: ReadonlyArray<Defect> },
   lacking: Set<Uuid>
 ): Effect.fn.Return<void, MetadataError> {
-  const { engine, repairs, counters } = scrubber
+  const { engine, repairs, counters, set } = scrubber
   if (defects.length === 0) return
-  const isTried = repairs === "now" || (repairs === "recorded" && kind === "damaged")
+  const isForeign = isForeignSet(set.name, engine.region)
+  const isTried = !isForeign && (repairs === "now" || (repairs === "recorded" && kind === "damaged"))
   const mayWrite = isTried && (yield* scrubber.isOurs(target))
   // Recording a missing copy does not change the bucket, so it is done even if the bucket's identity cannot be read at
   // the moment.
-  if (!mayWrite && repairs === "recorded") yield* record(engine, target, kind, defects)
+  if (!mayWrite && (repairs === "recorded" || (repairs === "now" && isForeign)))
+    yield* record(engine, target, kind, defects)
   const repair = Effect.fnUntraced(function* ({ segment, why }: Defect) {
     const copy =
       kind === "missing" ? copySegment(engine, segment.address, target) : replaceCopy(engine, segment, target)

@@ -11,6 +11,7 @@
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectHead } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -28,7 +29,7 @@ export const emptiedName = (set: string, bucket: string): string => `emptied/${s
 /**
  * Returns the agents that move a set's segments. The candidates are the agents in the regions of the set's buckets. If
  * there are none, they are the agents in the regions of its targets, and failing that, all agents. The role only selects
- * among these candidates, so it never makes bytes cross regions.
+ * among these candidates, so it never makes bytes cross regions. A local set waits while its region has no agents.
  */
 export const tieringAgentsOf = (
   set: MovingSet,
@@ -40,6 +41,7 @@ export const tieringAgentsOf = (
     return agents.filter(({ region }) => regions.has(region))
   }
   const nearest = [within(set.buckets), within(set.moves.to)].find(({ length }) => length > 0)
+  if (nearest === undefined && regionOfLocalSet(set.name) !== undefined) return []
   return agentsForRole("background", agents, nearest)
 }
 

@@ -13,7 +13,6 @@ import { Context, Effect, type Scope } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -92,8 +91,6 @@ export interface Tiering extends MoveOptions {
 export const make = Effect.fnUntraced(function* (
   options: MoveOptions
 ): Effect.fn.Return<MoveStatus["Service"], never, MetadataStore | QuorumStatus | PeerDirectory | Scope.Scope> {
-  const sets = movingSets(options.bucketSets.values())
-  for (const { moves } of sets) assert(moves.to.length > 0, "a set with tiering has at least one target")
   const peers = yield* PeerDirectory
   const engine = yield* makeCopyEngine({
     ...options,
@@ -105,71 +102,91 @@ export const make = Effect.fnUntraced(function* (
   const tiering: Tiering = {
     ...options,
     engine,
-    removed: Object.fromEntries(sets.flatMap(({ buckets }) => buckets).map((bucket) => [bucket, 0])),
+    removed: {},
     isMine: (set, task) => isOwner(peers.self, tieringAgentsOf(set, options.buckets, peers.members()), task)
   }
-  const bucketsNamed = (names: ReadonlyArray<string>): ReadonlyArray<Bucket> =>
-    options.buckets.filter(({ name }) => names.includes(name))
-  const copiers = sets.flatMap((set) => bucketsNamed(set.moves.to).map((target) => new Copier(engine, set, target)))
-  for (const copier of copiers) {
+  const tasks: Tasks = { copiers: [], copied: {}, moved: new Map() }
+  const [moving, watched] = [new Set<string>(), new Set<string>()]
+  // A local set appears when a topic first uses it, and can get tiering later, when zonal buckets join.
+  const startNewSets = Effect.gen(function* () {
+    const sets = [...options.bucketSets.values()]
+    for (const set of movingSets(sets)) {
+      if (!moving.has(set.name)) yield* startMoving(tiering, set, tasks)
+      moving.add(set.name)
+    }
+    for (const { name } of sets) {
+      if (!watched.has(name)) yield* watchMovedSegments(tiering, name, tasks.moved)
+      watched.add(name)
+    }
+  })
+  yield* startNewSets
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(startNewSets, limits.tieringCheckMs)))
+  return statusOf(tiering, tasks)
+})
+
+/** The results of the tasks that have been started. */
+interface Tasks {
+  readonly copiers: Array<Copier>
+  /** The counters of each target. */
+  readonly copied: Record<string, CopyCounters>
+  readonly moved: Map<string, MovedSegments>
+}
+
+const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSet, { copiers, copied }: Tasks) {
+  const { engine, buckets, bucketSets, removed } = tiering
+  assert(set.moves.to.length > 0, "a set with tiering has at least one target")
+  for (const bucket of set.buckets) removed[bucket] ??= 0
+  for (const target of buckets.filter(({ name }) => set.moves.to.includes(name))) {
+    const copier = new Copier(engine, set, target)
+    copiers.push(copier)
+    copied[target.name] = engine.counters[target.name]!
     yield* startBackgroundTask({
       work: copyClosed(tiering, copier),
       pauseMs: () => limits.tieringCheckMs,
       failureEvent: "tiering.copy_failed"
     })
   }
-  for (const set of sets) {
-    // Buckets that are not yet quorum members also get a cleaner. A bucket in `movesTo` never gets one.
-    for (const zone of options.buckets.filter(({ name }) => !set.moves.to.includes(name))) {
-      const cleaner: SourceCleaner = { set, zone, swept: undefined }
-      const isWrittenTo = (): boolean => options.bucketSets.get(set.name)?.buckets.includes(zone.name) === true
-      yield* startBackgroundTask({
-        work: Effect.suspend(() => (isWrittenTo() ? cleanSource(tiering, cleaner) : Effect.void)),
-        pauseMs: () => limits.zoneCheckMs,
-        failureEvent: "tiering.delete_failed",
-        fields: { bucket: zone.name }
-      })
-    }
+  // Buckets that are not yet quorum members also get a cleaner. A bucket in `movesTo` never gets one.
+  for (const zone of buckets.filter(({ name }) => !set.moves.to.includes(name))) {
+    const cleaner: SourceCleaner = { set, zone, swept: undefined }
+    const isWrittenTo = (): boolean => bucketSets.get(set.name)?.buckets.includes(zone.name) === true
+    yield* startBackgroundTask({
+      work: Effect.suspend(() => (isWrittenTo() ? cleanSource(tiering, cleaner) : Effect.void)),
+      pauseMs: () => limits.zoneCheckMs,
+      failureEvent: "tiering.delete_failed",
+      fields: { bucket: zone.name }
+    })
   }
-  return statusOf(tiering, copiers, yield* watchMovedSegments(tiering))
 })
 
 /**
  * Periodically checks which buckets have all moved segments. Sets without `movesTo` are checked too, at longer
  * intervals, because `movesTo` may have been removed from the topology by mistake.
  */
-const watchMovedSegments = Effect.fnUntraced(function* (tiering: Tiering) {
-  const bySet = new Map<string, MovedSegments>()
-  for (const { name, moves } of tiering.bucketSets.values()) {
-    const check = Effect.gen(function* () {
-      const moved = yield* checkMovedSegments(tiering, tiering.bucketSets.get(name)!)
-      if (moved.problem !== undefined && bySet.get(name)?.problem === undefined) {
-        yield* logEvent("tiering.target_not_in_topology", { why: moved.problem })
-      }
-      bySet.set(name, moved)
-      return moves === undefined && moved.completeBuckets.length > 0
-    })
-    yield* startBackgroundTask({
-      work: check,
-      pauseMs: (_checkMs, isSettled) => (isSettled === true ? tieringLimits.movedSettledCheckMs : limits.zoneCheckMs),
-      failureEvent: "tiering.progress_unavailable"
-    })
-  }
-  return bySet
-})
+const watchMovedSegments = (tiering: Tiering, name: string, bySet: Tasks["moved"]) => {
+  const check = Effect.gen(function* () {
+    const set = tiering.bucketSets.get(name)
+    // A local set disappears when its region is evacuated.
+    if (set === undefined) return true
+    const moved = yield* checkMovedSegments(tiering, set)
+    if (moved.problem !== undefined && bySet.get(name)?.problem === undefined) {
+      yield* logEvent("tiering.target_not_in_topology", { why: moved.problem })
+    }
+    bySet.set(name, moved)
+    return set.moves === undefined && moved.completeBuckets.length > 0
+  })
+  return startBackgroundTask({
+    work: check,
+    pauseMs: (_checkMs, isSettled) => (isSettled === true ? tieringLimits.movedSettledCheckMs : limits.zoneCheckMs),
+    failureEvent: "tiering.progress_unavailable"
+  })
+}
 
-const statusOf = (
-  tiering: Tiering,
-  copiers: ReadonlyArray<Copier>,
-  moved: ReadonlyMap<string, MovedSegments>
-): MoveStatus["Service"] =>
+const statusOf = (tiering: Tiering, { copiers, copied, moved }: Tasks): MoveStatus["Service"] =>
   MoveStatus.of({
     completeBuckets: (bucketSet) => moved.get(bucketSet)?.completeBuckets ?? [],
     problems: () => [...moved.values()].flatMap(({ problem }) => problem ?? []),
-    counters: {
-      copied: Object.fromEntries(copiers.map(({ target: { name } }) => [name, tiering.engine.counters[name]!])),
-      removed: tiering.removed
-    },
+    counters: { copied, removed: tiering.removed },
     progress: () =>
       copiers.map((copier) => ({
         bucketSet: copier.set.name,

@@ -2,7 +2,7 @@
 import { Effect, type Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
-import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
+import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
@@ -21,7 +21,10 @@ export const recover = Effect.fnUntraced(function* (
   const declared = yield* readTopology(flags.config)
   const store = yield* openToRead(declared)
   const log = yield* openLog(store, "up to a hole")
-  const topology = withActiveBuckets(declared, log.tail.state)
+  const active = new ActiveBucketSets(declared)
+  active.follow(log.tail.state)
+  // The lost log may have used local sets that the restored log does not know.
+  const topology = { ...declared, bucketSets: new Map(active.all().map((set) => [set.name, set])) }
   const found = yield* openAll(topology, log, false)
   for (const { name, problem } of found)
     if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)

@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { cutAfter, type LogRecovery, RecoveryFailed, makeLogRecovery } from "#core/log/upkeep/log-recovery.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -29,7 +29,7 @@ import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { isLossy, type Losses, survey } from "#replication/recovery/survey.ts"
 import { committableRange, countSegments, type SegmentCounts } from "#replication/recovery/unknown-segments.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
-import { findBlindSpots, unavailableText, witnessGroupsOf } from "#replication/recovery/witnesses.ts"
+import { findBlindSpots, localBlindSpotOf, unavailableText, witnessGroupsOf } from "#replication/recovery/witnesses.ts"
 import { adoptRestoreGuards, readRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog, readOn, SHARD } from "../shared/offline-log.ts"
@@ -50,7 +50,7 @@ export type Report = (text: string) => Effect.Effect<void>
 export interface RecoverParts {
   readonly store: Store
   readonly log: Pick<OfflineLog, "tail" | "hole">
-  /** The bucket sets, with the members that they have in the restored log. */
+  /** The bucket sets, with the members that they have in the restored log. They include the unused local sets. */
   readonly bucketSets: BucketSets
   /**
    * The bucket sets in the topology file that contain buckets which the restored log does not list. Those buckets may
@@ -79,7 +79,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   flags: RecoverFlags,
   report: Report
 ): Recovering {
-  const { store, log, buckets, bucketSets, grownSets = [] } = parts
+  const { store, log, buckets } = parts
   const { tail, hole } = log
   const { state } = tail
   const topicNames = parseTopicNames(flags.topicName ?? [], state)
@@ -92,7 +92,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     yield* report(`${hole}; the rows after the hole cannot be applied, and the recovery deletes them\n`)
   const nowMs = yield* store.now
   const { fromMs } = committableRange(state)
-  const groups = [...bucketSets.values(), ...grownSets].flatMap((set) => witnessGroupsOf(set, nowMs - fromMs))
+  const { groups, visibleSets, localBlindSpots } = witnessesOf(parts, { fromMs, nowMs })
   const unavailable = unavailableText(groups, buckets)
   if (unavailable !== undefined) return yield* failed(unavailable)
   const { later } = yield* readRestoreGuards(store, buckets)
@@ -105,7 +105,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   const counts = yield* countSegments(buckets, state)
   yield* report(segmentsText(counts, state))
   const collectedUntilMs = nowMs - parts.freeDelayMs
-  const surveyed = yield* survey({ ...parts, state, collectedUntilMs, report })
+  const surveyed = yield* survey({ ...parts, bucketSets: visibleSets, state, collectedUntilMs, report })
   yield* report(lossesText(surveyed, state))
   // The lost rows may have done nothing but end transactions.
   const mayLackMarkers = counts.lastPackMs > state.timeMs && state.transactions.openValues().length > 0
@@ -117,7 +117,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (!isBehind && (yield* readGaps(store, SHARD)).length === 0) {
     return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
   }
-  const blindSpots = isBehind ? yield* findBlindSpots(groups, buckets, fromMs) : []
+  const blindSpots = isBehind ? [...(yield* findBlindSpots(groups, buckets, fromMs)), ...localBlindSpots] : []
   for (const text of new Set(blindSpots.map((spot) => spot.text))) yield* report(`${text}\n`)
   const acceptsGaps = flags.acceptGaps === true
   const hasGaps = isLossy(surveyed) || blindSpots.length > 0
@@ -143,6 +143,27 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (isLost)
     return yield* failed("acknowledged rows are lost. Agents cannot start until you run this command with --accept")
 })
+
+/** A local set that the restored log has never used needs no witnesses, although the lost log may have used it. */
+const witnessesOf = (
+  { log, buckets, bucketSets, grownSets = [] }: RecoverParts,
+  times: { readonly fromMs: number; readonly nowMs: number }
+) => {
+  const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
+  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || log.tail.state.usedLocalSets.has(set.name)
+  const sets = [...bucketSets.values()].map((set) => ({
+    set,
+    blindSpot: isLocal(set) ? localBlindSpotOf(set, buckets, times) : undefined
+  }))
+  const visible = sets.flatMap(({ set, blindSpot }) => (blindSpot === undefined ? [set] : []))
+  return {
+    groups: [...visible.filter(isUsed), ...grownSets].flatMap((set) =>
+      witnessGroupsOf(set, times.nowMs - times.fromMs)
+    ),
+    visibleSets: new Map(visible.map((set) => [set.name, set])),
+    localBlindSpots: sets.flatMap(({ set, blindSpot }) => (isUsed(set) ? (blindSpot ?? []) : []))
+  }
+}
 
 interface Replay extends Omit<ReplayParts, "recovery" | "isDryRun" | "firstLostProducerId"> {
   /** Garbage collection may have deleted segments that were created at or before this time. */

@@ -45,6 +45,7 @@ export const run = Effect.fnUntraced(function* ({
   const response = yield* send(action)
   const hasClients = response.isBucketsOnly !== true
   yield* print(`${(hasClients ? doneText : bucketsDoneText)(action, region)}\n`)
+  if (response.pinnedTopics !== undefined) yield* print(`${pinnedText(region, response.pinnedTopics)}\n`)
   if (response.writes !== undefined) yield* print(`${writesText(response.writes)}\n`)
   if (hasClients) yield* follow(target, action, region)
   if (action === "evacuate") yield* followCopies(send, region)
@@ -58,6 +59,10 @@ const doneText = (action: RegionAction, region: string): string => {
     ? `${clients}, and its bucket continues to accept writes`
     : `${clients}. New records are written only to those regions, and missing segments are copied to them`
 }
+
+const pinnedText = (region: string, topics: string): string =>
+  `the agents of ${region} keep serving the topics that are pinned to it: ${topics}. ` +
+  "The clients of those topics stay connected, and cannot use them while the agents are stopped"
 
 const bucketsDoneText = (action: RegionAction, region: string): string =>
   action === "restore"

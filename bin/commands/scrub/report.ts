@@ -1,4 +1,5 @@
 /** Formats the report and the error message of `meridian scrub` [pure]. */
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type CopyResult } from "#replication/copies/copy-engine.ts"
 import { type ScrubFinding } from "#replication/scrub/bucket-scrub.ts"
 import { type BucketReport, type ScrubReport, type SetReport } from "#replication/scrub/full-scrub.ts"
@@ -8,7 +9,7 @@ import { textTable } from "../shared/output.ts"
 import { type ScrubFlags } from "./scrub.ts"
 
 export interface Scrubbed {
-  readonly flags: Pick<ScrubFlags, "dryRun" | "deep">
+  readonly flags: Pick<ScrubFlags, "dryRun" | "deep" | "set">
   readonly report: ScrubReport
   readonly buckets: ReadonlyArray<FoundBucket>
   /** The findings, split by `isUnresolved`. */
@@ -109,6 +110,13 @@ const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {
   for (const [bucket, why] of out) notes.push(`bucket ${bucket} was skipped: ${why} (see: meridian buckets check)`)
   for (const { bucket, failure } of report.foreign) {
     if (failure !== undefined) notes.push(`bucket ${bucket} was not searched for foreign objects: ${failure}`)
+  }
+  for (const { set } of flags.set === undefined ? report.sets : []) {
+    const region = regionOfLocalSet(set.name)
+    if (region === undefined) continue
+    notes.push(
+      `${set.name} was only listed: to read or repair its copies, run the command in ${region} with --set ${set.name}`
+    )
   }
   if (!report.isListed) {
     notes.push("this log is older than its segment lists, so the scrub cannot search for orphans")

@@ -9,6 +9,7 @@
 import { Effect, type Scope } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
@@ -44,7 +45,8 @@ export interface ScrubFlags {
 
 export const run = Effect.fnUntraced(function* (flags: ScrubFlags): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
   const declared = yield* readTopology(flags.config)
-  yield* setsOf(declared, flags.set)
+  // Only the log knows which local sets are in use.
+  if (regionOfLocalSet(flags.set ?? "") === undefined) yield* setsOf(declared, flags.set)
   const store = yield* openToRead(declared)
   const log = yield* openLog(store)
   const topology = withActiveBuckets(declared, log.tail.state)
@@ -93,8 +95,8 @@ const makeScrub = Effect.fnUntraced(function* (parts: {
     engine: yield* makeCopyEngine({
       buckets,
       bucketSets: topology.bucketSets,
-      // A command does not belong to any region or zone.
-      region: "",
+      // A command does not belong to any region or zone, unless the operator has chosen a region's local set.
+      region: regionOfLocalSet(flags.set ?? "") ?? "",
       zone: "",
       readPreference: [],
       store: log.source.store,

@@ -31,6 +31,7 @@ import {
   type Configure,
   type CreatePartitions,
   type CreateTopic,
+  type RaiseFormat,
   type RestoreTopic
 } from "#core/log/format/command.ts"
 import { packIdOf } from "#core/log/format/inline.ts"
@@ -61,7 +62,7 @@ const RANDOM_HEX_DIGITS = 9
 const HOLDER = "meridian metadata recover"
 const HOLDER_WITH_GAPS = `${HOLDER}, with gaps`
 
-type TopicCommand = CreateTopic | RestoreTopic | CreatePartitions | Configure
+type TopicCommand = CreateTopic | RestoreTopic | CreatePartitions | Configure | RaiseFormat
 
 /**
  * A callback that receives the result that a segment commit would have, and returns the command to commit instead. To
@@ -360,7 +361,7 @@ const submit = <C extends Command>(
   })
 
 const changeTopic = Effect.fnUntraced(function* <C extends TopicCommand>(parts: RecoveryParts, command: C) {
-  if (command.kind === "configure") return yield* submit(parts, command)
+  if (command.kind === "configure" || command.kind === "raise-format") return yield* submit(parts, command)
   const { state } = parts.tail
   const known = state.storedTopicById(command.topicId)?.partitions.length ?? 0
   // The lost rows restored the topic within its grace period, but the log's time may now be past that period. The

@@ -60,8 +60,8 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "regions/active-bucket-sets.ts",
-        find: "    this.#sets = this.#withLocalSets(activeBucketSets(this.#declared, bucketMembersIn(configs)))\n",
-        replace: "    void [activeBucketSets, bucketMembersIn]\n"
+        find: "    this.#sets = this.#derive(bucketMembersIn(configs))\n",
+        replace: "    void bucketMembersIn\n"
       }
     ],
     scenario: "operators",

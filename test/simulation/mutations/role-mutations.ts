@@ -40,9 +40,9 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "all agents copy the partitions of a mirror",
     edits: [
       {
-        file: "replication/mirror/mirror-worker.ts",
-        find: 'agentsForRole("mirror", directory.members())',
-        replace: "directory.members()"
+        file: "replication/mirror/mirrored-topic.ts",
+        find: 'agentsForRole("mirror", members, candidates)',
+        replace: "candidates"
       }
     ],
     scenario: "pools",

@@ -47,7 +47,8 @@ describe("the local bucket set of a region", () => {
       buckets: ["west"],
       writes: 1,
       failureDomain: "region",
-      leaving: []
+      leaving: [],
+      evacuated: []
     })
   })
 
@@ -58,7 +59,8 @@ describe("the local bucket set of a region", () => {
       writes: 2,
       failureDomain: "zone",
       moves: { to: ["east"], holdMs: 3_600_000 },
-      leaving: []
+      leaving: [],
+      evacuated: []
     })
   })
 
@@ -74,6 +76,15 @@ describe("the local bucket set of a region", () => {
     const grown = topologyOf([...REGIONAL, ...EAST_ZONES])
     const before = setsWith(grown, declaredMembers(topologyOf(REGIONAL)))
     assert.deepStrictEqual(before.get("local=east").buckets, ["east"])
+    const withNewSet = setsWith(EXPRESS, declaredMembers(topologyOf(REGIONAL)))
+    assert.deepStrictEqual(withNewSet.get("local=east").buckets, ["east"])
+  })
+
+  it("does not expect an evacuated bucket of its region to respond", () => {
+    const replaced = topologyOf([...REGIONAL, "east-a"])
+    const members = new Map(declaredMembers(replaced))
+    members.set("east", { ...members.get("east"), state: "left" })
+    assert.deepInclude(setsWith(replaced, members).get("local=east"), { buckets: ["east-a"], evacuated: ["east"] })
   })
 
   it("still refers to the bucket that it wrote to under an earlier topology", () => {

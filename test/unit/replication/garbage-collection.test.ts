@@ -7,6 +7,7 @@ import { Effect } from "effect"
 import { unavailable } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
+import { ObjectStoreError } from "#core/ports/object-store.ts"
 import { activeBucketSets, declaredMembers } from "#regions/bucket-members.ts"
 import { Collector, type CollectorParts, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
@@ -155,6 +156,35 @@ describe.each([4, 5])("garbage collection at format level %i", (level) => {
       })
     )
   }
+
+  it.effect("deletes the segments of other sets while the deletions in a local set fail", () =>
+    Effect.gen(function* () {
+      const { world, log, parts, flush, twoRounds, cut, copies } = yield* start()
+      const local = yield* log.lay({ bucketSet: "local=r1", missing: ["b2", "b3"] })
+      yield* flush
+      yield* cut(4, 4)
+      const bucketSets = new Map([
+        ["local=r1", { name: "local=r1", buckets: ["b1"], writes: 1, failureDomain: "region" as const }],
+        [QUORUM_SET, SET]
+      ])
+      const denied = new ObjectStoreError({
+        reason: "AccessDenied",
+        outcome: "definite",
+        operation: "delete",
+        bucket: "b1",
+        key: local.key,
+        cause: "policy"
+      })
+      const buckets = parts.buckets.map((bucket) => {
+        const deleteMany = (keys) => (keys.includes(local.key) ? Effect.fail(denied) : bucket.store.deleteMany(keys))
+        return { ...bucket, store: { ...bucket.store, deleteMany } }
+      })
+      assert.equal((yield* twoRounds({ bucketSets, buckets }))._tag, "Failure")
+      assert.deepEqual(yield* copies, [0, 0, 0])
+      yield* twoRounds({ bucketSets })
+      assert.isFalse(yield* Effect.isSuccess(world.buckets[0]!.inner.head(local.key)))
+    })
+  )
 
   it.effect("retries a failed page read, and gives the round up only when the database stays down", () =>
     Effect.gen(function* () {

@@ -160,6 +160,19 @@ describe("the settings of a copy", () => {
     assert.include(settingsOf({}, [["log.retention.ms", "1000"]]), { "retention.ms": "604800000" })
   })
 
+  it("take their placement from the document, the existing topic or this cluster's default, never from the source", () => {
+    const PLACEMENT = "meridian.placement"
+    const source = [{ name: PLACEMENT, value: "local:theirs", from: "topic" }]
+    const defaults = new Map([["meridian.default.placement", "local:default"]])
+    const placementOf = (mirror, existing?) =>
+      followedSettings(mirror, source, defaults, existing).settings.get(PLACEMENT)
+    assert.strictEqual(placementOf({}), "local:default")
+    assert.strictEqual(placementOf({}, new Map([[PLACEMENT, "async"]])), "async")
+    assert.isUndefined(placementOf({}, new Map()))
+    assert.strictEqual(placementOf({ settings: { [PLACEMENT]: "quorum" } }, new Map([[PLACEMENT, "async"]])), "quorum")
+    assert.deepStrictEqual(followedSettings({}, source, new Map()), { settings: new Map(), skipped: [PLACEMENT] })
+  })
+
   it("can be pinned, or left out", () => {
     const mirror = { settings: { "segment.ms": 7 }, followSettings: { exclude: ["cleanup.*"] } }
     assert.deepStrictEqual(settingsOf(mirror), { "segment.ms": "7" })

@@ -29,7 +29,7 @@ const run = (known: KnownBuckets, topology: Topology, complete: ReadonlyArray<st
   Effect.provideService(
     known.attach(topology, () => complete),
     CommitLog,
-    { state: { configsOf: () => new Map() } } as never
+    { state: { usedLocalSets: new Set(), configsOf: () => new Map() } } as never
   )
 
 describe("a topology file with another movesTo", () => {

@@ -29,10 +29,10 @@ const restored = Effect.fnUntraced(function* (lost: { readonly segmentMs?: numbe
     yield* bucket.store.put(restoreGuardKey("ab".repeat(16), BACKUP_MS + lost.guardMs), [Buffer.from("{}")])
   }
   const starts = (buckets = [bucket]) =>
-    refuseOlderDatabase({ store, state: log.state, bucketSet: QUORUM_SET }, buckets).pipe(
-      Effect.isSuccess,
-      Effect.provide(Logger.layer([]))
-    )
+    refuseOlderDatabase(
+      { store, state: log.state, bucketSets: [{ name: QUORUM_SET }, { name: "local=east" }] },
+      buckets
+    ).pipe(Effect.isSuccess, Effect.provide(Logger.layer([])))
   return { store, bucket, log, starts }
 })
 
@@ -45,6 +45,14 @@ describe("an agent on a database from a backup", () => {
       yield* TestClock.adjust(scrubLimits.restoreCheckMs)
       assert.isFalse(yield* Fiber.join(starting))
       assert.isTrue(isOpen(yield* readLosses(store, 0)))
+    })
+  )
+
+  it.effect("does not start if the only later records are in a local set", () =>
+    Effect.gen(function* () {
+      const { log, starts } = yield* restored({ guardMs: 60_000 })
+      yield* log.put({ createdAtMs: BACKUP_MS + 1_000, bucketSet: "local=east" })
+      assert.isFalse(yield* starts())
     })
   )
 

@@ -4,6 +4,7 @@
 import { Clock, Context, Effect, Exit, Fiber, Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { deriveLocalSets } from "#regions/local-sets.ts"
 import * as faultyMetadata from "../../faulty-metadata-store.ts"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import * as faulty from "../../faulty-object-store.ts"
@@ -66,7 +67,13 @@ export const makeWorld = Effect.fnUntraced(function* (options: WorldOptions = {}
   }
   const context = yield* Quorum.make({
     buckets: buckets.map((each) => each.bucket),
-    bucketSets: new Map([[QUORUM_SET, set]]),
+    bucketSets: new Map([
+      [QUORUM_SET, set],
+      ...deriveLocalSets(
+        buckets.map((each) => each.bucket),
+        [set]
+      )
+    ]),
     region: options.region ?? "r1",
     zone: options.zone ?? "r1",
     settings: { ...defaultSettings, ...options.settings }

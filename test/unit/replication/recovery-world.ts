@@ -12,6 +12,7 @@ import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
+import { deriveLocalSets } from "#regions/local-sets.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { buildCopy } from "#replication/mirror/copied-batches.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
@@ -106,12 +107,13 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
     appendsMax = Infinity,
     ...flags
   }: RecoverOptions) {
+    const quorum = { name: QUORUM_SET, ...set }
     let appends = 0
     const append: typeof store.append = (row) => (++appends > appendsMax ? Effect.succeed("taken") : store.append(row))
     const parts = {
       store: { ...store, append },
       log: yield* open,
-      bucketSets: new Map([[QUORUM_SET, { name: QUORUM_SET, ...set }]]),
+      bucketSets: new Map([[QUORUM_SET, quorum], ...deriveLocalSets(buckets, [quorum])]),
       buckets: buckets.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",

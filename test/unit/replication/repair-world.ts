@@ -26,10 +26,11 @@ export const lay = Effect.fnUntraced(function* (
     readonly missing: ReadonlyArray<string>
     readonly damaged?: ReadonlyArray<string>
     readonly size?: number
+    readonly bucketSet?: string
   }
 ) {
-  const { present, missing, damaged = [], size } = options
-  const address = yield* makeAddress
+  const { present, missing, damaged = [], size, bucketSet = QUORUM_SET } = options
+  const address = { ...(yield* makeAddress), bucketSet }
   const bytes = segmentBytes(address, size)
   const key = segmentKey(address)
   for (const name of present) yield* bucketOf(world, name).inner.put(key, [bytes])

@@ -35,6 +35,19 @@ describe("a copy that is missing", () => {
     })
   )
 
+  it.effect("waits for an agent of its region if it belongs to a local set", () =>
+    Effect.gen(function* () {
+      const { world, begin } = yield* start()
+      const remote = yield* lay(world, { present: ["b1"], missing: ["b2"], bucketSet: "local=r2" })
+      const own = yield* lay(world, { present: ["b1"], missing: ["b3"], bucketSet: "local=r3" })
+      const status = yield* begin
+      yield* pass(1_000)
+      assert.deepStrictEqual(yield* missingBuckets(world, remote.address.segmentId), ["b2"])
+      assert.deepStrictEqual(yield* missingBuckets(world, own.address.segmentId), [])
+      assert.strictEqual(status.backlogs()[1].waiting, 0, "the copy must not delay the scrub of other sets")
+    })
+  )
+
   it.effect("is held in a lease while it is written, and the lease is released afterwards", () =>
     Effect.gen(function* () {
       const { world, begin } = yield* start()

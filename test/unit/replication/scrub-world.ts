@@ -24,6 +24,12 @@ export interface LaidSegment {
   readonly bytes: Buffer
 }
 
+interface PutOptions {
+  readonly missing?: ReadonlyArray<string>
+  readonly createdAtMs?: number
+  readonly bucketSet?: string
+}
+
 type Laying<A> = Effect.Effect<A, MetadataError | ObjectStoreError>
 
 export class ScrubLog {
@@ -54,9 +60,9 @@ export class ScrubLog {
   }
 
   /** Bytes of a new segment in all buckets but these; nothing refers to it yet. */
-  put(options: { readonly missing?: ReadonlyArray<string>; readonly createdAtMs?: number } = {}): Laying<LaidSegment> {
-    const { missing = [], createdAtMs = this.nowMs } = options
-    const address = { segmentId: idOf("segment", ++this.#segments), createdAtMs, bucketSet: QUORUM_SET }
+  put(options: PutOptions = {}): Laying<LaidSegment> {
+    const { missing = [], createdAtMs = this.nowMs, bucketSet = QUORUM_SET } = options
+    const address = { segmentId: idOf("segment", ++this.#segments), createdAtMs, bucketSet }
     const laid = { address, key: segmentKey(address), bytes: Buffer.concat(sealed(address).chunks) }
     const targets = this.buckets.filter(({ bucket }) => !missing.includes(bucket))
     return Effect.as(
@@ -71,7 +77,7 @@ export class ScrubLog {
   }
 
   /** A segment that the log refers to. */
-  lay(options: { readonly missing?: ReadonlyArray<string>; readonly createdAtMs?: number } = {}): Laying<LaidSegment> {
+  lay(options: PutOptions = {}): Laying<LaidSegment> {
     return Effect.tap(this.put(options), (laid) => this.commit(laid))
   }
 

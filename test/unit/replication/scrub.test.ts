@@ -38,7 +38,7 @@ const makeWorld = Effect.gen(function* () {
     nowMs: () => log.nowMs
   }
   const scrub = Effect.fnUntraced(function* (
-    options: Partial<FullScrub & Pick<CopyEngineOptions, "quorum">> & { readonly isDeep?: boolean } = {}
+    options: Partial<FullScrub & Pick<CopyEngineOptions, "quorum" | "region">> & { readonly isDeep?: boolean } = {}
   ) {
     const rate = new TokenBucket(1_000_000_000)
     const engine = yield* makeCopyEngine({
@@ -49,7 +49,7 @@ const makeWorld = Effect.gen(function* () {
         store: faulty.make(stores[index]!, plans[index]!)
       })),
       bucketSets: new Map([[QUORUM_SET, SET]]),
-      region: "",
+      region: options.region ?? "",
       zone: "",
       readPreference: [],
       store,
@@ -359,6 +359,29 @@ describe("a bucket that is away", () => {
       assert.include(buckets[0]!.failure, "b1")
       assert.strictEqual(whole, 0)
       assert.isTrue(yield* holds(segment, 1))
+    })
+  )
+})
+
+describe("a deep scrub of a local set", () => {
+  it.effect("reads and repairs its copies only in the set's region, and records the defects elsewhere", () =>
+    Effect.gen(function* () {
+      const { log, scrub } = yield* makeWorld
+      const sets = [{ ...SET, name: "local=here" }]
+      const missing = yield* log.lay({ missing: ["b3"], bucketSet: "local=here" })
+      const damaged = yield* log.lay({ bucketSet: "local=here" })
+      yield* log.buckets[0].replace(damaged.key, [Buffer.alloc(damaged.bytes.length)])
+      const repairedIn = (region: string) =>
+        Effect.map(scrub({ sets, region, isDeep: true }), ({ sets: [{ buckets }] }) =>
+          buckets.map(({ counters }) => `${counters.damaged} ${counters.missing} ${counters.repaired}`)
+        )
+      assert.deepStrictEqual(yield* repairedIn("there"), ["0 0 0", "0 0 0", "0 1 0"])
+      const rows = yield* log.store.missingCopies({ limit: 10 })
+      assert.deepStrictEqual(
+        rows.map(({ objectKey }) => objectKey),
+        [missing.key]
+      )
+      assert.deepStrictEqual(yield* repairedIn("here"), ["1 0 1", "0 0 0", "0 1 1"])
     })
   )
 })

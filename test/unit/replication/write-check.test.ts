@@ -54,6 +54,33 @@ const forbid = (world: World, ...indexes: ReadonlyArray<number>) => {
 
 const write = (world: World) => Effect.flatMap(makeAddress, (address) => world.store.write(address, [Buffer.alloc(10)]))
 
+describe("a write to a local set", () => {
+  const writeLocally = (world: World) =>
+    Effect.flatMap(makeAddress, (address) =>
+      world.store.write({ ...address, bucketSet: "local=r1" }, [Buffer.alloc(10)])
+    )
+
+  it.effect("does not prove that the agent reaches a quorum", () =>
+    Effect.gen(function* () {
+      const { world, check } = yield* start
+      forbid(world, 1, 2)
+      yield* TestClock.adjust(70_000)
+      yield* writeLocally(world)
+      assert.deepStrictEqual([check.isWriting(), check.isWritable("local=r1")], [false, true])
+    })
+  )
+
+  it.effect("does not cause a test write or fence the agent if it fails", () =>
+    Effect.gen(function* () {
+      const { world, check, puts } = yield* start
+      forbid(world, 0)
+      assert.isFalse(yield* Effect.isSuccess(writeLocally(world)))
+      yield* TestClock.adjust(10_000)
+      assert.deepStrictEqual([check.isWriting(), puts.size], [true, 0])
+    })
+  )
+})
+
 describe("an agent with nothing to write", () => {
   it.effect("finds out within a minute that it may not write any more, and soon that it may again", () =>
     Effect.gen(function* () {

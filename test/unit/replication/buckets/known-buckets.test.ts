@@ -17,7 +17,7 @@ const without = topologyOf(
 
 const withLog = (log) =>
   Effect.provideService(CommitLog, {
-    state: { configsOf: () => log.configs },
+    state: { configsOf: () => log.configs, usedLocalSets: new Set() },
     submit: ({ after }) =>
       Effect.sync(() => {
         log.configs = new Map(after)

@@ -7,6 +7,7 @@ import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
+import { createLogState } from "#core/log/state/log-state.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
@@ -55,7 +56,7 @@ const linksThat = (report: Buffer | "older") =>
 const makeLog = () => {
   let configs = new Map<string, string>()
   return {
-    state: { configsOf: () => configs },
+    state: { configsOf: () => configs, usedLocalSets: new Set() },
     nowMs: () => 1_000,
     barrier: Effect.void,
     submit: ({ after }: { readonly after: Iterable<readonly [string, string]> }) =>
@@ -80,7 +81,7 @@ const change = Effect.fnUntraced(function* (
     putMs: 10 * (index + 1)
   }))
   const { run } = yield* Effect.service(RegionCommand.RegionCommand).pipe(
-    Effect.provide(RegionCommand.layer({ topology, bucketSets, incarnationOf: () => incarnation })),
+    Effect.provide(RegionCommand.layer({ topology, bucketSets, shard: 0, incarnationOf: () => incarnation })),
     Effect.provideService(ClusterView, asked.view),
     Effect.provideService(CommitLog, log as never),
     Effect.provideService(MetadataStore, yield* memoryMetadata.make),
@@ -106,6 +107,25 @@ describe("a region with one other that listens for its clients", () => {
       yield* TestClock.adjust(2_000)
       const refused = yield* drain(third, "r1")
       assert.match(refused._tag === "Failure" ? refused.failure.message : "", /would have nowhere to go/)
+    })
+  )
+})
+
+describe("a region with a pinned topic", () => {
+  it.effect("can be drained, and keeps serving the topic, but cannot be evacuated", () =>
+    Effect.gen(function* () {
+      const store = yield* memoryMetadata.make
+      const asked = yield* startAgent(store, { name: "b", region: "r2", guests: ["r1"] })
+      const log = makeLog()
+      const topics = [{ name: "clicks", configs: new Map([["meridian.placement", "local:r1"]]) }]
+      log.state = Object.assign(createLogState(0), log.state, {
+        usedLocalSets: new Set(["local=r1"]),
+        topics: () => topics
+      })
+      const evacuated = yield* change(asked, "evacuate", "r1", { log })
+      assert.match(evacuated.failure.message, /^r1 cannot be evacuated, because these topics are pinned to r1: clicks/)
+      const drained = yield* change(asked, "drain", "r1", { log })
+      assert.deepStrictEqual(drained.success, { drained: ["r1"], pinnedTopics: "clicks" })
     })
   )
 })

@@ -1,0 +1,70 @@
+/** Goal: a recovery restores the records of local topics without storing any of them in another region. */
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { idOf, TOPIC } from "../log/log-builders.ts"
+import { makeRecoveryWorld, produced } from "./recovery-world.ts"
+
+const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
+
+const worldWithPinnedTopic = Effect.tap(makeRecoveryWorld(), ({ backup }) =>
+  Effect.andThen(
+    backup.settle([{ kind: "raise-format", level: 5 }]),
+    backup.append([
+      { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[PLACEMENT_CONFIG, "local:b2"]] }
+    ])
+  )
+)
+
+const bucketsWithSegments = ({ buckets }) =>
+  Effect.map(
+    Effect.filter(buckets, ({ store }) =>
+      Effect.map(store.list({ prefix: "segments/", limit: 1 }), ({ length }) => length > 0)
+    ),
+    (found) => found.map(({ name }) => name)
+  )
+
+it.live("topics that were pinned or created after the backup are restored as pinned topics", () =>
+  Effect.gen(function* () {
+    const world = yield* makeRecoveryWorld()
+    const topicId = idOf("topic", 7)
+    yield* world.put(1, [produced("old topic"), produced("new topic", { topicId })], IN_B2)
+    const printed = yield* world.recover({ accept: true })
+    assert.include(printed, "topic orders has records that are stored only in b2, and is pinned to it")
+    assert.deepStrictEqual(yield* world.read(), ["0 old topic"])
+    const state = yield* world.state
+    assert.deepStrictEqual(
+      state.topics().map(({ configs }) => configs.get(PLACEMENT_CONFIG)),
+      ["local:b2", "local:b2"]
+    )
+    assert.strictEqual(state.formatLevel, 5)
+    assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
+  })
+)
+
+it.live("the other topics are recovered while the region of a pinned topic is down, and its records follow later", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPinnedTopic
+    yield* world.put(1, [produced("pinned")], IN_B2)
+    yield* world.put(2, [produced("other", { topicId: idOf("topic", 7) })])
+    const refusal = yield* world.recover({ accept: true, unavailable: ["b2"] })
+    assert.match(refusal, /segments of pinned topics may be missing: 0 of 1 buckets of set local=b2[^]*--accept-gaps/)
+    assert.include(
+      yield* world.recover({ accept: true, acceptGaps: true, unavailable: ["b2"] }),
+      "agents can start now"
+    )
+    assert.isEmpty(yield* world.read())
+    yield* world.recover({ accept: true })
+    assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
+  })
+)
+
+it.live("an old backup's rewrite of a pinned topic is stored only in the topic's region", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPinnedTopic
+    const { key } = yield* world.backup.lay({ bucketSet: "local=b2", missing: ["b1", "b3"] })
+    yield* world.storeOf("b2").deleteMany([key])
+    assert.include(yield* world.recover({ accept: true, acceptGaps: true, freeDelayMs: 1 }), "agents can start now")
+    assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
+  })
+)
