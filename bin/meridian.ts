@@ -23,6 +23,7 @@ import { region } from "./commands/region/flags.ts"
 import { scrub } from "./commands/scrub/flags.ts"
 import { segment } from "./commands/segment/flags.ts"
 import { running } from "./commands/shared/common-flags.ts"
+import { snapshot } from "./commands/snapshot/flags.ts"
 import { status } from "./commands/status/flags.ts"
 import { storage } from "./commands/storage/flags.ts"
 import { topology } from "./commands/topology/flags.ts"
@@ -46,6 +47,7 @@ const meridian = Command.make("meridian").pipe(
     region,
     mirror,
     storage,
+    snapshot,
     users,
     drill,
     segment,

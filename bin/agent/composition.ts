@@ -34,6 +34,7 @@ import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
 import * as RegionCommand from "#replication/buckets/region-command.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
 import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
+import * as SnapshotCommand from "#replication/snapshots/snapshot-command.ts"
 import * as StorageCommand from "#replication/garbage-collection/storage-command.ts"
 import * as MirrorCommand from "#replication/mirror/commands.ts"
 import * as Mirrors from "#replication/mirror/mirrors.ts"
@@ -105,7 +106,7 @@ export const layer = (given: AgentParts) => {
     andThen(Layer.effectDiscard(watchDistances(agentRegions(topology.regions)))),
     andThen(attachTopologyChanges(parts)),
     andThen(RegionCommand.layer({ topology, ...copies })),
-    andThen(MirrorCommand.layer),
+    andThen(Layer.merge(MirrorCommand.layer, SnapshotCommand.layer)),
     andThen(StorageCommand.layer({ topology, bucketSets })),
     andThen(gate.open)
   )

@@ -11,6 +11,7 @@ import { type ClusterCommands, CommandRefused, reading } from "#core/agent/clust
 import { encodeReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
 import { RegionCommand } from "#replication/buckets/region-command.ts"
+import { SnapshotCommand, snapshotTimeoutMs } from "#replication/snapshots/snapshot-command.ts"
 import { StorageCommand } from "#replication/garbage-collection/storage-command.ts"
 import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { auditedMirrorArguments, MirrorCommand } from "#replication/mirror/commands.ts"
@@ -26,7 +27,7 @@ export class ControlPlane extends Context.Service<
 >()("meridian/bin/agent/ControlPlane") {}
 
 type Command = ClusterCommands[string]
-type Handlers = Readonly<Record<"mirror" | "region" | "storage" | "status", Command>>
+type Handlers = Readonly<Record<"mirror" | "region" | "snapshot" | "storage" | "status", Command>>
 
 /** To add a command, add a row here and a handler to `open` below. `handlers` returns undefined while the gate is closed. */
 export const clusterCommandsOf = (handlers: () => Handlers | undefined): ClusterCommands => {
@@ -41,6 +42,7 @@ export const clusterCommandsOf = (handlers: () => Handlers | undefined): Cluster
       timeoutMs: mirrorTimeoutMs
     }),
     region: reading(gated("region"), ["watch"]),
+    snapshot: Object.assign(reading(gated("snapshot"), ["list", "show"]), { timeoutMs: snapshotTimeoutMs }),
     storage: reading(gated("storage"), ["status"]),
     status: reading(gated("status"))
   }
@@ -58,6 +60,7 @@ export const makeControlPlaneGate = () => {
     const handlers: Handlers = {
       mirror: (yield* MirrorCommand).run,
       region: (yield* RegionCommand).run,
+      snapshot: (yield* SnapshotCommand).run,
       storage: (yield* StorageCommand).run,
       status: () => status.cluster
     }

@@ -27,6 +27,7 @@ import { type OwnedBucket } from "#replication/buckets/ownership.ts"
 import { observeGarbageCollection } from "#replication/garbage-collection/metrics.ts"
 import { type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { observeMirrors } from "#replication/mirror/metrics.ts"
+import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
 import { observeTransactions } from "#replication/status/transaction-metrics.ts"
 
 interface AgentParts {
@@ -98,6 +99,7 @@ export const observeAgent = Effect.fnUntraced(function* (
       : []
   )
   yield* observeTransactions(yield* CommitLog, sequencer.isActing)
+  yield* observeSnapshots(state)
   yield* observeStores(parts)
   yield* observeMembers
   yield* observeQuorum

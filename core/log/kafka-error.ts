@@ -26,6 +26,7 @@ const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
   unknownTransactionalProducer: errorCodes.INVALID_PRODUCER_ID_MAPPING,
   // Nothing was appended. If the client still wants the batch, it retries.
   staleTransaction: errorCodes.NOT_ENOUGH_REPLICAS,
+  snapshotPending: errorCodes.NOT_ENOUGH_REPLICAS,
   transactionTooLarge: errorCodes.POLICY_VIOLATION,
   // No client gets this result, because the agent writes a declined batch to a segment.
   declined: errorCodes.NOT_ENOUGH_REPLICAS

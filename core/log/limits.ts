@@ -396,6 +396,26 @@ export const logLimits = {
   /** The pause after a pack could not be written or committed. */
   packRetryMs: 1_000,
 
+  // --- Snapshots ---
+  /**
+   * The maximum number of snapshots, and of their partitions together. Every agent holds two offsets for each of those
+   * partitions.
+   */
+  snapshotsMax: 100,
+  snapshotPartitionsMax: 200_000,
+  snapshotNameLengthMax: 100,
+  /** The time after which a snapshot expires. A forgotten snapshot must not stop retention for long. */
+  snapshotTtlMsDefault: 24 * 3_600_000,
+  snapshotTtlMsMax: 30 * 24 * 3_600_000,
+  /**
+   * The time for which a pending snapshot may hold back transactions. The maximum is below the 30 s after which clients
+   * give up on a request by default.
+   */
+  snapshotWaitMsDefault: 5_000,
+  snapshotWaitMsMax: 20_000,
+  /** The pause before the sequencer tries again to settle the pending snapshot. */
+  snapshotRetryMs: 100,
+
   // --- Rewrites ---
   /**
    * The maximum number of rewrites whose new segments have not yet replaced the old segments, and the maximum number of

@@ -38,6 +38,7 @@ import { Delegation } from "./upkeep/delegation.ts"
 import { TaskServer } from "./upkeep/task-server.ts"
 import { type ResidentLimits, residentLimitsOf, stateMemoryOf } from "./sequencer/resident-limits.ts"
 import { makeRetention } from "./upkeep/retention.ts"
+import { expireSnapshots, settleSnapshots } from "./upkeep/snapshot-upkeep.ts"
 import { purgeTopics } from "./upkeep/topic-purger.ts"
 import { watchLosses } from "./tail/history-guard.ts"
 import { LogPeers, type Pong, type SubmitReply, type LogUpdate, type TaskReply, type TaskRequest } from "./log-peers.ts"
@@ -280,10 +281,12 @@ const upkeep = (
     clock,
     delayMs: options.formatUpgradeDelayMs ?? limits.formatUpgradeDelayMs
   })
-  const log: Pick<CommitLog["Service"], "state" | "submit" | "steadyMs"> = {
+  const log: Pick<CommitLog["Service"], "state" | "submit" | "databaseMs" | "steadyMs" | "onApplied"> = {
     state: tail.state,
     submit: (command) => submit(parts, command),
-    steadyMs: () => logClock.steadyMs()
+    databaseMs: () => logClock.databaseMs(),
+    steadyMs: () => logClock.steadyMs(),
+    onApplied: (listener) => tail.onApplied(listener)
   }
   // Failures can be ignored, because the next check repeats the work.
   const periodically = (check: Effect.Effect<void, CommitLogError>): Effect.Effect<never> =>
@@ -294,6 +297,8 @@ const upkeep = (
     retention.run,
     periodically(purgeTopics(log)),
     periodically(expireTransactionalIds(log)),
+    periodically(expireSnapshots(log)),
+    settleSnapshots(log),
     backPressure.watch,
     losses,
     Effect.andThen(format, Effect.never)

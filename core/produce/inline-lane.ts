@@ -22,7 +22,7 @@ import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { limits } from "#core/model/limits.ts"
 import { type BatchOutcome, type Lane, type OnResolved, PendingAppend, type Waiting } from "./lanes.ts"
 import { produceLimits } from "./limits.ts"
-import { behindLost, type LaneServices, trackStale } from "./segment-lane.ts"
+import { behindLost, type LaneServices, trackDeferred } from "./segment-lane.ts"
 
 type Services = Pick<LaneServices, "log" | "entropy" | "metrics" | "scope" | "clock" | "lost">
 
@@ -170,6 +170,6 @@ export class InlineLane implements Lane {
       this.#isDeclining = true
       this.#onDeclined()
     }
-    return trackStale(this.#services, batch, outcome)
+    return trackDeferred(this.#services, batch, outcome)
   }
 }

@@ -15,7 +15,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
 import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
@@ -347,20 +347,20 @@ const flush = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegmen
   yield* logRefusal(state, segment, { result: result.runs[0]?.[0]?.result, segmentId, createdAtMs })
   resolve(segment, (ticket) => {
     const slot = sealed.slotOf(ticket)
-    return trackStale(state, segment.waiting[ticket]!.batch, result.runs[slot.run]![slot.batch]!)
+    return trackDeferred(state, segment.waiting[ticket]!.batch, result.runs[slot.run]![slot.batch]!)
   })
 })
 
 /**
- * Treats a batch that the sequencer refused as stale like a lost batch, because its producer will retry it. Batches
- * that were already submitted behind it get a retriable error instead of "out of order".
+ * Treats a batch that the sequencer refused for the moment like a lost batch, because its producer will retry it.
+ * Batches that were already submitted behind it get a retriable error instead of "out of order".
  */
-export const trackStale = (
+export const trackDeferred = (
   state: Pick<LaneServices, "lost" | "log" | "clock">,
   batch: SegmentBatch,
   outcome: BatchCommitResult
 ): BatchOutcome => {
-  if (outcome.result === "staleTransaction") state.lost.add(batch, monotonicMsOf(state.clock))
+  if (isDeferred(outcome.result)) state.lost.add(batch, monotonicMsOf(state.clock))
   if (outcome.result !== "outOfOrderSequence" || batch.summary.transaction === undefined) return outcome
   return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome
 }

@@ -44,6 +44,7 @@ import { MOVE_METRICS } from "./tiering-metrics.ts"
 import { Series } from "./series.ts"
 import { TOPIC_METRICS } from "./topic-metrics.ts"
 import { ACL_METRICS } from "./acl-metrics.ts"
+import { SNAPSHOT_COUNTERS, SNAPSHOT_OBSERVED } from "./snapshot-metrics.ts"
 import { TRANSACTION_COUNTERS, TRANSACTION_OBSERVED } from "./transaction-metrics.ts"
 
 /** The monotonic counters. Each one is a field of `Counters`. */
@@ -88,6 +89,7 @@ export const COUNTERS = {
   ),
   produceRejected: spec("meridian_produce_rejected", "{batch}", "Batches that were rejected with an error."),
   ...TRANSACTION_COUNTERS,
+  ...SNAPSHOT_COUNTERS,
   fetchBytes: spec("meridian_fetch_bytes", "By", "Bytes of record batches sent to consumers."),
   fetchEmpty: spec("meridian_fetch_empty", "{request}", "Fetch requests that waited and returned no records."),
   segmentsWritten: spec("meridian_segments_written", "{segment}", "Segments that reached their quorum."),
@@ -119,6 +121,7 @@ export const COUNTERS = {
 export const OBSERVED = {
   ...GROUP_OBSERVED,
   ...TRANSACTION_OBSERVED,
+  ...SNAPSHOT_OBSERVED,
   ...TOPIC_METRICS,
   connectionsOpen: gauge("meridian_connections_open", "{connection}", "Open Kafka connections."),
   requestBytesInFlight: gauge(

@@ -3,7 +3,7 @@
  * limited amount of work. A compaction pass that has started is finished before its partition gets another pass.
  *
  * The planner's own state is only a cache. The progress of a pass is in the log, so another agent can continue the
- * pass. Mirror topics are not compacted until they are promoted.
+ * pass. Mirror topics are not compacted until they are promoted, and no topic is compacted while it is in a snapshot.
  */
 import { Effect, Result } from "effect"
 import { compactionLimits } from "#core/compaction/limits.ts"
@@ -126,6 +126,7 @@ const compactedPartitionsOf = (state: LogState): ReadonlyArray<PartitionState> =
  */
 const settingsOf = (state: LogState, topic: TopicState): TopicSettings | undefined => {
   if (topic.configs.has(MIRROR_CONFIG) || state.topicById(topic.topicId) !== topic) return undefined
+  if (state.snapshots.includes(topic.topicId)) return undefined
   const settings = effectiveTopicConfig(topic.configs, state.configsOf(ALL_BROKERS))
   return settings.isCompacted ? settings : undefined
 }

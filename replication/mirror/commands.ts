@@ -8,6 +8,7 @@ import { CommandRefused, type CommandArguments, simpleArguments } from "#core/ag
 import { reachesLevel } from "#core/agent/security-tables.ts"
 import { type AuditFields } from "#core/authorization/change-audit.ts"
 import { problemText } from "#core/config/problem.ts"
+import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
@@ -291,6 +292,8 @@ const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
     ({ topicId }) => submitWhile(log, isMirrorTopic(topicId), { kind: "delete-topic", topicId, mayBeDone: true }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
   )
+  const inSnapshot = chosen.find((_, index) => results[index]?.result === "in-snapshot")
+  if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
   for (const [index, { topicId }] of chosen.entries()) if (results[index] !== undefined) ids.delete(topicId)
   const [kept] = [...ids].flatMap((topicId) => log.state.topicById(topicId) ?? [])
   if (kept === undefined) return

@@ -148,10 +148,11 @@ const assign = (worker: Worker): void => {
   }
 }
 
-/** Advances the log start offsets to those of the source. */
+/** Advances the log start offsets to those of the source, as far as snapshots allow. */
 const followStarts = Effect.fnUntraced(function* ({ log, pages, followers }: Worker) {
   const due = [...followers.values()].flatMap(({ state, sourceStart, startOffset }) => {
-    const offset = Math.min(Math.max(sourceStart, startOffset), state.highWatermark)
+    const keptOffset = log.state.snapshots.logStartMaxOf(state.topic.topicId, state.partition)
+    const offset = Math.min(Math.max(sourceStart, startOffset), state.highWatermark, keptOffset)
     return offset > state.logStartOffset ? [{ state, offset }] : []
   })
   for (const some of chunksOf(due, limits.logStartsPerCommand)) {

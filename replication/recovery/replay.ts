@@ -356,6 +356,7 @@ const verdictOf = (
     case "clockAhead":
     case "unknownTransactionalProducer":
     case "staleTransaction":
+    case "snapshotPending":
     case "transactionTooLarge":
     case "declined":
       throw new RecoveryFailed({ message: `a prepared segment was refused: ${result}` })

@@ -4,6 +4,7 @@ import { type ClientSecurity } from "#core/client/security.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
 import { drillLimits } from "./limits.ts"
+import { parseDurationIn } from "../shared/duration.ts"
 
 export interface DrillFlags {
   readonly killRegion: string
@@ -122,17 +123,9 @@ const deploymentOf = (flags: DrillFlags, bootstrapServer: string, canPrompt: boo
   return { kind: "deployment", regions, config, commands }
 }
 
-const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }
-
-/** Returns the duration in milliseconds, or an error message. */
-export const parseDuration = (text: string): OrProblem<number> => {
-  const [, digits, unit] = /^(\d+)(ms|s|m|h)$/.exec(text) ?? []
-  if (digits === undefined || unit === undefined)
-    return `${JSON.stringify(text)} is not a duration: use a value such as 60s or 5m`
-  const ms = Number(digits) * UNITS[unit]!
-  const { drillForMsMin: min, drillForMsMax: max } = drillLimits
-  return ms >= min && ms <= max ? ms : `${text} is out of range: use ${min / 1_000}s to ${max / UNITS["h"]!}h`
-}
+/** Returns the duration of a drill in milliseconds, or an error message. */
+export const parseDuration = (text: string): OrProblem<number> =>
+  parseDurationIn(text, drillLimits.drillForMsMin, drillLimits.drillForMsMax)
 
 /** Parses a list such as `us-east-1=kafka-1:9092,us-east-1=kafka-2:9092,eu-west-1=[::1]:9092`. */
 export const parseRegions = (text: string): OrProblem<ReadonlyArray<DrillRegion>> => {

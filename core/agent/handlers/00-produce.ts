@@ -5,7 +5,7 @@
  * 1. If the log state may be too old to refuse the request, the handler waits for a log barrier.
  * 2. Worker threads validate the batches of a heavy request (core/produce/request-validator.ts).
  * 3. In the order of the connection's requests, the batches are admitted (produce-admission.ts) and join the open
- *    segment, without a wait in between.
+ *    segment, without a wait in between. A pending snapshot may first delay a transactional request (snapshot-holds.ts).
  * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts).
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
@@ -36,6 +36,7 @@ import { defineHandler } from "../handler.ts"
 import { isMirrored } from "../mirrored-topics.ts"
 import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
 import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
+import { delayWhileHeldBack } from "../snapshot-holds.ts"
 import { isProducerOf, transactionalProducerIdsOf } from "../transactional-batches.ts"
 
 export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (request, context, access) => {
@@ -67,6 +68,7 @@ export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (reque
     const pending: PendingProduce = { services, request, context, access, certainty, validator }
     return prepare(pending).pipe(
       Effect.flatMap(() => untilFirst(context)),
+      Effect.flatMap(() => delayWhileHeldBack(services, context, producerIds, references)),
       Effect.flatMap(() =>
         isAuthorizedById && !access.authorize("Write", resource)
           ? denial()

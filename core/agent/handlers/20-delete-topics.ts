@@ -11,6 +11,7 @@ import { type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
+import { inSnapshotText } from "../snapshot-holds.ts"
 import { mirrorProblem } from "../mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
@@ -127,8 +128,11 @@ const remove = (
   const audit = auditChange("audit.delete_topic", actor, { topic: name, topicId })
   return Effect.match(Effect.andThen(audit, services.log.submit({ kind: "delete-topic", topicId, mayBeDone: false })), {
     onFailure: (error) => topicResult(reference, errorOfCommand(error), "the topic may or may not have been deleted"),
-    onSuccess: ({ result }) =>
-      result === "deleted" ? topicResult({ name, topicId }, errorCodes.NONE) : missing(reference, "confirmed")
+    onSuccess: ({ result }) => {
+      if (result === "unknown") return missing(reference, "confirmed")
+      if (result === "deleted") return topicResult({ name, topicId }, errorCodes.NONE)
+      return topicResult(reference, errorCodes.POLICY_VIOLATION, inSnapshotText(services.log.state, topic))
+    }
   })
 }
 

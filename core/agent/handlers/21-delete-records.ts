@@ -3,8 +3,8 @@
  *
  * Advances the log start of partitions. The offset -1 means the high watermark after a log barrier. The response has
  * the new log start, or the old one if that is higher. An offset above the high watermark or below -1 gets
- * OFFSET_OUT_OF_RANGE. A topic whose only cleanup policy is compact gets POLICY_VIOLATION. If a partition is listed
- * twice, its last offset wins, as in Kafka.
+ * OFFSET_OUT_OF_RANGE. A topic whose only cleanup policy is compact gets POLICY_VIOLATION, and so does an offset
+ * above the start of a snapshot's range. If a partition is listed twice, its last offset wins, as in Kafka.
  *
  * Clients stop seeing the records at once, and garbage collection deletes the bytes later. There are no replicas to
  * wait for, so the request's timeout is ignored.
@@ -84,7 +84,8 @@ const check = (
 const RESULTS: Readonly<Record<DeleteRecordsResult["starts"][number]["result"], number>> = {
   deleted: errorCodes.NONE,
   unknown: errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-  beyond: errorCodes.OFFSET_OUT_OF_RANGE
+  beyond: errorCodes.OFFSET_OUT_OF_RANGE,
+  "in-snapshot": errorCodes.POLICY_VIOLATION
 }
 
 const move = (services: AgentServices, some: ReadonlyArray<LogStartChange>): Effect.Effect<void> =>

@@ -10,6 +10,7 @@
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { type Field } from "#core/log/format/field.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { PENDING_SNAPSHOT, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
 import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
 import { ABANDONED_SECTION, AT_RISK_SECTION } from "./risk-sections.ts"
 
@@ -29,7 +30,13 @@ export interface Section<Item = unknown> {
 export type SectionImages = ReadonlyMap<Section, ReadonlyArray<unknown>>
 
 /** All sections, in the order of their tags. */
-export const SECTIONS: ReadonlyArray<Section> = [AT_RISK_SECTION, ABANDONED_SECTION, LOCAL_SETS_SECTION]
+export const SECTIONS: ReadonlyArray<Section> = [
+  AT_RISK_SECTION,
+  ABANDONED_SECTION,
+  TAKEN_SNAPSHOTS,
+  PENDING_SNAPSHOT,
+  LOCAL_SETS_SECTION
+]
 
 export const captureSections = (state: MutableLogState, sections = SECTIONS): SectionImages =>
   new Map(sections.map((section) => [section, section.capture(state)] as const).filter(([, items]) => items.length > 0))

@@ -49,9 +49,15 @@ export const BATCH_RESULTS = {
   /** The transaction cannot grow by another partition. */
   transactionTooLarge: 14,
   /** The batch must be written to a segment instead of inline (inline.ts). This result is never stored in a run. */
-  declined: 15
+  declined: 15,
+  /** The batch's transaction may not start to write to the topic while a snapshot is pending (state/snapshots.ts). */
+  snapshotPending: 16
 } as const
 
 export type BatchResult = keyof typeof BATCH_RESULTS
+
+/** Returns whether a batch was refused only for the moment. Its producer will retry it, before any later batch. */
+export const isDeferred = (result: BatchResult): boolean =>
+  result === "staleTransaction" || result === "snapshotPending"
 
 export const BATCH_RESULT_BY_ID: ReadonlyArray<BatchResult> = Object.keys(BATCH_RESULTS) as Array<BatchResult>

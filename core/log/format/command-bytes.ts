@@ -32,6 +32,7 @@
  *                                    length and bytes, [run]
  *     43      commit-segment         the fields of number 1, and the region in which the segment is at risk
  *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
+ *     47-49   the commands of snapshots (snapshot.ts)
  *
  *     run  topic number in order of first occurrence (the first occurrence is followed by the 16-byte id), partition,
  *          byte offset - end of the previous run (signed), byte length, crc u32,
@@ -69,6 +70,7 @@ import { type ByteSubject, EntryError, type EntryReader, EntryWriter, openSealed
 import { type Field, list, number, oneOf, optionalText, record, text, uuid } from "./field.ts"
 import { stepField } from "./rewrite-bytes.ts"
 import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
+import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
 
 const VERSION = 1
@@ -89,6 +91,9 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "restore-topic": 23,
   "purge-topic": 24,
   rewrite: 29,
+  "request-snapshot": 47,
+  "settle-snapshot": 48,
+  "delete-snapshot": 49,
   "init-producer": 31,
   "extend-transaction": 32,
   "end-transaction": 33,
@@ -224,6 +229,7 @@ const commitInline: FieldsOf<"commit-inline"> = {
 const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">]: FieldsOf<Kind> } = {
   ...TRANSACTION_COMMAND_FIELDS,
   ...RISK_COMMAND_FIELDS,
+  ...SNAPSHOT_COMMAND_FIELDS,
   "commit-inline": commitInline,
   "create-topic": record({
     topicId: uuid("topic id"),

@@ -30,6 +30,7 @@ import {
 } from "./command.ts"
 import { assertInline } from "./inline-check.ts"
 import { type Pack } from "./inline.ts"
+import { assertSnapshotRequest, requestBytesMax } from "./snapshot.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
 import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
@@ -38,7 +39,10 @@ const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
 const PRODUCER_ID_MAX = Number.MAX_SAFE_INTEGER - 1
 
-/** The size of an entry without effects: version, dictionary counts, checksum, and a margin. */
+/**
+ * The size of an entry without the effects of its commands: version, dictionary counts, checksum, the effects that
+ * advance the clocks and settle a snapshot, and a margin.
+ */
 const ENTRY_BASE_BYTES = 64
 /**
  * The maximum number of bytes that a run takes for its topic index, partition, offsets, sizes and checksum, and for its
@@ -94,7 +98,12 @@ export const assertCommand = (command: Command): void => {
       assert(isUuid(command.topicId), "topicId must be a UUID")
       return assertPartitions(command.partitions)
     case "allocate-producer-ids":
+    case "settle-snapshot":
       return
+    case "request-snapshot":
+      return assertSnapshotRequest(command)
+    case "delete-snapshot":
+      return assertCount(command.snapshotId, "snapshotId")
     case "rewrite":
       return assertStep(command.step)
     case "indexed":
@@ -184,6 +193,8 @@ export const commandBytesMax = (command: Command): number => {
       return riskBytesMax(command)
     case "rewrite":
       return stepBytesMax(command.step)
+    case "request-snapshot":
+      return requestBytesMax(command)
     case "delete-records":
       return command.starts.length * LOG_START_BYTES_MAX
     case "pack-runs":

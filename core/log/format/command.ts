@@ -9,6 +9,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BatchResult } from "./batch-result.ts"
 import { type CommitInline, type PackRuns, type PackRunsResult } from "./inline.ts"
+import { type SnapshotCommand, type SnapshotResultByKind } from "./snapshot.ts"
 import { type Rewrite, type RewriteResult } from "./rewrite.ts"
 import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "./risk.ts"
 import {
@@ -142,7 +143,8 @@ export interface DeleteTopic {
   readonly mayBeDone: boolean
 }
 interface DeleteTopicResult {
-  readonly result: "deleted" | "unknown"
+  /** `in-snapshot` means that the topic is not deleted, because a snapshot includes it. */
+  readonly result: "deleted" | "unknown" | "in-snapshot"
 }
 
 /** Restores a deleted topic that has not been purged yet (state/kept-topic.ts). Requires format level 4. */
@@ -344,8 +346,8 @@ export interface DeleteRecords {
 export interface DeleteRecordsResult {
   /** One result for each log start of the command, in the same order. */
   readonly starts: ReadonlyArray<{
-    /** `beyond` means that the offset is above the high watermark. */
-    readonly result: "deleted" | "unknown" | "beyond"
+    /** `beyond` means that the offset is above the high watermark, and `in-snapshot` that a snapshot starts below it. */
+    readonly result: "deleted" | "unknown" | "beyond" | "in-snapshot"
     /** The log start after the command, or -1 for `unknown`. */
     readonly logStartOffset: number
   }>
@@ -400,6 +402,7 @@ export type Command =
   | Conditional
   | RaiseFormat
   | TransactionCommand
+  | SnapshotCommand
   | PackRuns
   | RiskCommand
   | EndRecoveredTransaction
@@ -426,7 +429,8 @@ const WRITING_MARKERS: ReadonlySet<Command["kind"]> = new Set([
 
 export const mayWriteMarkers = ({ kind }: Command): boolean => WRITING_MARKERS.has(kind)
 
-export interface ResultByKind extends Readonly<Record<TransactionCommand["kind"], TransactionResult>> {
+export interface ResultByKind
+  extends Readonly<Record<TransactionCommand["kind"], TransactionResult>>, SnapshotResultByKind {
   readonly "pack-runs": PackRunsResult
   readonly "confirm-copies": ConfirmCopiesResult
   readonly "abandon-region": AbandonRegionResult

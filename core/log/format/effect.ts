@@ -19,6 +19,7 @@ import { type BatchResult } from "./batch-result.ts"
 import { type InlineCommitted, type InlineDeclined, type RunsPacked } from "./inline.ts"
 import { type RewriteStep } from "./rewrite.ts"
 import { type RiskEffect } from "./risk.ts"
+import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
 
 /** The first entry of shard 0. */
@@ -241,4 +242,5 @@ export type LogEffect =
   | InlineDeclined
   | RunsPacked
   | RiskEffect
+  | SnapshotEffect
   | TransactionEffect

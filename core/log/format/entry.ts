@@ -44,6 +44,7 @@
  *     40      inline-committed        id (16 bytes), created at ms, and the fields of runs-inlined
  *     41      inline-declined         id (16 bytes), created at ms
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
+ *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored), base offset + 1, [batch],
@@ -102,6 +103,7 @@ import {
 import { packField } from "./inline-bytes.ts"
 import { stepField } from "./rewrite-bytes.ts"
 import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
+import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
 
 const ENTRY_VERSION = 1
@@ -128,6 +130,9 @@ const KINDS = {
   "topic-restored": 22,
   "topic-purged": 23,
   "rewrite-stepped": 27,
+  "snapshot-requested": 47,
+  "snapshot-taken": 48,
+  "snapshot-removed": 49,
   "runs-inlined": 30,
   "runs-packed": 31,
   "producer-initialized": 32,
@@ -244,6 +249,7 @@ const configured = { write: writeConfigs, read: readConfigs }
 const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed">]: FieldsOf<Kind> } = {
   ...TRANSACTION_EFFECT_FIELDS,
   ...RISK_EFFECT_FIELDS,
+  ...SNAPSHOT_EFFECT_FIELDS,
   "runs-inlined": runsInlined,
   "inline-committed": inlineCommitted,
   "inline-declined": inlineIdentity,

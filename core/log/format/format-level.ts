@@ -40,6 +40,8 @@ export const LEVEL_OF_AGENT_GROUPS = 5
 /** Level 5 also adds segments at risk, and the abandonment of a region's data. */
 export const LEVEL_OF_RISKS = 5
 
+export const LEVEL_OF_SNAPSHOTS = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,
@@ -55,6 +57,9 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "segment-at-risk": LEVEL_OF_RISKS,
   "copies-confirmed": LEVEL_OF_RISKS,
   "region-abandoned": LEVEL_OF_RISKS,
+  "snapshot-requested": LEVEL_OF_SNAPSHOTS,
+  "snapshot-taken": LEVEL_OF_SNAPSHOTS,
+  "snapshot-removed": LEVEL_OF_SNAPSHOTS,
   "producer-initialized": LEVEL_OF_TRANSACTIONS,
   "transaction-extended": LEVEL_OF_TRANSACTIONS,
   "transaction-ended": LEVEL_OF_TRANSACTIONS,

@@ -24,6 +24,7 @@
  *     40      commit-inline          as for commit-segment
  *     44      confirm-copies         result u8
  *     45      abandon-region         result u8
+ *     47-49   snapshots              result u8, and for request-snapshot: snapshot id
  *
  * `[x]` is a count followed by that many x.
  */
@@ -44,6 +45,7 @@ import { EntryError, type EntryReader, type EntryWriter } from "./entry-bytes.ts
 import { type Field, list, number, numberOrNone, oneOf, record, uuid } from "./field.ts"
 import { REWRITE_RESULTS } from "./rewrite.ts"
 import { resultsOfRun } from "./run-results.ts"
+import { SNAPSHOT_RESULT_FIELDS } from "./snapshot.ts"
 import { transactionResultField } from "./transaction-bytes.ts"
 
 const result = <Result extends string>(...results: ReadonlyArray<Result>): Field<Result> => oneOf("result", results)
@@ -52,7 +54,8 @@ const FIELDS: {
   readonly [Kind in Exclude<SentCommand["kind"], CommitBatches["kind"] | "conditional">]: Field<ResultByKind[Kind]>
 } = {
   "create-topic": record({ result: result("created", "exists", "collides"), topicId: uuid("topic id") }),
-  "delete-topic": record({ result: result("deleted", "unknown") }),
+  ...SNAPSHOT_RESULT_FIELDS,
+  "delete-topic": record({ result: result("deleted", "unknown", "in-snapshot") }),
   "restore-topic": record({ result: result("restored", "unknown", "exists", "full") }),
   "purge-topic": record({ result: result("purged", "unknown") }),
   "create-partitions": record({
@@ -77,7 +80,10 @@ const FIELDS: {
     starts: list(
       "starts",
       2,
-      record({ result: result("deleted", "unknown", "beyond"), logStartOffset: numberOrNone("log start offset") })
+      record({
+        result: result("deleted", "unknown", "beyond", "in-snapshot"),
+        logStartOffset: numberOrNone("log start offset")
+      })
     )
   })
 }

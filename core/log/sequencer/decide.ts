@@ -53,6 +53,7 @@ import { dueCopiedOffsets } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
 import { commitSegment } from "./segment-rules.ts"
 import { abandonRegion, confirmCopies } from "./risk-rules.ts"
+import { deleteSnapshot, requestSnapshot, settlePendingSnapshot } from "./snapshot-rules.ts"
 import { decideTransaction } from "./transaction-rules.ts"
 import { splitByTopic } from "#core/log/format/command-check.ts"
 import { type LogTimes } from "#core/log/tail/log-clock.ts"
@@ -108,6 +109,7 @@ export const decide = (state: MutableLogState, commands: ReadonlyArray<Command>,
     isRecovery,
     omitted: options.omitted
   }
+  settlePendingSnapshot(context, state)
   const results = commands.map((command) => decideCommand(context, command))
   if (context.effects.length === 0) return { results, effects: [] }
   return { results, effects: [...timesPassed(state, context, options.uncountedMs ?? 0), ...context.effects] }
@@ -210,6 +212,12 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return confirmCopies(context, command)
     case "abandon-region":
       return abandonRegion(context, command)
+    case "request-snapshot":
+      return requestSnapshot(context, command)
+    case "settle-snapshot":
+      return { result: "done" }
+    case "delete-snapshot":
+      return deleteSnapshot(context, command)
     case "pack-runs":
       return packRuns(context, command)
     default:
@@ -249,6 +257,7 @@ const deleteTopic = (context: DecideContext, { topicId, mayBeDone }: DeleteTopic
   const { overlay, effects } = context
   const topic = overlay.topic(topicId)
   if (topic === undefined) return { result: mayBeDone && overlay.isTopicDeleted(topicId) ? "deleted" : "unknown" }
+  if (overlay.snapshots.includes(topicId)) return { result: "in-snapshot" }
   keepTopic(context, topicId)
   overlay.deleteTopic(topic)
   effects.push({ kind: "topic-deleted", topicId })
@@ -388,6 +397,9 @@ const deleteRecords = ({ overlay, effects }: DecideContext, { starts }: DeleteRe
     const partition = overlay.topic(topicId)?.partition(index)
     if (partition === undefined) return { result: "unknown", logStartOffset: -1 }
     if (offset > partition.nextOffset) return { result: "beyond", logStartOffset: partition.logStartOffset }
+    if (offset > overlay.snapshots.logStartMaxOf(topicId, index)) {
+      return { result: "in-snapshot", logStartOffset: partition.logStartOffset }
+    }
     if (offset > partition.logStartOffset) {
       partition.logStartOffset = offset
       effects.push({ kind: "log-start-moved", topicId, partition: index, logStartOffset: offset, position })

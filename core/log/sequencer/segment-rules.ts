@@ -20,7 +20,7 @@ import {
 } from "#core/log/format/effect.ts"
 import { resultsOfRun } from "#core/log/format/run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
-import { duplicateIndexOf, isStaleFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
+import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { mirrorRefusal } from "./mirror-rules.ts"
 import { transactionalBatchRefusal } from "./transaction-rules.ts"
@@ -103,7 +103,7 @@ const decideRun = (context: DecideContext, run: RunSummary): CommittedRun => {
       if (batch.transaction?.kind === "records") overlay.transactions.noteRecords(batch.producerId, run, moment)
       continue
     }
-    if (isStaleFirstBatch(batch, refused.result)) partition.expectFirstBatch(batch)
+    if (isDeferredFirstBatch(batch, refused.result)) partition.expectFirstBatch(batch)
     excluded ??= []
     excluded.push({ index, ...refused })
   }
@@ -130,6 +130,7 @@ const exclusionOf = (
   if (isRecovery) return omitted?.has(batch) === true ? refusal("notInTransaction") : undefined
   const ofTransaction = transactionalBatchRefusal(overlay, run, batch)
   if (ofTransaction !== undefined) return refusal(ofTransaction)
+  if (overlay.isHeldBack(batch.producerId, run.topicId)) return refusal("snapshotPending")
   const hasOwnEpoch = batch.transaction.kind === "records" && batch.transaction.addsPartition
   const mustBeFirst = hasOwnEpoch || partition.nextOffset === 0
   if (mustBeFirst && batch.baseSequence > 0 && partition.producer(batch.producerId) === undefined) {

@@ -13,6 +13,7 @@ import {
 } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Pack } from "#core/log/format/inline.ts"
+import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
 import { assertStep } from "#core/log/format/rewrite-check.ts"
 import { type RewriteStep } from "#core/log/format/rewrite.ts"
 import { applyTransactionEffect } from "./apply-transaction.ts"
@@ -86,6 +87,10 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
       return checkIndexed(overlay, effect.throughSeq, seq)
     case "rewrite-stepped":
       return checkStep(overlay, effect.step)
+    case "snapshot-requested":
+    case "snapshot-taken":
+    case "snapshot-removed":
+      return checkSnapshot(overlay, effect)
     case "group-changed":
       return check(isTime(effect.changedAtMs) && effect.changedAtMs >= 0, "a group's time is out of range")
     case "offsets-committed":
@@ -120,6 +125,7 @@ const checkTopic = (overlay: StateOverlay, effect: Extract<LogEffect, { readonly
     case "topic-deleted": {
       const topic = overlay.topic(topicId)
       check(topic !== undefined, `deleted topic ${topicId} does not exist`)
+      check(!overlay.snapshots.includes(topicId), `deleted topic ${topicId} is in a snapshot`)
       return overlay.deleteTopic(topic)
     }
     case "topic-kept":
@@ -223,6 +229,13 @@ const checkIndexed = (overlay: StateOverlay, throughSeq: number, seq: number): v
 const checkStep = (overlay: StateOverlay, step: RewriteStep): void => {
   assertStep(step)
   check(overlay.rewrites.take(step) === "due", `rewrite ${step.planId} cannot be ${step.name}`)
+}
+
+const checkSnapshot = (overlay: StateOverlay, effect: SnapshotEffect): void => {
+  for (const { topicId } of effect.kind === "snapshot-requested" ? effect.topics : []) {
+    check(overlay.topic(topicId) !== undefined, `topic ${topicId} of a snapshot does not exist`)
+  }
+  overlay.changeSnapshots(effect)
 }
 
 const newerLevel = (level: number): string =>

@@ -42,6 +42,7 @@ import { applyTransactionEffect, retiredProducerId } from "./apply-transaction.t
 import { checkEffects } from "./effect-check.ts"
 import { Captures } from "./captures.ts"
 import { applyPack, type InlineEffect, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "./inline-runs.ts"
+import { NO_SNAPSHOTS, type Snapshots } from "./snapshots.ts"
 import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
 import { type TransactionEffect } from "#core/log/format/transaction.ts"
 import { type PartitionLog } from "./partition-log.ts"
@@ -96,6 +97,8 @@ export interface LogState {
   readonly rewrites: RewritesImage
   /** The local bucket sets that any topic has ever used. They may hold garbage long after their last topic is gone. */
   readonly usedLocalSets: ReadonlySet<string>
+  /** The snapshots that users have created. The object is replaced, never modified. */
+  readonly snapshots: Snapshots
   /** The format level, which determines what may be written (format-level.ts). */
   readonly formatLevel: number
   /** The log's time, which is the largest append time seen. */
@@ -256,6 +259,7 @@ export class MutableLogState implements LogState {
   producerTimeMs = 0
   producersByOwner = new Tally<ProducerOwner>()
   rewrites = NO_REWRITES
+  snapshots = NO_SNAPSHOTS
   usedLocalSets = new Set<string>()
   checked: CheckedEntry | undefined = undefined
   readonly segments = new RememberedSegments()
@@ -397,6 +401,11 @@ export class MutableLogState implements LogState {
         return this.dropThrough(effect.throughSeq)
       case "rewrite-stepped":
         this.rewrites = applyStep(this, this.rewrites, effect.step)
+        return
+      case "snapshot-requested":
+      case "snapshot-taken":
+      case "snapshot-removed":
+        this.snapshots = this.snapshots.after(effect, this.seq, this)
         return
       case "group-changed":
       case "offsets-committed":

@@ -14,7 +14,7 @@ import { type BatchSummary, type TransactionStep } from "#core/log/format/comman
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { type RewritePiece } from "#core/log/format/rewrite.ts"
 import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
-import { expectedSequence, isStaleFirstBatch } from "./producer-states.ts"
+import { expectedSequence, isDeferredFirstBatch } from "./producer-states.ts"
 import { ProducerTable } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
@@ -191,7 +191,7 @@ export class PartitionLog implements PartitionState {
   noteExcluded(run: CommittedRun, excludedAt: number, { producerTimeMs, totals }: CommitContext): void {
     const { index, result } = run.excluded[excludedAt]!
     const batch = run.batches[index]!
-    if (!isStaleFirstBatch(batch, result)) return
+    if (!isDeferredFirstBatch(batch, result)) return
     this.beforeChange()
     this.producersToChange().expectFirstBatch(batch, producerTimeMs, totals)
   }

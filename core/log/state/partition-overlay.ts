@@ -70,7 +70,7 @@ export class PartitionOverlay {
     if (this.producer(marker.producerId) !== undefined) raiseEpoch(this.producerToChange(marker), marker.producerEpoch)
   }
 
-  /** See `isStaleFirstBatch`. */
+  /** See `isDeferredFirstBatch`. */
   expectFirstBatch(producer: ProducerIdentity): void {
     this.rememberDeferred()
     this.producerToChange(producer)

@@ -6,7 +6,7 @@
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 
 /** Sequences wrap from 2^31 - 1 to 0. */
@@ -115,12 +115,12 @@ export const transactionRangeOf = (state: ProducerState | undefined): SequenceRa
 }
 
 /**
- * Returns whether a producer's first batch was refused only because its agent lagged behind the log. The partition must
- * then expect that batch. It accepts any first sequence from an unknown producer, so the producer's second batch could
- * otherwise overtake the retry.
+ * Returns whether a producer's first batch was refused only for the moment. The partition must then expect that batch.
+ * It accepts any first sequence from an unknown producer, so the producer's second batch could otherwise overtake the
+ * retry.
  */
-export const isStaleFirstBatch = (batch: BatchSummary, result: BatchResult): boolean =>
-  result === "staleTransaction" && batch.baseSequence === 0
+export const isDeferredFirstBatch = (batch: BatchSummary, result: BatchResult): boolean =>
+  isDeferred(result) && batch.baseSequence === 0
 
 /** Starts a later epoch, whose first sequence must be 0. A transaction marker can do this without a batch. */
 export const raiseEpoch = (state: ProducerState, epoch: number): void => {

@@ -69,7 +69,7 @@ export class ProducerTable {
     known.seenMs = seenMs
   }
 
-  /** See `isStaleFirstBatch`. */
+  /** See `isDeferredFirstBatch`. */
   expectFirstBatch(batch: BatchSummary, seenMs: number, totals: Tally<ProducerOwner>): void {
     if (this.find(batch.producerId) === undefined) this.create(batch.producerId, batch, totals).seenMs = seenMs
   }

@@ -18,6 +18,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
   partitionKeyOf,
+  piecesOf,
   type RewritePiece,
   type RewritePlan,
   type RewriteStep,
@@ -69,6 +70,7 @@ export interface RewrittenState<Partition extends PartitionState = PartitionStat
   readonly seq: number
   readonly formatLevel: number
   readonly segments: { readonly forgottenMs: number }
+  readonly snapshots: { readonly includes: (topicId: Uuid) => boolean }
   readonly storedTopicById: (topicId: Uuid) => { readonly partitions: ReadonlyArray<Partition> } | undefined
 }
 
@@ -163,7 +165,12 @@ export const rewriteCapsOf = (formatLevel: number): { readonly openMax: number; 
     ? { openMax: logLimits.rewritesOpenMaxAtLevel4, swappedMax: logLimits.rewritesSwappedMaxAtLevel4 }
     : { openMax: logLimits.rewritesOpenMax, swappedMax: logLimits.rewritesSwappedMax }
 
+/** Compaction removes records, so it must not touch the topics of a snapshot. Other rewrites keep all records. */
+const compactsSnapshot = ({ snapshots }: RewrittenState, plan: RewritePlan): boolean =>
+  plan.kind === "compact" && piecesOf(plan).some(({ topicId }) => snapshots.includes(topicId))
+
 const standingOfPlan = (state: RewrittenState, { open, swapped }: RewritesImage, plan: RewritePlan): StepStanding => {
+  if (compactsSnapshot(state, plan)) return "refused"
   if (plan.createdAtMs <= state.segments.forgottenMs) return "refused"
   const { openMax, swappedMax } = rewriteCapsOf(state.formatLevel)
   if (open.length >= openMax || swapped.length >= swappedMax) return "later"
@@ -182,6 +189,7 @@ const standingOfPlan = (state: RewrittenState, { open, swapped }: RewritesImage,
 }
 
 const standingOfSeal = (state: RewrittenState, { open }: RewritesImage, rewrite: OpenRewrite): StepStanding => {
+  if (compactsSnapshot(state, rewrite.plan)) return "refused"
   if (rewrite.plan.createdAtMs <= state.segments.forgottenMs) return "refused"
   if (open.slice(0, open.indexOf(rewrite)).some(({ plan }) => sharePartition(plan, rewrite.plan))) return "later"
   for (const span of spansOf(rewrite.plan).values()) {

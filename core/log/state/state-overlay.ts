@@ -18,6 +18,8 @@ import { type TopicLog } from "./topic-log.ts"
 import { GroupLogs } from "./group-log.ts"
 import { type KeptTopic } from "./kept-topic.ts"
 import { PartitionOverlay } from "./partition-overlay.ts"
+import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
+import { isHeldBack, type Snapshots } from "./snapshots.ts"
 import { TransactionTable } from "./transaction-table.ts"
 import { keyOfResource, sortedConfigs } from "./resource-configs.ts"
 import { residentSegments } from "./resident-segments.ts"
@@ -67,6 +69,7 @@ export class StateOverlay {
   readonly transactions: TransactionTable
   readonly rewrites: RewritesOverlay
   readonly risks: RisksOverlay
+  snapshots: Snapshots
   /** The size of the inline runs that have not been packed, and the seq of their oldest entry (or Infinity). */
   unpackedBytes: number
   firstUnpackedSeq: number
@@ -105,6 +108,7 @@ export class StateOverlay {
     this.firstUnpackedSeq = state.unpacked.firstSeq
     this.rewrites = new RewritesOverlay(state, state.rewrites)
     this.risks = new RisksOverlay(state)
+    this.snapshots = state.snapshots
     this.configuredCount = state.configs.count
   }
 
@@ -305,6 +309,15 @@ export class StateOverlay {
       if (seq >= firstSeq && seq <= throughSeq) this.unpackedBytes -= byteLength
     const next = entries.find(({ seq }) => seq > throughSeq)
     this.firstUnpackedSeq = next?.seq ?? (this.unpackedBytes > 0 ? this.appliedSeq + 1 : Infinity)
+  }
+
+  changeSnapshots(effect: SnapshotEffect): void {
+    this.snapshots = this.snapshots.after(effect, this.appliedSeq + 1, this.state)
+  }
+
+  /** Returns whether a snapshot that was pending before this entry still holds back the producer's transaction. */
+  isHeldBack(producerId: number, topicId: Uuid): boolean {
+    return this.snapshots.pending === this.state.snapshots.pending && isHeldBack(this.state, producerId, topicId)
   }
 
   addSegment(effect: CommitEffect): void {

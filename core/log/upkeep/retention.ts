@@ -16,6 +16,7 @@
  * - An idle partition costs one comparison per check, because results are cached until the partition may have exceeded
  *   a limit.
  * - Log starts only move forward, so a deposed sequencer does no harm.
+ * - A log start stops at the start of a snapshot's range. The sequencer refuses a command that would pass it.
  */
 import { Effect, Result, Semaphore } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -32,7 +33,7 @@ import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
 
-interface RetentionParts {
+export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">
   readonly state: () => LogState
   readonly submit: (command: DeleteRecords) => Effect.Effect<DeleteRecordsResult, CommitLogError>
@@ -102,13 +103,18 @@ interface DuePartition {
   readonly ordinal: number
 }
 
-const runOnce = Effect.fnUntraced(function* (state: State) {
-  const { store } = state
+/** Returns the access to index pages that the partitions of one check share, until the scope closes. */
+const openPageSource = Effect.fnUntraced(function* ({ store, state }: Pick<RetentionParts, "store" | "state">) {
   const callsMax = logLimits.retentionCallsInFlight
   const searches = yield* Semaphore.make(callsMax)
   const reads = new SharedPageReads({ store, purpose: "background", callsMax, scope: yield* Effect.scope })
   const search: PageSource["search"] = (request) =>
     searches.withPermits(1)(Effect.suspend(() => store.findIndexPage(request, "background")))
+  return { reads, search, mayBeDeleted: state().formatLevel >= LEVEL_OF_STORAGE } satisfies PageSource
+})
+
+const runOnce = Effect.fnUntraced(function* (state: State) {
+  const source = yield* openPageSource(state)
   let due: Array<DuePartition> = []
   let ordinal = 0
   // The topic list is immutable, so it is safe to iterate across awaits. If a topic is deleted meanwhile, the command
@@ -116,18 +122,40 @@ const runOnce = Effect.fnUntraced(function* (state: State) {
   const logState = state.state()
   const nowMs = state.steadyMs()
   for (const topic of logState.topics()) {
-    const bounds = limitsOf(logState, topic, nowMs)
+    // A mirror topic's log start follows that of its source.
+    const bounds = topic.configs.has(MIRROR_CONFIG) ? undefined : limitsOf(logState, topic, nowMs)
     if (bounds === undefined) continue
     for (const partition of topic.partitions) {
       if (++ordinal % PARTITIONS_PER_SLICE === 0) yield* Effect.yieldNow
       if (ordinal <= state.skipped || !isDue(state, partition, bounds)) continue
       if (due.push({ partition, bounds, ordinal }) < limits.logStartsPerCommand) continue
-      yield* checkTogether(state, { reads, search }, due)
+      yield* checkTogether(state, source, due)
       due = []
     }
   }
-  yield* checkTogether(state, { reads, search }, due)
+  yield* checkTogether(state, source, due)
   state.skipped = 0
+}, Effect.scoped)
+
+/**
+ * Returns the offset at which each partition of the topic would start, if no snapshot kept its records. If a page is
+ * unusable, the offset is the partition's log start.
+ */
+export const findRetainedStarts = Effect.fnUntraced(function* (
+  parts: Pick<RetentionParts, "store" | "state" | "steadyMs">,
+  topic: PartitionState["topic"]
+) {
+  const bounds = limitsOf(parts.state(), topic, parts.steadyMs())
+  if (bounds === undefined) return topic.partitions.map(({ logStartOffset }) => logStartOffset)
+  const source = yield* openPageSource(parts)
+  const find = (partition: PartitionState): Effect.Effect<number, MetadataError> => {
+    const { rewrittenRanges } = partition
+    return findFirstRetained(new RetentionPages(source, partition), bounds).pipe(
+      Effect.map((offset) => (partition.rewrittenRanges === rewrittenRanges ? offset : partition.logStartOffset)),
+      Effect.catchTag("PageUnusable", () => Effect.succeed(partition.logStartOffset))
+    )
+  }
+  return yield* Effect.forEach(topic.partitions, find, { concurrency: limits.logStartsPerCommand })
 }, Effect.scoped)
 
 /** Returns the topic's limits, or undefined if retention deletes none of its records. */
@@ -136,8 +164,6 @@ const limitsOf = (
   { configs }: PartitionState["topic"],
   nowMs: number | undefined
 ): RetentionLimits | undefined => {
-  // A mirror topic's log start follows that of its source.
-  if (configs.has(MIRROR_CONFIG)) return undefined
   // Use only cluster-wide defaults. With per-broker configs, the next sequencer could decide differently.
   const defaults = logState.configsOf(ALL_BROKERS)
   const { isDeletedFrom, retentionMs, retentionBytes } = effectiveTopicConfig(configs, defaults)
@@ -146,12 +172,7 @@ const limitsOf = (
 }
 
 /** Checks the partitions concurrently, so that their reads share calls, and submits their new log starts. */
-const checkTogether = Effect.fnUntraced(function* (
-  state: State,
-  access: Omit<PageSource, "mayBeDeleted">,
-  due: ReadonlyArray<DuePartition>
-) {
-  const source = { ...access, mayBeDeleted: state.state().formatLevel >= LEVEL_OF_STORAGE }
+const checkTogether = Effect.fnUntraced(function* (state: State, source: PageSource, due: ReadonlyArray<DuePartition>) {
   const starts: Array<LogStart> = []
   let failuresInRow = 0
   const check = Effect.fnUntraced(function* ({ partition, bounds, ordinal }: DuePartition) {
@@ -173,10 +194,13 @@ const checkTogether = Effect.fnUntraced(function* (
   yield* Effect.fromResult(checked)
 })
 
+const logStartMaxOf = ({ state }: State, { topic, partition }: PartitionState): number =>
+  state().snapshots.logStartMaxOf(topic.topicId, partition)
+
 /** Returns whether the partition may have exceeded a limit since the last check. */
 const isDue = (state: State, partition: PartitionState, { oldMs, retentionBytes }: RetentionLimits): boolean => {
   const { logStartOffset, highWatermark, writtenBytes, sizeBytes } = partition
-  if (logStartOffset === highWatermark) return false
+  if (logStartOffset === highWatermark || logStartOffset >= logStartMaxOf(state, partition)) return false
   const seen = state.seen.get(partition)
   if (seen?.logStartOffset !== logStartOffset) return true
   if (seen.timeMs < oldMs) return true
@@ -197,7 +221,7 @@ const timeOf = (run: RunRef): number => (run.maxTimestampMs >= 0 ? run.maxTimest
 const findNewStart = Effect.fnUntraced(function* (state: State, pages: RetentionPages, bounds: RetentionLimits) {
   const { partition } = pages
   const { writtenBytes, logStartOffset, rewrittenRanges } = partition
-  const found = yield* findStart(pages, bounds).pipe(
+  const found = yield* findStart(pages, bounds, logStartMaxOf(state, partition)).pipe(
     // An uncaught defect would stop the background work of this sequencer, and then of its successor.
     Effect.catchDefect((defect) => Effect.fail(new PageUnusable({ message: String(defect) }))),
     Effect.catchTag("PageUnusable", ({ message }) =>
@@ -224,20 +248,31 @@ const findNewStart = Effect.fnUntraced(function* (state: State, pages: Retention
 interface FoundStart {
   readonly offset: number
   readonly position: number
-  /** The timestamp of the first remaining run, or undefined if none remains. */
+  /** The timestamp of the first remaining run, or undefined if none remains or a snapshot keeps that run. */
   readonly timeMs: number | undefined
 }
 
-const findStart = Effect.fnUntraced(function* (
-  pages: RetentionPages,
-  bounds: RetentionLimits
-): Effect.fn.Return<FoundStart, MetadataError | PageUnusable> {
-  const { partition } = pages
-  const { logStartOffset } = partition
+/** Returns the first offset that is within both limits. */
+const findFirstRetained = Effect.fnUntraced(function* (pages: RetentionPages, bounds: RetentionLimits) {
+  const { logStartOffset } = pages.partition
   const byTime = bounds.oldMs === -Infinity ? logStartOffset : yield* findFirstUnexpired(pages, bounds.oldMs)
   const bySize = bounds.retentionBytes < 0 ? logStartOffset : yield* findFirstWithinSize(pages, bounds.retentionBytes)
   // Retention never moves the log start into the middle of a run.
-  const offset = Math.max(logStartOffset, byTime, bySize)
+  return Math.max(logStartOffset, byTime, bySize)
+})
+
+const findStart = Effect.fnUntraced(function* (pages: RetentionPages, bounds: RetentionLimits, offsetMax: number) {
+  const offset = yield* findFirstRetained(pages, bounds)
+  return offset <= offsetMax
+    ? yield* startAt(pages, offset)
+    : { ...(yield* startAt(pages, offsetMax)), timeMs: undefined }
+})
+
+const startAt = Effect.fnUntraced(function* (
+  pages: RetentionPages,
+  offset: number
+): Effect.fn.Return<FoundStart, MetadataError | PageUnusable> {
+  const { partition } = pages
   if (offset === partition.highWatermark) return { offset, position: partition.writtenBytes, timeMs: undefined }
   if (offset >= partition.residentOffset) {
     const run = partition.run(partition.runIndexOf(offset))

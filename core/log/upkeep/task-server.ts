@@ -9,7 +9,8 @@
  * - This agent is in the sequencer's epoch before and after the task. No later row can then have come from another
  *   sequencer, for example to purge a topic whose pages this agent would skip.
  */
-import { Effect, Latch } from "effect"
+import { Effect } from "effect"
+import { awaitState } from "#core/log/tail/await-state.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type TaskReply, type TaskRequest, type UpkeepTask } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
@@ -76,12 +77,9 @@ export class TaskServer {
   }
 
   /** Waits a short time for the row, which is normally in flight to this agent. */
-  private catchUp(seq: number): Effect.Effect<unknown> {
+  private catchUp(seq: number): Effect.Effect<void> {
     const { tail } = this.parts
-    if (tail.state.seq >= seq) return Effect.void
-    const isApplied = Latch.makeUnsafe()
-    const forget = tail.onApplied((applied) => void (applied.seq >= seq && isApplied.openUnsafe()))
-    return Effect.ensuring(Effect.timeoutOption(isApplied.await, logLimits.delegateCatchUpMs), Effect.sync(forget))
+    return awaitState(tail, () => tail.state.seq >= seq, logLimits.delegateCatchUpMs)
   }
 
   private whyNotAt({ seq, nonce }: TaskRequest): string | undefined {

@@ -78,5 +78,9 @@ export const METADATA_EVENTS = {
   "index.page_unavailable": warning("could not read an index page from the metadata database"),
   "index.page_damaged": error("an index page is damaged or missing"),
   "retention.check_failed": debug("could not complete a retention check; retrying later"),
+  "snapshot.expired": info("deleted a snapshot that has expired: retention and compaction of its topics continue"),
+  "snapshot.timed_out": warning(
+    "a snapshot was not taken, because transactions or a compaction step did not end in time"
+  ),
   "retention.blocked": error("retention cannot delete old records of a partition: an index page is damaged or missing")
 }

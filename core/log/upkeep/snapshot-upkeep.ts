@@ -1,0 +1,38 @@
+/** The sequencer's background work for snapshots (state/snapshots.ts). */
+import { Effect } from "effect"
+import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { obstaclesOf, waitLeftMs } from "#core/log/state/snapshots.ts"
+import { awaitState } from "#core/log/tail/await-state.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+
+type Log = CommitLog["Service"]
+
+/** Causes an entry as soon as the pending snapshot can be taken or abandoned, because an idle cluster appends none. */
+export const settleSnapshots = Effect.fnUntraced(function* (
+  log: Pick<Log, "state" | "submit" | "onApplied" | "databaseMs">
+): Effect.fn.Return<never> {
+  const { state } = log
+  for (;;) {
+    yield* awaitState(log, () => state.snapshots.pending !== undefined, Infinity)
+    const { pending } = state.snapshots
+    if (pending === undefined) continue
+    const isSettled = (): boolean => state.snapshots.pending !== pending
+    const isDue = (): boolean => isSettled() || obstaclesOf(state) === undefined
+    yield* awaitState(log, isDue, Math.max(0, waitLeftMs(pending, log.databaseMs())))
+    if (!isSettled()) yield* Effect.ignore(log.submit({ kind: "settle-snapshot" }))
+    yield* awaitState(log, isSettled, logLimits.snapshotRetryMs)
+  }
+})
+
+/** Deletes the expired snapshots. Records are deleted afterwards, so nothing expires without the steady clock. */
+export const expireSnapshots = Effect.fnUntraced(function* (
+  log: Pick<Log, "state" | "submit" | "steadyMs">
+): Effect.fn.Return<void, CommitLogError> {
+  const nowMs = log.steadyMs() ?? -Infinity
+  for (const { snapshotId, name, expiresAtMs } of log.state.snapshots.taken) {
+    if (expiresAtMs > nowMs) continue
+    yield* log.submit({ kind: "delete-snapshot", snapshotId })
+    yield* logEvent("snapshot.expired", { snapshot: name })
+  }
+})

@@ -1,0 +1,191 @@
+/**
+ * Creates a snapshot: requests it from the sequencer, and follows the log until it is taken or abandoned. The sequencer
+ * does all the work (core/log/state/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
+ */
+import { Effect } from "effect"
+import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
+import { type RequestedTopic, type SnapshotRequest } from "#core/log/format/snapshot.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { obstaclesOf } from "#core/log/state/snapshots.ts"
+import { awaitState } from "#core/log/tail/await-state.ts"
+import { findRetainedStarts, type RetentionParts } from "#core/log/upkeep/retention.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { limits } from "#core/model/limits.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { truncate } from "#core/model/user-text.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { rangesOf, type SnapshotRanges } from "./snapshot-report.ts"
+
+export interface SnapshotCluster {
+  readonly log: CommitLog["Service"]
+  readonly store: RetentionParts["store"]
+}
+
+/** What a snapshot waited for. */
+export interface WaitedFor {
+  /** The number of open transactions, and the transactional ids of the oldest ones. */
+  readonly transactionCount: number
+  readonly transactionalIds: ReadonlyArray<string>
+  /** The topics whose compaction was completing a step. */
+  readonly compactedTopics: ReadonlyArray<string>
+}
+
+/**
+ * A timeout is an outcome and not a refusal. After a refusal, the program would try the next agent, and producers would
+ * be held back again.
+ */
+export type Created =
+  | { readonly outcome: "taken" | "existed"; readonly snapshot: SnapshotRanges }
+  | ({ readonly outcome: "timed-out" } & WaitedFor)
+
+const TRANSACTIONAL_IDS_LISTED = 10
+
+/** The longest time that `createSnapshot` waits for one pending snapshot, which may be another caller's. */
+const PENDING_MS_MAX = logLimits.snapshotWaitMsMax + limits.commandResolveMs
+
+/** A request may wait for another caller's snapshot, and then for its own. */
+export const CREATE_MS_MAX = 2 * PENDING_MS_MAX
+
+export const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })
+
+export const unavailable = ({ message }: { readonly message: string }): CommandRefused =>
+  new CommandRefused({ reason: "unavailable", message })
+
+/** The log state must be current. If a snapshot has the name and the topics, that snapshot is returned unchanged. */
+export const createSnapshot = Effect.fnUntraced(function* (
+  cluster: SnapshotCluster,
+  name: string,
+  args: CommandArguments
+): Effect.fn.Return<Created, CommandRefused> {
+  const { log } = cluster
+  const { state } = log
+  const times = parseTimes(args)
+  const topics = findTopics(state, args["topics"])
+  if (typeof times === "string") return yield* invalid(times)
+  if (typeof topics === "string") return yield* invalid(topics)
+  const existed = state.snapshots.named(name) !== undefined
+  let waitedFor = NOTHING
+  if (!existed) {
+    const requested = yield* Effect.forEach(topics, (topic) => requestedTopicOf(cluster, topic))
+    waitedFor = yield* awaitSettled(log, yield* request(log, { name, ...times, topics: requested }))
+  }
+  const snapshot = state.snapshots.named(name)
+  if (snapshot === undefined) {
+    yield* logEvent("snapshot.timed_out", { snapshot: name, waitMs: times.waitMs, ...waitedFor })
+    return { outcome: "timed-out", ...waitedFor }
+  }
+  const topicIds = new Set(snapshot.topics.map(({ topicId }) => topicId))
+  if (topicIds.size !== topics.length || !topics.every(({ topicId }) => topicIds.has(topicId))) {
+    return yield* invalid(`snapshot "${name}" already exists with other topics: delete it, or choose another name`)
+  }
+  return { outcome: existed ? "existed" : "taken", snapshot: rangesOf(state, snapshot) }
+})
+
+const parseTimes = (args: CommandArguments): OrProblem<Pick<SnapshotRequest, "ttlMs" | "waitMs">> => {
+  const { ttlMs = logLimits.snapshotTtlMsDefault, waitMs = logLimits.snapshotWaitMsDefault } = args
+  const { snapshotTtlMsMax, snapshotWaitMsMax } = logLimits
+  if (!isDuration(ttlMs, snapshotTtlMsMax)) return `ttlMs: must be a whole number from 1 to ${snapshotTtlMsMax}`
+  if (!isDuration(waitMs, snapshotWaitMsMax)) return `waitMs: must be a whole number from 1 to ${snapshotWaitMsMax}`
+  return { ttlMs, waitMs }
+}
+
+const isDuration = (value: unknown, max: number): value is number =>
+  typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max
+
+/** Returns the distinct topics, sorted by name. */
+const findTopics = (state: LogState, names: unknown): OrProblem<ReadonlyArray<TopicState>> => {
+  if (!Array.isArray(names) || names.length === 0 || !names.every((name) => typeof name === "string")) {
+    return "topics: must be a list of at least one topic name"
+  }
+  const topics: Array<TopicState> = []
+  for (const name of [...new Set(names)].sort()) {
+    const topic = state.topicByName(name)
+    if (topic === undefined) return `--topic: there is no topic ${JSON.stringify(truncate(name))}`
+    if (isInternalTopic(name)) return `--topic: ${name} is an internal topic, in which Meridian stores no records`
+    topics.push(topic)
+  }
+  const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  return partitionCount > logLimits.snapshotPartitionsMax ? fullText(state) : topics
+}
+
+/**
+ * A snapshot leaves out the records that exist only because an earlier snapshot keeps them. Otherwise snapshots whose
+ * lifetimes overlap would hand those records on, and retention would never delete anything.
+ */
+const requestedTopicOf = (
+  { log, store }: SnapshotCluster,
+  topic: TopicState
+): Effect.Effect<RequestedTopic, CommandRefused> => {
+  const { topicId } = topic
+  if (!log.state.snapshots.includes(topicId)) return Effect.succeed({ topicId, startOffsets: [] })
+  return findRetainedStarts({ store, state: () => log.state, steadyMs: log.steadyMs }, topic).pipe(
+    Effect.map((startOffsets) => ({ topicId, startOffsets })),
+    Effect.mapError(unavailable)
+  )
+}
+
+/** Submits the request, after waiting for other pending snapshots. Returns the id of the snapshot that has the name. */
+const request = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  requested: SnapshotRequest
+): Effect.fn.Return<number, CommandRefused> {
+  const submit = Effect.mapError(log.submit({ kind: "request-snapshot", ...requested }), unavailable)
+  for (;;) {
+    const { result, snapshotId } = yield* submit
+    switch (result) {
+      case "requested":
+      case "exists":
+        return snapshotId
+      case "busy":
+        yield* awaitSettled(log, snapshotId)
+        continue
+      case "full":
+        return yield* invalid(fullText(log.state))
+      case "unknown-topic":
+        return yield* invalid("--topic: one of the topics has just been deleted")
+      case "too-early":
+        return yield* invalid(TOO_EARLY)
+    }
+  }
+})
+
+export const TOO_EARLY = `snapshots need format level ${LEVEL_OF_SNAPSHOTS}, which the cluster reaches after all agents are upgraded`
+
+const fullText = ({ snapshots }: LogState): string =>
+  `a cluster can have ${logLimits.snapshotsMax} snapshots with ${logLimits.snapshotPartitionsMax} partitions in all, ` +
+  `and has ${snapshots.taken.length} with ${snapshots.partitionCount}: delete a snapshot, or choose fewer topics`
+
+const NOTHING: WaitedFor = { transactionCount: 0, transactionalIds: [], compactedTopics: [] }
+
+/** Waits until the snapshot is no longer pending, and returns the last obstacles that this agent saw. */
+const awaitSettled = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  snapshotId: number
+): Effect.fn.Return<WaitedFor, CommandRefused> {
+  const { state } = log
+  let waitedFor = NOTHING
+  const isSettled = (): boolean => {
+    if (state.snapshots.pending?.snapshotId !== snapshotId) return state.seq >= snapshotId
+    waitedFor = describeObstacles(state)
+    return false
+  }
+  yield* awaitState(log, isSettled, PENDING_MS_MAX)
+  if (!isSettled()) return yield* unavailable({ message: "the commit log does not advance: try again" })
+  return waitedFor
+})
+
+const describeObstacles = (state: LogState): WaitedFor => {
+  const { producerIds = [], compactedTopicIds = [] } = obstaclesOf(state) ?? {}
+  const open = Array.from(producerIds, (producerId) => {
+    const producer = state.transactions.ofProducer(producerId)
+    return { id: producer?.transactionalId ?? `producer id ${producerId}`, startedSeq: producer?.open?.startedSeq ?? 0 }
+  }).sort((left, right) => left.startedSeq - right.startedSeq)
+  return {
+    transactionCount: open.length,
+    transactionalIds: open.slice(0, TRANSACTIONAL_IDS_LISTED).map(({ id }) => truncate(id)),
+    compactedTopics: Array.from(compactedTopicIds, (topicId) => state.topicById(topicId)!.name)
+  }
+}
