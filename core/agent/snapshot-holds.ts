@@ -20,6 +20,7 @@ export const delayWhileHeldBack = (
   producerIds: ReadonlyArray<number>,
   references: ReadonlyArray<TopicReference>
 ): Effect.Effect<void> => {
+  if (producerIds.length === 0) return Effect.void
   const { state } = log
   const { pending } = state.snapshots
   if (pending === undefined) return Effect.void

@@ -394,11 +394,7 @@ export class MutableLogState implements LogState {
         this.holder = effect.holder
         return
       case "indexed":
-        this.indexedSeq = effect.throughSeq
-        this.indexedAtSeq = this.seq
-        this.forgetDeleted()
-        this.rewrites = withoutListed(this.rewrites, effect.throughSeq)
-        return this.dropThrough(effect.throughSeq)
+        return this.noteIndexed(effect.throughSeq)
       case "rewrite-stepped":
         this.rewrites = applyStep(this, this.rewrites, effect.step)
         return
@@ -557,7 +553,11 @@ export class MutableLogState implements LogState {
     }
   }
 
-  private dropThrough(seq: number): void {
+  private noteIndexed(seq: number): void {
+    this.indexedSeq = seq
+    this.indexedAtSeq = this.seq
+    this.forgetDeleted()
+    this.rewrites = withoutListed(this.rewrites, seq)
     for (const topic of this.storedTopics()) {
       for (const partition of topic.partitions) {
         this.residentRuns -= partition.dropThrough(seq)

@@ -52,13 +52,16 @@ class Partition {
     return this.residentOffset
   }
 
+  readonly snapshots = { isIncluded: false, includes: (): boolean => this.snapshots.isIncluded }
+
   get tools(): RewriteTools {
     const defaults = new Map()
     const state = {
       topics: () => [this.topic],
       topicById: () => this.topic,
       configsOf: () => defaults,
-      rewrites: { open: [] }
+      rewrites: { open: [] },
+      snapshots: this.snapshots
     }
     return {
       state: state as unknown as LogState,
@@ -303,6 +306,23 @@ describe("compaction of a partition", () => {
         assert.isUndefined(yield* propose(agent))
       }
       assert.deepStrictEqual([agent.failingCount(), log.pageReads], [1, 1 + 6])
+    })
+  )
+
+  it.effect("pauses while the topic is in a snapshot, without reading it or reporting a failure", () =>
+    Effect.gen(function* () {
+      const log = new Partition({})
+      log.write([["a", "1"]])
+      log.write([["a", "2"]])
+      log.snapshots.isIncluded = true
+      const agent = agentOf(log)
+      for (let seconds = 0; seconds < 100; seconds++) {
+        log.nowMs += 1_000
+        assert.isUndefined(yield* propose(agent))
+      }
+      assert.deepStrictEqual([agent.failingCount(), log.pageReads], [0, 0])
+      log.snapshots.isIncluded = false
+      assert.isDefined(yield* propose(agent))
     })
   )
 

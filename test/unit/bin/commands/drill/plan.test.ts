@@ -91,7 +91,7 @@ describe("the plan of a drill", () => {
 
 it("times have a unit", () => {
   assert.deepStrictEqual(["1500ms", "30s", "5m", "1h"].map(parseDuration), [1_500, 30_000, 300_000, 3_600_000])
-  for (const text of ["", "s", "-1s", "1.5s", "1 s", "5d"])
+  for (const text of ["", "s", "-1s", "1.5s", "1 s", "5w"])
     assert.match(problemOf(parseDuration(text)), /is not a duration/)
   for (const text of ["0s", "999ms", "61m"]) assert.match(problemOf(parseDuration(text)), /out of range/)
 })
