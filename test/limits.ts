@@ -25,6 +25,7 @@ import { statusLimits } from "#regions/status/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { copyLimits } from "#replication/copies/limits.ts"
+import { forwardingLimits } from "#replication/forwarding/limits.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
@@ -62,6 +63,7 @@ const ALL = [
   topologyLimits,
   statusLimits,
   copyLimits,
+  forwardingLimits,
   gcLimits,
   mirrorLimits,
   quorumLimits,

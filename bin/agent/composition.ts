@@ -19,6 +19,8 @@ import { type VerifyToken } from "#core/ports/token-verifier.ts"
 import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import * as ClusterView from "#regions/cluster-view.ts"
+import * as Forwarder from "#replication/forwarding/forwarder.ts"
+import * as PutServer from "#replication/forwarding/put-server.ts"
 import { watchDistances } from "#regions/distance-watch.ts"
 import * as Fencing from "#regions/fencing.ts"
 import * as Leaving from "#regions/leaving.ts"
@@ -92,7 +94,7 @@ export const layer = (given: AgentParts) => {
       RegionBlocks.layer({ shard: SHARD, cacheBytes: settings.cacheBytes, scope: RegionBlocks.scopeOf(settings) })
     ),
     andThen(WriteCheck.layer({ buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! })),
-    andThen(commitLog(parts)),
+    andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.forwarding))),
     andThen(Packer.layer({ bucketSet: QUORUM_SET })),
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),
@@ -128,6 +130,8 @@ const withDerived = (parts: AgentParts) => {
   const bucketSets = new ActiveBucketSets(topology)
   const stores = { buckets: buckets.map(({ bucket }) => bucket), bucketSets, region, zone }
   const reads = { shard: SHARD, readPreference: regions, getTimeoutMs: settings.getTimeoutMs }
+  // The writes of an agent group must not use up what the sequencer's agent allows for production agents.
+  const forwarding = { ...stores, isEnabled: settings.putForwardingEnabled && parts.agentGroup === undefined }
   const copies = { ...stores, ...reads, isOurs, incarnationOf, exchangedAtMs }
   const checkPlacement = placementCheckOf(topology, bucketSets)
   const checkInline = inlineCheckOf(topology, bucketSets, parts.databaseDurability ?? (() => LOCAL_DATABASE))
@@ -144,6 +148,7 @@ const withDerived = (parts: AgentParts) => {
     settings,
     regions,
     stores,
+    forwarding,
     copies,
     gate: makeControlPlaneGate()
   }
@@ -224,6 +229,7 @@ const kafkaListeners = ({
   checkPlacement,
   checkInline,
   agentGroup,
+  forwarding,
   gate: { commands }
 }: Parts) =>
   Agent.layer({
@@ -236,7 +242,10 @@ const kafkaListeners = ({
     checkInline,
     agentGroup,
     commands
-  }).pipe(andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs })))
+  }).pipe(
+    Layer.provide(Forwarder.layer({ ...forwarding, shard: SHARD })),
+    andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
+  )
 
 /**
  * The objects that manage topology changes outlive this composition. This layer gives them access to the cluster's

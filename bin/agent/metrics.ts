@@ -173,12 +173,14 @@ const observeStores = Effect.fnUntraced(function* ({ buckets, region }: AgentPar
     }))
   )
   const remote = buckets.filter(({ bucket }) => bucket.region !== region)
-  yield* observe("crossRegionBytes", () =>
-    (["put", "get"] as const).map((operation) => ({
-      value: remote.reduce((sum, { counters }) => sum + counters[operation].bytes, 0),
+  const ofQuorum = Object.values((yield* QuorumStatus).counters.buckets)
+  yield* observe("crossRegionBytes", () => {
+    const forwarded = { put: ofQuorum.reduce((sum, { forwardedBytesSent }) => sum + forwardedBytesSent, 0), get: 0 }
+    return (["put", "get"] as const).map((operation) => ({
+      value: remote.reduce((sum, { counters }) => sum + counters[operation].bytes, forwarded[operation]),
       attributes: { operation }
     }))
-  )
+  })
   yield* observe("bucketErrors", () =>
     operations.flatMap(({ attributes, counters }) =>
       Object.entries(failuresOf(counters))
@@ -200,6 +202,10 @@ const observeQuorum = Effect.gen(function* () {
       failed: "putFailures",
       skipped: "putSkips"
     })
+  )
+  yield* observe(
+    "forwardedPutBytes",
+    ofFields(counters.buckets, "direction", { sent: "forwardedBytesSent", stored: "forwardedBytesStored" })
   )
   yield* observe(
     "bucketReads",

@@ -44,6 +44,7 @@ import { sourceSecurity } from "./source-security.ts"
 import { observeAgent } from "./metrics.ts"
 import { advertisedHost, explainListenError, httpListenHost, peerListenHost } from "./ports.ts"
 import { observeCost } from "#replication/cost/metrics.ts"
+import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { AgentStatus, type TopologyChanges } from "#replication/status/agent-status.ts"
 import { dnsReverseLookup } from "../security/reverse-names.ts"
@@ -126,7 +127,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     yield* Effect.forkScoped(databaseSpace.watch(opened.store, membership.self.nodeId))
     const parts = { region, buckets, metadataCalls: metadata.calls, databaseSurvival: opened.survival, notReady }
     yield* observeAgent({ ...parts, listener: options.listeners[0].name, logLinesDropped: options.writer.droppedCount })
-    yield* observeCost(region, topology.buckets, buckets)
+    yield* observeCost(region, topology.buckets, buckets, (yield* QuorumStatus).counters.buckets)
     yield* Telemetry.observeProcess
     yield* Telemetry.trackProcessLimits(topology.settings.memoryBytes)
     yield* observeThreads(topology.settings)

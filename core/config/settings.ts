@@ -99,6 +99,13 @@ const WRITE_SETTINGS = {
     doc:
       "A write to a bucket fails if the bucket has not acknowledged the segment within this time. Very large " +
       "segments get more time."
+  }),
+  putForwardingEnabled: boolean({
+    name: "put.forwarding.enable",
+    defaultValue: true,
+    doc:
+      "Whether agents outside the sequencer's region let the sequencer's agent write that region's copy of a small " +
+      "segment. This saves one round trip between regions for each write to a `quorum` topic."
   })
 } as const
 

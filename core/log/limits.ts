@@ -13,8 +13,13 @@ export const logLimits = {
    * retry.
    */
   commandsQueued: 8_192,
-  /** The number of extra places in the sequencer's queue, reserved for senders that have no command in the queue. */
-  commandsQueuedReserve: 256,
+  /** The number of extra places in the sequencer's queue, reserved for streams that have no command in the queue. */
+  commandsQueuedReserve: 512,
+  /** How many commands may wait at the sequencer for the quorum of a segment. Further commands are refused. */
+  commandsHeld: 2_048,
+  /** A command that has waited this long for a quorum is refused. The sequencer checks every `commandHeldCheckMs`. */
+  commandHeldMs: 5_000,
+  commandHeldCheckMs: 1_000,
   /**
    * The most commands in one entry. The limit for group commands is higher, because offset commits are small and
    * numerous.

@@ -45,14 +45,39 @@ export type SubmitReply =
       readonly why: string
     }
 
+export interface SubmittedCommand {
+  /** The command is encoded as in command-bytes.ts. */
+  readonly command: Uint8Array
+  /** The newest epoch that the sender knows. A receiver that knows only an older epoch refuses the command. */
+  readonly epoch: number
+  /** True if the command commits a segment that has no quorum yet (sequencer/held-commands.ts). */
+  readonly isEarly?: boolean
+}
+
+/** An author's report that the segment of an early command has reached its quorum. */
+export interface QuorumReport {
+  readonly segmentId: Uuid
+  readonly ackedBuckets: ReadonlyArray<string>
+}
+
 /** Sends commands to one agent in call order. The first failure ends the stream. */
 export interface SubmitStream {
-  /**
-   * `epoch` is the newest epoch that the sender knows. A receiver that knows only an older epoch refuses the command.
-   */
-  readonly send: (command: Uint8Array, epoch: number) => Effect.Effect<SubmitReply, LogPeerError>
+  readonly send: (submitted: SubmittedCommand) => Effect.Effect<SubmitReply, LogPeerError>
+  readonly reportQuorum: (report: QuorumReport) => Effect.Effect<void, LogPeerError>
   /** The listener is called once, when the stream can no longer send. */
   readonly onClosed: (listener: () => void) => void
+}
+
+/** The stream on which another agent's commands arrive. */
+export interface IncomingStream {
+  /** The region of the agent that sends the commands. */
+  readonly region: string
+  /** True once a command has been refused. All later commands on the stream must then be refused too. */
+  isRefused: boolean
+  /** The number of commands from this stream that are waiting for their result. */
+  waiting: number
+  /** Calls the listener once when the stream closes. Returns a function that removes the listener. */
+  readonly onClose: (listener: () => void) => () => void
 }
 
 /** A message with confirmed log rows from the sequencer. An update without rows is a heartbeat. */

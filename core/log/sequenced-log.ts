@@ -17,14 +17,9 @@
 import { Clock, Context, Effect, FiberSet, Layer, type Scope } from "effect"
 import { abortTimedOutTransactions, expireTransactionalIds } from "./upkeep/transaction-expiry.ts"
 import { limits } from "#core/model/limits.ts"
-import { decodeCommand, encodeResult } from "./format/command-bytes.ts"
-import {
-  type ResultOf,
-  type SubmittableCommand,
-  type Command,
-  isGroupCommand,
-  type SentCommand
-} from "./format/command.ts"
+import { ForwardedPuts } from "#core/ports/forwarded-puts.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type ResultOf, type SubmittableCommand, type Command, isGroupCommand } from "./format/command.ts"
 import { assertCommand } from "./format/command-check.ts"
 import { logLimits } from "./limits.ts"
 import { CommandQueue, type Outcome } from "./sequencer/command-queue.ts"
@@ -41,38 +36,37 @@ import { makeRetention } from "./upkeep/retention.ts"
 import { expireSnapshots, settleSnapshots } from "./upkeep/snapshot-upkeep.ts"
 import { purgeTopics } from "./upkeep/topic-purger.ts"
 import { watchLosses } from "./tail/history-guard.ts"
-import { LogPeers, type Pong, type SubmitReply, type LogUpdate, type TaskReply, type TaskRequest } from "./log-peers.ts"
+import {
+  type IncomingStream,
+  LogPeers,
+  type LogUpdate,
+  type Pong,
+  type QuorumReport,
+  type SubmitReply,
+  type SubmittedCommand,
+  type TaskReply,
+  type TaskRequest
+} from "./log-peers.ts"
+import { makeSegmentCommits, SegmentCommits } from "./segment-commits.ts"
+import { HeldCommands } from "./sequencer/held-commands.ts"
+import { receiveCommand } from "./sequencer/incoming-commands.ts"
 import { type LogTail } from "./tail/log-tail.ts"
 import { SegmentBackPressure } from "./sequencer/segment-back-pressure.ts"
 import { Sequencer } from "./sequencer/sequencer.ts"
 import { backoff, untilSuccess } from "./retry.ts"
-import { type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
+import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
 import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/failover-watch.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { offsetsMaxOf } from "#core/log/sequencer/group-limits.ts"
 import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
-
-/** The stream on which another agent's commands arrive. */
-export interface IncomingStream {
-  /** The region of the agent that sends the commands. */
-  readonly region: string
-  /** True once a command has been refused. All later commands on the stream must then be refused too. */
-  isRefused: boolean
-  /** The number of commands from this stream that are waiting for their result. */
-  waiting: number
-  /** Calls the listener once when the stream closes. Returns a function that removes the listener. */
-  readonly onClose: (listener: () => void) => () => void
-}
 
 /** Handles the log requests of other agents. */
 export class LogServer extends Context.Service<
   LogServer,
   {
     /** Submits another agent's command. The call starts synchronously, so that commands are decided in call order. */
-    readonly submit: (
-      submitted: { readonly command: Uint8Array; readonly epoch: number },
-      stream: IncomingStream
-    ) => Effect.Effect<SubmitReply>
+    readonly submit: (submitted: SubmittedCommand, stream: IncomingStream) => Effect.Effect<SubmitReply>
+    readonly quorumReached: (report: QuorumReport, stream: IncomingStream) => void
     /** Accepts a log update, and returns the last applied seq. */
     readonly update: (update: LogUpdate) => number
     readonly ping: () => Pong
@@ -125,7 +119,7 @@ export interface SequencedLogOptions {
 
 export const layer = (
   options: SequencedLogOptions = {}
-): Layer.Layer<CommitLog | LogServer | SequencerView, never, FollowedLog | LogPeers> =>
+): Layer.Layer<CommitLog | SegmentCommits | LogServer | SequencerView, never, FollowedLog | LogPeers> =>
   Layer.effectContext(make(options))
 
 interface Parts {
@@ -134,6 +128,9 @@ interface Parts {
   readonly submitter: Submitter
   /** Inline commits have their own stream, so that no held, refused or large command delays them. */
   readonly inlineSubmitter: Submitter
+  /** The submitter of `SegmentCommits`. */
+  readonly segmentSubmitter: Submitter
+  readonly held: HeldCommands
   readonly broadcaster: Broadcaster
   readonly peers: LogPeers["Service"]
   readonly failover: FailoverWatch
@@ -144,7 +141,7 @@ interface Parts {
 const make = Effect.fnUntraced(function* (
   options: SequencedLogOptions
 ): Effect.fn.Return<
-  Context.Context<CommitLog | LogServer | SequencerView>,
+  Context.Context<CommitLog | SegmentCommits | LogServer | SequencerView>,
   never,
   FollowedLog | LogPeers | Scope.Scope
 > {
@@ -162,6 +159,8 @@ const make = Effect.fnUntraced(function* (
   const submitter = new Submitter({ tail, sequencer, peers, clock })
   const inlineSubmitter = new Submitter({ tail, sequencer, peers, clock })
   yield* Effect.forkScoped(guardedLoop(tail, inlineSubmitter.runOnceUsed))
+  const segmentSubmitter = new Submitter({ tail, sequencer, peers, clock })
+  const held = new HeldCommands(yield* ForwardedPuts)
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
   const failover = makeFailoverWatch({ tail, sequencer, submitter, broadcaster, peers, clock })
@@ -170,6 +169,8 @@ const make = Effect.fnUntraced(function* (
     sequencer,
     submitter,
     inlineSubmitter,
+    segmentSubmitter,
+    held,
     broadcaster,
     peers,
     failover,
@@ -179,8 +180,12 @@ const make = Effect.fnUntraced(function* (
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
   sequencer.onAppended((rows) => broadcaster.broadcast({ ...logEndOf(tail), rows }))
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
-  yield* Effect.forkScoped(guardedLoop(tail, submitter.run))
-  yield* Effect.forkScoped(guardedLoop(tail, submitter.watchDeadlines))
+  for (const each of [submitter, segmentSubmitter]) {
+    yield* Effect.forkScoped(guardedLoop(tail, each.run))
+    yield* Effect.forkScoped(guardedLoop(tail, each.watchDeadlines))
+  }
+  const expireHeld = Effect.sync(() => held.expire(monotonicMsOf(clock)))
+  yield* Effect.forkScoped(Effect.forever(Effect.delay(expireHeld, logLimits.commandHeldCheckMs)))
   yield* Effect.forkScoped(guardedLoop(tail, failover.heartbeat))
   yield* Effect.forkScoped(guardedLoop(tail, failover.run))
   const work = upkeep(parts, { store, logClock, backPressure, options })
@@ -195,19 +200,11 @@ const make = Effect.fnUntraced(function* (
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
   // This finalizer is added last so that it runs first, because the handover needs the loops above to be still running.
   yield* Effect.addFinalizer(() => failover.leave)
-  return Context.make(
-    CommitLog,
-    CommitLog.of({
-      submit: (command) => submit(parts, command),
-      state: tail.state,
-      barrier: tail.barrier,
-      ownBarrier: tail.ownBarrier,
-      nowMs: () => logClock.nowMs(),
-      databaseMs: () => logClock.databaseMs(),
-      steadyMs: () => logClock.steadyMs(),
-      onApplied: (listener) => tail.onApplied(listener)
-    })
-  ).pipe(Context.add(LogServer, makeLogServer(parts, tasks)), Context.add(SequencerView, makeSequencerView(parts)))
+  return Context.make(CommitLog, makeCommitLog(parts, logClock)).pipe(
+    Context.add(SegmentCommits, makeSegmentCommits(segmentSubmitter)),
+    Context.add(LogServer, makeLogServer(parts, tasks)),
+    Context.add(SequencerView, makeSequencerView(parts))
+  )
 })
 
 /** Keeps the limits on in-memory runs up to date. Every agent does so, because it may become the sequencer. */
@@ -223,11 +220,24 @@ const followResidentLimits = Effect.fnUntraced(function* (
   return () => current
 })
 
+const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
+  submit: (command) => submit(parts, command),
+  state: parts.tail.state,
+  barrier: parts.tail.barrier,
+  ownBarrier: parts.tail.ownBarrier,
+  nowMs: () => logClock.nowMs(),
+  databaseMs: () => logClock.databaseMs(),
+  steadyMs: () => logClock.steadyMs(),
+  onApplied: (listener) => parts.tail.onApplied(listener)
+})
+
 const makeSequencerView = ({
   tail,
   sequencer,
   submitter,
   inlineSubmitter,
+  segmentSubmitter,
+  held,
   failover,
   residentLimits
 }: Parts): SequencerView["Service"] => ({
@@ -237,8 +247,8 @@ const makeSequencerView = ({
   onChange: (listener) => sequencer.onChange(listener),
   postponeMovesWhile: failover.postponeMovesWhile,
   handOver: failover.leaveWhenQuiet,
-  waiting: () => sequencer.waiting,
-  unresolved: () => submitter.unresolvedCount + inlineSubmitter.unresolvedCount,
+  waiting: () => sequencer.waiting + held.count,
+  unresolved: () => submitter.unresolvedCount + inlineSubmitter.unresolvedCount + segmentSubmitter.unresolvedCount,
   residentRuns: () => ({ used: tail.state.residentRuns, max: residentLimits().refuseAbove })
 })
 
@@ -313,10 +323,7 @@ const submit = <C extends SubmittableCommand>(
   Effect.callback((resume) => {
     const defect = findDefect(command)
     if (defect !== undefined) return resume(Effect.die(defect))
-    const take = (outcome: SubmitOutcome): void => {
-      if ("result" in outcome) resume(Effect.succeed(outcome.result as ResultOf<C>))
-      else resume("error" in outcome ? Effect.fail(outcome.error) : Effect.die(outcome.defect))
-    }
+    const take = (outcome: SubmitOutcome): void => resume(effectOf(outcome))
     const submittable: SubmittableCommand = command
     if (submittable.kind === "pack-runs") return resume(submitHere(sequencer, command))
     const withdraw = isGroupCommand(submittable)
@@ -360,7 +367,8 @@ const findDefect = (command: Command): unknown => {
 }
 
 const makeLogServer = (parts: Parts, tasks: TaskServer): LogServer["Service"] => ({
-  submit: (submitted, stream) => submitFromOutside(parts, submitted, stream),
+  submit: (submitted, stream) => receiveCommand(parts, submitted, stream),
+  quorumReached: (report, stream) => parts.held.quorumReached(stream, report),
   update: (update) => {
     const { tail, broadcaster, failover } = parts
     failover.heard(update.epoch)
@@ -374,55 +382,6 @@ const makeLogServer = (parts: Parts, tasks: TaskServer): LogServer["Service"] =>
   ping: parts.failover.pong,
   perform: (request) => tasks.perform(request)
 })
-
-const submitFromOutside = (
-  { sequencer, tail, broadcaster }: Parts,
-  submitted: { readonly command: Uint8Array; readonly epoch: number },
-  stream: IncomingStream
-): Effect.Effect<SubmitReply> =>
-  Effect.callback((resume) => {
-    const respond = (reply: SubmitReply): void => resume(Effect.succeed(reply))
-    if (stream.isRefused) return respond({ kind: "refused", why: "an earlier command was refused" })
-    if (submitted.epoch > tail.state.epoch) {
-      stream.isRefused = true
-      return respond({ kind: "refused", why: "another epoch has begun" })
-    }
-    let command: SentCommand
-    try {
-      command = decodeCommand(submitted.command)
-    } catch (error) {
-      stream.isRefused = true
-      return respond({ kind: "failed", reason: "Unavailable", outcome: "definite", why: String(error) })
-    }
-    // Streams are long-lived, so a stream must not keep a reference to a completed command.
-    let forget: (() => void) | undefined
-    const onOutcome = (outcome: Outcome): void => {
-      stream.waiting -= 1
-      forget?.()
-      const reply = replyOf(command, outcome)
-      if (reply.kind === "result") broadcaster.expedite(stream.region)
-      else stream.isRefused = true
-      respond(reply)
-    }
-    stream.waiting += 1
-    const submission = sequencer.offer(command, onOutcome, { isSendersOnly: stream.waiting === 1 })
-    if (!submission.isOver) forget = stream.onClose(() => submission.withdraw())
-  })
-
-const replyOf = (command: SentCommand, outcome: Outcome): SubmitReply => {
-  switch (outcome.kind) {
-    case "result":
-      return { kind: "result", seq: outcome.seq, result: encodeResult(command, outcome.result as never) }
-    case "refused":
-      return { kind: "refused", why: outcome.why }
-    case "failed": {
-      const { reason, outcome: certainty, cause } = outcome.error
-      return { kind: "failed", reason, outcome: certainty, why: String(cause) }
-    }
-    case "defect":
-      return { kind: "failed", reason: "Unavailable", outcome: "indefinite", why: String(outcome.defect) }
-  }
-}
 
 /** Records the current sequencer in the `shards` table, for operators to read. */
 const noteEpoch = ({ tail, peers }: Parts, store: FollowedLog["Service"]["store"]): Effect.Effect<void> => {

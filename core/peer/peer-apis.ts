@@ -18,6 +18,9 @@ import { PeerReport } from "./api/10008-peer-report.ts"
 import { PeerProof } from "./api/10009-peer-proof.ts"
 import { PeerDenials } from "./api/10010-peer-denials.ts"
 import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
+import { PeerPut } from "./api/10013-peer-put.ts"
+import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
+import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
 
 /** The APIs, sorted by key. Keys below 10,000 belong to Kafka. */
 export const peerApis = [
@@ -33,7 +36,10 @@ export const peerApis = [
   PeerReport,
   PeerProof,
   PeerDenials,
-  PeerUpkeep
+  PeerUpkeep,
+  PeerPut,
+  PeerSubmitEarly,
+  PeerQuorumReached
 ] as const
 
 export const advertisedPeerVersions = advertise(peerApis)

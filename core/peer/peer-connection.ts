@@ -51,7 +51,7 @@ export interface PeerConnectOptions {
 }
 
 /** The kind of traffic that a connection carries. */
-export type PeerLane = "log" | "blocks" | "groups"
+export type PeerLane = "log" | "blocks" | "groups" | "puts"
 
 export interface PeerRequestOptions {
   /**
@@ -103,6 +103,7 @@ const BOUNDS = {
 const LANES = {
   log: { bounds: BOUNDS },
   blocks: { bounds: BOUNDS, silentMs: peerLimits.peerBlockSilentMs },
+  puts: { bounds: { ...BOUNDS, responseOrder: "any" } },
   groups: {
     bounds: { ...BOUNDS, requestsInFlight: peerLimits.peerGroupRequestsInFlight, responseOrder: "any" },
     requestTimeoutMaxMs: peerLimits.groupWaitMaxMs

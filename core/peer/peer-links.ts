@@ -8,7 +8,7 @@
  *
  * Responses arrive in request order, so each kind of traffic has its own lane. Small urgent requests (`log`) must not
  * wait behind megabytes from a bucket (`blocks`). Group requests may take minutes, so their responses may arrive in any
- * order (`groups`).
+ * order (`groups`). Forwarded PUTs carry whole segments, which must not delay anything else (`puts`).
  *
  * A stream is for requests that depend on each other and must fail together, so it is never reopened. Attempts to open
  * a stream have no backoff, so the caller must pace them.

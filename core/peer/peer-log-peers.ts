@@ -7,13 +7,14 @@
 import { Effect } from "effect"
 import {
   LogPeerError,
+  type IncomingStream,
   type LogMember,
   type LogPeers,
   type SubmitReply,
   type TaskReply,
   type UpkeepTask
 } from "#core/log/log-peers.ts"
-import { type LogServer, type IncomingStream } from "#core/log/sequenced-log.ts"
+import { type LogServer } from "#core/log/sequenced-log.ts"
 import { type RegionPreference } from "#core/log/sequencer/region-preference.ts"
 import { limits } from "#core/model/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -25,6 +26,8 @@ import { PeerSubmit } from "./api/10001-peer-submit.ts"
 import { PeerEntries } from "./api/10002-peer-entries.ts"
 import { PeerPing } from "./api/10003-peer-ping.ts"
 import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
+import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
+import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
 import { peerLimits } from "./limits.ts"
 import { type PeerError } from "./peer-error.ts"
 import { type PeerLinks } from "./peer-links.ts"
@@ -51,11 +54,20 @@ export const makeLogPeers = (parts: {
     openStream: (member) =>
       Effect.map(Effect.mapError(links.openStream(addressOf(member)), errorOf(member)), (connection) => ({
         onClosed: (listener) => void connection.onClosed(listener),
-        send: (command, epoch) =>
+        send: ({ command, epoch, isEarly }) =>
           Effect.suspend(() => {
             const body = { shard, epoch, command: asBuffer(command) }
-            return connection.request(PeerSubmit, body, { timeoutMs: limits.commandResolveMs })
-          }).pipe(Effect.map(toReply), Effect.mapError(errorOf(member)))
+            const api = isEarly === true ? PeerSubmitEarly : PeerSubmit
+            return connection.request(api, body, { timeoutMs: limits.commandResolveMs })
+          }).pipe(Effect.map(toReply), Effect.mapError(errorOf(member))),
+        reportQuorum: ({ segmentId, ackedBuckets }) =>
+          connection
+            .request(
+              PeerQuorumReached,
+              { segmentId, ackedBuckets: [...ackedBuckets] },
+              { timeoutMs: limits.commandResolveMs }
+            )
+            .pipe(Effect.asVoid, Effect.mapError(errorOf(member)))
       })),
     ping: (member) =>
       links
@@ -86,15 +98,25 @@ export const makeLogPeers = (parts: {
 export const makeLogHandlers = (
   shard: number,
   server: LogServer["Service"]
-): Pick<PeerHandlers, "submit" | "entries" | "ping" | "upkeep"> => {
+): Pick<PeerHandlers, "submit" | "submitEarly" | "quorumReached" | "entries" | "ping" | "upkeep"> => {
   const streams = new WeakMap<PeerConnectionContext, IncomingStream>()
+  const streamOf = (from: PeerConnectionContext): IncomingStream => {
+    const stream = streams.get(from) ?? makeIncomingStream(from)
+    streams.set(from, stream)
+    return stream
+  }
+  const submit = (request: RequestOf<typeof PeerSubmit>, from: PeerConnectionContext, isEarly: boolean) =>
+    request.shard === shard
+      ? Effect.map(server.submit({ ...request, isEarly }, streamOf(from)), toResponse)
+      : Effect.succeed(refusal(`this agent does not serve shard ${request.shard}`))
   return {
-    submit: (request, from) => {
-      if (request.shard !== shard) return Effect.succeed(refusal(`this agent does not serve shard ${request.shard}`))
-      const stream = streams.get(from) ?? makeIncomingStream(from)
-      streams.set(from, stream)
-      return Effect.map(server.submit(request, stream), toResponse)
-    },
+    submit: (request, from) => submit(request, from, false),
+    submitEarly: (request, from) => submit(request, from, true),
+    quorumReached: (report, from) =>
+      Effect.as(
+        Effect.sync(() => server.quorumReached(report, streamOf(from))),
+        {}
+      ),
     entries: (request) =>
       Effect.sync(() => {
         if (request.shard !== shard) return { errorCode: errorCodes.INVALID_REQUEST, appliedSeq: 0 }

@@ -27,6 +27,9 @@ import { type PeerGreeting } from "./peer-greeting.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { PeerDenials } from "./api/10010-peer-denials.ts"
 import { PeerUpkeep } from "./api/10012-peer-upkeep.ts"
+import { PeerPut } from "./api/10013-peer-put.ts"
+import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
+import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
 
 /** The connection on which a request arrived. Handlers get the same object for all requests on that connection. */
 export interface PeerConnectionContext {
@@ -47,16 +50,19 @@ export interface PeerConnectionContext {
  */
 export interface PeerHandlers {
   readonly submit: Handle<typeof PeerSubmit>
+  readonly submitEarly: Handle<typeof PeerSubmitEarly>
+  readonly quorumReached: Handle<typeof PeerQuorumReached>
   readonly entries: Handle<typeof PeerEntries>
   readonly ping: Handle<typeof PeerPing>
   readonly block: Handle<typeof PeerBlock>
   readonly addresses: Handle<typeof PeerAddresses>
   /** The responses to this request are sent as soon as they are ready, in any order. */
   readonly writeCheck: Handle<typeof PeerWriteCheck>
-  /** The responses to `report`, `denials` and `upkeep` are sent in any order. */
+  /** The responses to `report`, `denials`, `upkeep` and `put` are sent in any order. */
   readonly report: Handle<typeof PeerReport>
   readonly denials: Handle<typeof PeerDenials>
   readonly upkeep: Handle<typeof PeerUpkeep>
+  readonly put: Handle<typeof PeerPut>
   /**
    * The responses to group requests are sent in any order. The handler must call `park` if the response may take a long
    * time and it no longer needs the request's bytes. Those bytes then stop counting against the request budget.
@@ -98,6 +104,7 @@ export class PeerSession {
   served(): ReadonlyArray<ServedApi> {
     const { submit, entries, ping, block, addresses, writeCheck, report, denials, upkeep, group } =
       this.#options.handlers
+    const { submitEarly, quorumReached, put } = this.#options.handlers
     const handleVersions = (request: RequestOf<typeof ApiVersions>, { apiVersion }: RequestContext) =>
       buildApiVersionsResponse(advertisedPeerVersions, request, apiVersion)
     return [
@@ -105,6 +112,8 @@ export class PeerSession {
       { api: PeerHello, overlaps: false, handle: (request) => this.#options.greeting.hello(request) },
       { api: PeerProof, overlaps: false, handle: (request) => this.#options.greeting.proof(request) },
       this.#served(PeerSubmit, (request, from, { hold }) => submit(request, from, hold)),
+      this.#served(PeerSubmitEarly, (request, from, { hold }) => submitEarly(request, from, hold)),
+      this.#served(PeerQuorumReached, (request, from, { hold }) => quorumReached(request, from, hold)),
       this.#served(PeerEntries, (request, from, { hold }) => entries(request, from, hold)),
       this.#served(PeerPing, (request, from, { hold }) => ping(request, from, hold)),
       this.#served(PeerBlock, (request, from, { hold }) => block(request, from, hold)),
@@ -116,6 +125,7 @@ export class PeerSession {
       { ...this.#served(PeerReport, (request, from, { hold }) => report(request, from, hold)), isUnordered: true },
       { ...this.#served(PeerDenials, (request, from, { hold }) => denials(request, from, hold)), isUnordered: true },
       { ...this.#served(PeerUpkeep, (request, from, { hold }) => upkeep(request, from, hold)), isUnordered: true },
+      { ...this.#served(PeerPut, (request, from, { hold }) => put(request, from, hold)), isUnordered: true },
       { ...this.#served(PeerGroup, (request, from, { park }) => group(request, from, park)), isUnordered: true }
     ]
   }

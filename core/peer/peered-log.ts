@@ -28,6 +28,9 @@ import { listen } from "./peer-listener.ts"
 import { makeLogHandlers, makeLogPeers } from "./peer-log-peers.ts"
 import { makeAddressesHandler } from "./peer-addresses.ts"
 import { makeWorkCheckHandler } from "./peer-work-check.ts"
+import { makePutHandler } from "./peer-puts.ts"
+import { type SegmentCommits } from "#core/log/segment-commits.ts"
+import { ForwardedPuts } from "#core/ports/forwarded-puts.ts"
 import { makeReportHandler } from "./peer-report.ts"
 import { type RegionPreference } from "#core/log/sequencer/region-preference.ts"
 import { PeerSecurity } from "./peer-security.ts"
@@ -48,7 +51,7 @@ interface PeeredLogOptions extends RegionPreference {
 export const layer = (
   options: PeeredLogOptions
 ): Layer.Layer<
-  CommitLog | SequencerView | GroupCoordinator | Authorization,
+  CommitLog | SegmentCommits | SequencerView | GroupCoordinator | Authorization,
   ListenError,
   FollowedLog | PeerDirectory | PeerLinks | BlockServer | WriteCheck | Network | Entropy | Metrics
 > => {
@@ -69,6 +72,7 @@ export const layer = (
         group,
         writeCheck,
         addresses,
+        put: makePutHandler(yield* ForwardedPuts),
         report,
         denials
       }

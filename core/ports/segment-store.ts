@@ -20,9 +20,28 @@ export interface SegmentAddress {
   readonly bucketSet: string
 }
 
+export type ForwardedPutOutcome =
+  | { readonly kind: "stored" }
+  /** No PUT was attempted. */
+  | { readonly kind: "refused"; readonly why: string }
+  /** The bucket has not acknowledged the segment, but may have stored it. */
+  | { readonly kind: "failed"; readonly why: string }
+
+/** A copy whose first attempt is made by another agent. If that attempt fails, the writer writes the copy itself. */
+export interface ForwardedCopy {
+  readonly bucket: string
+  readonly put: Effect.Effect<ForwardedPutOutcome>
+  /**
+   * Called when the acknowledged copies and this copy together would be a quorum. From then on the segment may be
+   * committed, so its missing copies are reported even if the write fails.
+   */
+  readonly onOnlyMissing: (ackedBuckets: ReadonlyArray<string>) => void
+}
+
 export interface WriteOptions {
   /** If true, the write may return before its quorum, as soon as the writer's region has the segment. */
   readonly isAsync?: boolean
+  readonly forwarded?: ForwardedCopy
 }
 
 export interface SegmentWritten {

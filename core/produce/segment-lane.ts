@@ -7,10 +7,11 @@
  *   If the interval is 0, a segment waits only for the requests that are about to arrive (group-flush.ts).
  * - Segments are written in parallel but committed in the order in which they were sealed. An idempotent producer's
  *   batches therefore reach the log in arrival order, whichever PUT finishes first.
- * - No batch is acknowledged before its entry is confirmed (invariant 5). A segment whose write has failed is never
- *   committed, and its id is never reused. Only the async lane commits a segment before its quorum.
+ * - No batch is acknowledged before its entry is confirmed (invariant 5). Only the async lane commits a segment before
+ *   its quorum. The quorum lane may send its command earlier, but the sequencer then holds it (commit-path.ts).
+ * - The id of a segment whose write has failed is never reused.
  */
-import { Clock, Deferred, Effect, Fiber, Latch, type Scope } from "effect"
+import { Clock, Deferred, Effect, type Exit, Fiber, Latch, type Scope } from "effect"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"
@@ -21,6 +22,7 @@ import { limits } from "#core/model/limits.ts"
 import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
+import { type CommitPath, QuorumLanePath, type ReadyToCommit } from "./commit-path.ts"
 import { keyOf, LostBatches } from "./lost-batches.ts"
 import {
   type BatchFailure,
@@ -59,6 +61,7 @@ interface PlacedOptions extends SegmentLaneOptions {
 /** What all lanes of a segment buffer share. */
 export interface LaneServices {
   readonly store: SegmentStore["Service"]
+  readonly quorumPath: CommitPath | undefined
   readonly written: WrittenSegments["Service"]
   readonly log: CommitLog["Service"]
   readonly entropy: Entropy["Service"]
@@ -72,6 +75,7 @@ export interface LaneServices {
 export const makeLaneServices = Effect.gen(function* () {
   const services: LaneServices = {
     store: yield* SegmentStore,
+    quorumPath: yield* QuorumLanePath,
     written: yield* WrittenSegments,
     log: yield* CommitLog,
     entropy: yield* Entropy,
@@ -376,13 +380,13 @@ const writeAndCommit = Effect.fnUntraced(function* (
   }: CommitOrder & { readonly unacked: UnackedCommit; readonly segment: OpenSegment }
 ) {
   const { counters, record } = state.metrics
+  const path = pathOf(state)
   const startedMs = yield* monotonicMs
   const isAsync = state.options.placement.kind === "async" && mayCommitAtRisk(state.log.state)
   state.writing.set(segment, startedMs)
-  const write = yield* Effect.exit(state.store.write(unacked, sealed.chunks, { isAsync }))
-  state.writing.delete(segment)
-  state.hasLastWriteFailed = write._tag === "Failure"
-  const { ackedBuckets, atRisk } = yield* write
+  const write = yield* Effect.exit(path.write(unacked, sealed.chunks, { isAsync }))
+  yield* noteEndOfWrite(state, segment, write)
+  const { ackedBuckets, atRisk, pendingQuorum } = yield* write
   const confirm = atRisk === undefined ? Effect.void : yield* state.confirmations.watch(unacked.segmentId, atRisk)
   state.written.keep({ ...unacked, ackedBuckets }, sealed)
   releaseBuffers(segment)
@@ -392,7 +396,7 @@ const writeAndCommit = Effect.fnUntraced(function* (
   // `submit` starts synchronously and the log preserves call order, so the next segment may be submitted without
   // waiting for this segment's result.
   const command: CommitSegment = { ...unacked, ackedBuckets, ...(atRisk && { atRiskIn: atRisk.region }) }
-  const commit = state.tracing.span({ name: "commit" }, state.log.submit(command))
+  const commit = state.tracing.span({ name: "commit" }, path.submit(command, pendingQuorum))
   const submit = yield* Effect.forkChild(commit, { startImmediately: true })
   yield* Deferred.succeed(submitted, undefined)
   const result = yield* Fiber.join(submit)
@@ -405,6 +409,23 @@ const writeAndCommit = Effect.fnUntraced(function* (
   record.flushMs(committedMs - startedMs)
   return result
 })
+
+const pathOf = ({ options, quorumPath, store, log }: LaneState): CommitPath =>
+  options.placement.kind === "quorum" && quorumPath !== undefined
+    ? quorumPath
+    : { write: store.write, submit: (command) => log.submit(command) }
+
+/** A write that has returned without its quorum is still waiting for the buckets. */
+const noteEndOfWrite = (state: LaneState, segment: OpenSegment, write: Exit.Exit<ReadyToCommit, unknown>) => {
+  const note = (hasFailed: boolean): void => {
+    state.writing.delete(segment)
+    state.hasLastWriteFailed = hasFailed
+  }
+  const reached = write._tag === "Success" ? write.value.pendingQuorum?.reached : undefined
+  if (reached === undefined) return Effect.sync(() => note(write._tag === "Failure"))
+  const noted = Effect.map(reached, (ackedBuckets) => note(ackedBuckets === undefined))
+  return Effect.asVoid(Effect.forkIn(noted, state.scope))
+}
 
 const failed = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegment, error: BatchFailure) {
   state.metrics.counters.segmentsFailed++

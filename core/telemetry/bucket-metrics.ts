@@ -9,6 +9,19 @@ export const BUCKET_METRICS = {
     "bucket",
     "outcome"
   ),
+  forwardedPuts: counter(
+    "meridian_forwarded_puts",
+    "{write}",
+    "Copies that this agent asked the sequencer's agent to write, by outcome: `stored`, `refused`, `failed`. The agent writes a copy itself if it was not stored.",
+    "outcome"
+  ),
+  forwardedPutBytes: counter(
+    "meridian_forwarded_put_bytes",
+    "By",
+    "Bytes of forwarded PUTs that this agent has `sent` to another region, or has `stored` for other agents.",
+    "bucket",
+    "direction"
+  ),
   bucketReads: counter(
     "meridian_bucket_reads",
     "{read}",

@@ -213,7 +213,7 @@ export const OBSERVED = {
   crossRegionBytes: counter(
     "meridian_cross_region_bytes",
     "By",
-    "Bytes of segments written to and read from buckets in other regions, including writes that finish after the quorum.",
+    "Bytes of segments written to and read from buckets in other regions, including forwarded PUTs and writes that finish after the quorum.",
     "operation"
   ),
   indexPageHits: counter(
@@ -340,7 +340,7 @@ export const HISTOGRAMS = {
   quorumWriteMs: histogram(
     "meridian_quorum_write_ms",
     "ms",
-    "Time until a quorum of buckets has acknowledged a segment.",
+    "Time until a quorum of buckets has acknowledged a segment. The wait for a forwarded PUT is part of `meridian_commit_ms` instead.",
     LATENCY_MS
   ),
   copyLagMs: COPY_LAG,

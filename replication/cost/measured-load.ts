@@ -86,13 +86,16 @@ const bucketLoads = (difference: Difference, agentRegion: string): ReadonlyArray
     difference.sum("meridian_bucket_requests_total", { bucket, operation })
   const bytes = (bucket: string, operation: string): number =>
     difference.sum("meridian_bucket_bytes_total", { bucket, operation })
+  // The bytes of a forwarded PUT are attributed to its author, because they leave the author's region.
+  const forwarded = (bucket: string, direction: string): number =>
+    difference.sum("meridian_forwarded_put_bytes_total", { bucket, direction })
   return difference.labels("meridian_bucket_requests_total", "bucket").map((bucket) => ({
     bucket,
     agentRegion,
     puts: requests(bucket, "put"),
     gets: requests(bucket, "get") + requests(bucket, "head"),
     lists: requests(bucket, "list"),
-    putBytes: bytes(bucket, "put"),
+    putBytes: Math.max(0, bytes(bucket, "put") + forwarded(bucket, "sent") - forwarded(bucket, "stored")),
     getBytes: bytes(bucket, "get")
   }))
 }

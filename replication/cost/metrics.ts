@@ -8,6 +8,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { COST_KINDS, type CostKind, pricesOfRegion, requestDollars } from "./cost-model.ts"
+import { type BucketCounters } from "#replication/quorum/bucket-state.ts"
 import { CostRate } from "./cost-rate.ts"
 import { LIST_PRICES, priceKindOf } from "./prices.ts"
 import { costLimits } from "./limits.ts"
@@ -18,7 +19,8 @@ const REQUEST_KINDS = COST_KINDS.filter((kind) => kind !== "storage")
 export const observeCost = Effect.fnUntraced(function* (
   region: string,
   declared: ReadonlyArray<TopologyBucket>,
-  opened: ReadonlyArray<Pick<OpenedBucket, "counters">>
+  opened: ReadonlyArray<Pick<OpenedBucket, "counters">>,
+  forwarded: Readonly<Record<string, Pick<BucketCounters, "forwardedBytesSent">>>
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
   const { observe } = yield* Metrics
   const priced = declared.map((bucket) => ({ ...bucket, kind: priceKindOf(bucket.location) }))
@@ -26,13 +28,16 @@ export const observeCost = Effect.fnUntraced(function* (
   const series = priced.flatMap((bucket) => {
     const counters = opened.find((candidate) => candidate.counters.bucket === bucket.name)?.counters
     if (counters === undefined) return []
+    // The author of a forwarded PUT pays for the transfer, and the agent that makes the request pays for the rest.
+    const forwardedBytesOf = (kind: CostKind): number =>
+      kind === "transfer" ? (forwarded[bucket.name]?.forwardedBytesSent ?? 0) : 0
     const dollarsOf = (kind: CostKind): number =>
       requestDollars(
         {
           puts: counters.put.requests,
           gets: counters.get.requests + counters.head.requests,
           lists: counters.list.requests,
-          putBytes: counters.put.bytes,
+          putBytes: counters.put.bytes + forwardedBytesOf(kind),
           getBytes: counters.get.bytes
         },
         { bucket: LIST_PRICES[bucket.kind], agent, isSameRegion: bucket.region === region }

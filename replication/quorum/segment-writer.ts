@@ -96,6 +96,9 @@ interface Write {
   readonly chunks: ObjectBody
   readonly byteLength: number
   readonly needed: number
+  readonly forwarded: WriteOptions["forwarded"]
+  /** True once the forwarded copy was the only one that a quorum lacked. The sequencer may know that it exists. */
+  mayBeCommitted: boolean
   copies: ReadonlyArray<Copy>
   phase: "open" | "acknowledged" | "failed"
   /** The result for the caller, once it is known. */
@@ -128,6 +131,8 @@ const write = Effect.fnUntraced(function* (
     key: segmentKey(address),
     byteLength: bytesOf(chunks),
     needed: set.declared.writes,
+    forwarded: options.forwarded,
+    mayBeCommitted: false,
     copies: [],
     phase: "open",
     result: undefined,
@@ -266,7 +271,8 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
       key: work.key,
       chunks: work.chunks,
       byteLength: work.byteLength,
-      counters
+      counters,
+      forwardedPut: work.forwarded?.bucket === bucket.name ? work.forwarded.put : undefined
     })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
@@ -328,7 +334,7 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
     return
   }
   if (domainsOf(work, "acknowledged").size < work.needed) {
-    if (work.inRegion === undefined) return
+    if (work.inRegion === undefined) return noteOnlyForwardedMissing(work)
     if (coversRegion(writer, work, "acknowledged")) work.inRegion.openUnsafe()
     return failIfUnreachable(writer, work)
   }
@@ -341,6 +347,13 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
   }
   work.result = Exit.succeed({ ackedBuckets: namesOf(work, "acknowledged") })
   work.changed.openUnsafe()
+}
+
+const noteOnlyForwardedMissing = (work: Write): void => {
+  const copy = work.copies.find(({ state }) => state.bucket.name === work.forwarded?.bucket)
+  if (copy?.status !== "running" || domainsOf(work, "acknowledged").add(copy.domain).size < work.needed) return
+  work.mayBeCommitted = true
+  work.forwarded?.onOnlyMissing(namesOf(work, "acknowledged"))
 }
 
 const failCopy = (writer: Writer, copy: Copy, failure: CopyFailure, clock: Clock.Clock): void => {
@@ -402,6 +415,7 @@ const failIfUnreachable = (writer: Writer, work: Write): void => {
   work.phase = "failed"
   countWrite(writer, work.address, "writesFailed")
   countSkips(work)
+  for (const copy of work.copies) if (work.mayBeCommitted && copy.status !== "acknowledged") reportMissing(writer, copy)
   const failures = work.copies.flatMap((copy) =>
     copy.status === "failed" || copy.status === "skipped" ? [`${copy.state.bucket.name}: ${copy.failure}`] : []
   )

@@ -20,6 +20,9 @@ import { PeerAddresses } from "#core/peer/api/10007-peer-addresses.ts"
 import { PeerReport } from "#core/peer/api/10008-peer-report.ts"
 import { PeerProof } from "#core/peer/api/10009-peer-proof.ts"
 import { PeerUpkeep } from "#core/peer/api/10012-peer-upkeep.ts"
+import { PeerPut } from "#core/peer/api/10013-peer-put.ts"
+import { PeerSubmitEarly } from "#core/peer/api/10014-peer-submit-early.ts"
+import { PeerQuorumReached } from "#core/peer/api/10015-peer-quorum-reached.ts"
 import { PeerDenials } from "#core/peer/api/10010-peer-denials.ts"
 import { peerApis } from "#core/peer/peer-apis.ts"
 import { refusalOf } from "#core/peer/peer-identity.ts"
@@ -66,6 +69,9 @@ const REQUESTS = [
     })
   ),
   frameOf(PeerPing, { shard: 0 }),
+  frameOf(PeerPut, { key: "segments/quorum/a", bucket: "one", crc: 7, segment: Buffer.alloc(700, 4) }),
+  frameOf(PeerSubmitEarly, { shard: 0, epoch: 1, command: Buffer.alloc(10, 1) }),
+  frameOf(PeerQuorumReached, { segmentId: "c".repeat(32), ackedBuckets: ["one", "two"] }),
   ...[0, 1, 40].map((runs) =>
     frameOf(PeerBlock, {
       segmentId: "c".repeat(32),
@@ -123,7 +129,8 @@ const UNORDERED: ReadonlySet<number> = new Set([
   PeerWriteCheck.key,
   PeerReport.key,
   PeerDenials.key,
-  PeerUpkeep.key
+  PeerUpkeep.key,
+  PeerPut.key
 ])
 
 /** A second reading of the bytes, apart from the listener's. */
@@ -181,6 +188,9 @@ class SlowHandlers implements PeerHandlers {
 
   readonly submit: PeerHandlers["submit"] = ({ command }) =>
     this.#answer({ errorCode: 0, errorMessage: null, seq: 1, answer: command })
+  readonly submitEarly: PeerHandlers["submitEarly"] = this.submit
+  readonly quorumReached: PeerHandlers["quorumReached"] = () => this.#answer({})
+  readonly put: PeerHandlers["put"] = () => this.#answer({ errorCode: 0, errorMessage: null })
   readonly entries: PeerHandlers["entries"] = ({ tailSeq }) => this.#answer({ errorCode: 0, appliedSeq: tailSeq })
   readonly ping: PeerHandlers["ping"] = () => this.#answer({ epoch: 1, isActing: true, tailSeq: 1 })
   readonly block: PeerHandlers["block"] = ({ byteLength }) =>

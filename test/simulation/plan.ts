@@ -167,6 +167,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     roles: scenario.hasPools && drawRoles(streamOf(seed, "plan/roles"), [...clocks.keys()]),
     settings: {
       ...settingsOf(random),
+      ...scenario.settings,
       ...GROUP_SETTINGS,
       ...(scenario.frees === true
         ? { ...FREE_SETTINGS, mergeDelayMs: streamOf(seed, "plan/merge").pick([0, 300, 1_000]) }

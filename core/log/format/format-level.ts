@@ -42,6 +42,9 @@ export const LEVEL_OF_RISKS = 5
 
 export const LEVEL_OF_SNAPSHOTS = 5
 
+/** From this level on, all agents understand forwarded PUTs and early commands. */
+export const LEVEL_OF_FORWARDED_PUTS = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,

@@ -9,6 +9,8 @@
  *   ids, and other commands by `mayBeDone`.
  * - If a segment commit fails or times out, all later segment commits fail too, so that no segment is committed after a
  *   segment that failed.
+ * - The commit of a segment that has no quorum yet is sent only as an early command, only once, and only to the agent
+ *   that is writing the missing copy. Otherwise it waits here for its quorum, and later commands wait behind it.
  * - Every command completes exactly once. At most limits.commandsUnresolved commands are outstanding.
  *
  * A coordinator's commands are never resent, because a second delivery could move a committed offset backwards. They go
@@ -19,12 +21,25 @@ import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { isCommitBatches, type ResultOf, type GroupCommand, type SentCommand } from "#core/log/format/command.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import {
+  type CommitSegment,
+  isCommitBatches,
+  type ResultOf,
+  type GroupCommand,
+  type SentCommand
+} from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type Outcome, type Submission } from "./command-queue.ts"
 import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { type CommandResult, deposedResultFor } from "./decide.ts"
-import { type LogMember, type LogPeerError, type LogPeers, type SubmitReply } from "#core/log/log-peers.ts"
+import {
+  type LogMember,
+  type LogPeerError,
+  type LogPeers,
+  type QuorumReport,
+  type SubmitReply
+} from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type Sequencer } from "./sequencer.ts"
@@ -34,8 +49,16 @@ export type SubmitOutcome =
   | { readonly error: CommitLogError }
   | { readonly defect: unknown }
 
+/** The caller knows the command, and therefore the type of its result. */
+export const effectOf = <Expected>(outcome: SubmitOutcome): Effect.Effect<Expected, CommitLogError> => {
+  if ("result" in outcome) return Effect.succeed(outcome.result as Expected)
+  return "error" in outcome ? Effect.fail(outcome.error) : Effect.die(outcome.defect)
+}
+
 interface Pending {
   command: SentCommand
+  /** While the command's segment has no quorum, this is the session of the agent that is writing the missing copy. */
+  copyWriter: Uuid | undefined
   readonly resume: (outcome: SubmitOutcome) => void
   readonly deadlineMs: number
   /** How many times the command has been sent. Once it has been sent, it may have been decided. */
@@ -64,6 +87,8 @@ interface Route {
 /** The current channel to the sequencer. The first refusal or failure ends it. */
 interface Stream {
   readonly send: (pending: Pending) => void
+  /** Only a stream to another agent carries early commands. */
+  readonly remote?: { readonly session: Uuid; readonly reportQuorum: (report: QuorumReport) => void }
 }
 
 /** The reason why the sequencer could not be reached. failover-watch.ts uses it to detect a dead sequencer. */
@@ -80,6 +105,8 @@ export class Submitter {
   private readonly peers: LogPeers["Service"]
   private readonly clock: Clock.Clock
   private unresolved: Array<Pending> = []
+  /** The commands that the current stream has not sent yet, oldest first. */
+  private readonly unsent = new Set<Pending>()
   private unapplied: Array<UnappliedResult> = []
   /** The outstanding group commands, oldest first. */
   private readonly groupCommands = new Map<Submission, PendingOfGroup>()
@@ -113,8 +140,11 @@ export class Submitter {
     return this.unresolved.length + this.groupCommands.size
   }
 
-  /** Submits a command, and returns a function that withdraws it. */
-  submit(command: SentCommand, resume: (outcome: SubmitOutcome) => void): () => void {
+  /**
+   * Submits a command, and returns a function that withdraws it. A caller that passes `copyWriter` commits a segment
+   * without a quorum, and must call `settleQuorum` later.
+   */
+  submit(command: SentCommand, resume: (outcome: SubmitOutcome) => void, copyWriter?: Uuid): () => void {
     if (this.tail.ended !== undefined) {
       resume({ error: this.tail.ended })
       return () => {}
@@ -124,12 +154,34 @@ export class Submitter {
       return () => {}
     }
     const deadlineMs = monotonicMsOf(this.clock) + limits.commandResolveMs
-    const pending: Pending = { command, resume, deadlineMs, sends: 0, isOver: false }
+    const pending: Pending = { command, copyWriter, resume, deadlineMs, sends: 0, isOver: false }
     this.unresolved.push(pending)
     this.waiting.openUnsafe()
-    this.stream?.send(pending)
+    if (this.stream !== undefined) this.unsent.add(pending)
+    this.sendUnsent()
     return () => {
       pending.isOver = true
+    }
+  }
+
+  /** Continues a commit that was submitted without a quorum. `ackedBuckets` is undefined if the write has failed. */
+  settleQuorum(command: CommitSegment, ackedBuckets: ReadonlyArray<string> | undefined): void {
+    const pending = this.unresolved.find((each) => each.command === command)
+    if (pending === undefined) return
+    if (ackedBuckets === undefined) return this.failSegments(withoutQuorum, this.unresolved.indexOf(pending))
+    pending.command = { ...command, ackedBuckets }
+    pending.copyWriter = undefined
+    if (this.unsent.has(pending)) this.sendUnsent()
+    else this.stream?.remote?.reportQuorum({ segmentId: command.segmentId, ackedBuckets })
+  }
+
+  private sendUnsent(): void {
+    for (const pending of this.unsent) {
+      const { stream } = this
+      const maySendEarly = pending.sends === 0 && pending.copyWriter === stream?.remote?.session
+      if (stream === undefined || (pending.copyWriter !== undefined && !maySendEarly && !pending.isOver)) return
+      this.unsent.delete(pending)
+      stream.send(pending)
     }
   }
 
@@ -256,6 +308,7 @@ export class Submitter {
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         this.stream = undefined
+        this.unsent.clear()
         this.endStream = undefined
       })
     )
@@ -265,7 +318,8 @@ export class Submitter {
     this.routeFailure = undefined
     this.streamEpoch = route.epoch
     this.stream = stream
-    for (const pending of this.unresolved.slice()) if (this.stream === stream) stream.send(pending)
+    for (const pending of this.unresolved) this.unsent.add(pending)
+    this.sendUnsent()
     yield* ended.await
   })
 
@@ -309,19 +363,25 @@ export class Submitter {
       if (drain.isStopped || pending.isOver) return
       drain.began()
       const command = this.toSend(pending)
-      const call = Effect.matchEffect(stream.send(encodeCommand(command), this.tail.state.epoch), {
-        onFailure: () => Effect.sync(end),
-        onSuccess: (reply) =>
-          Effect.sync(() => {
-            const outcome = outcomeOf(command, reply)
-            if (outcome.kind === "refused") drain.stop()
-            else this.take(pending, outcome)
-            drain.ended()
-          })
-      })
+      const isEarly = pending.copyWriter !== undefined
+      const call = Effect.matchEffect(
+        stream.send({ command: encodeCommand(command), epoch: this.tail.state.epoch, isEarly }),
+        {
+          onFailure: () => Effect.sync(end),
+          onSuccess: (reply) =>
+            Effect.sync(() => {
+              const outcome = outcomeOf(command, reply)
+              if (outcome.kind === "refused") drain.stop()
+              else this.take(pending, outcome)
+              drain.ended()
+            })
+        }
+      )
       run(call)
     }
-    return { send }
+    const reportQuorum = (report: QuorumReport): void =>
+      void run(Effect.catch(stream.reportQuorum(report), () => Effect.sync(end)))
+    return { send, remote: { session: member.session, reportQuorum } }
   })
 
   private toSend(pending: Pending): SentCommand {
@@ -396,14 +456,15 @@ export class Submitter {
   }
 
   /**
-   * Fails all outstanding segment commits, because no segment may be committed after one that failed. The log accepts
-   * any first sequence number from an unknown producer, so it could otherwise accept a producer's second batch without
-   * the first.
+   * Fails the outstanding segment commits from index `from` on, because no segment may be committed after one that
+   * failed. The log accepts any first sequence number from an unknown producer, so it could otherwise accept a
+   * producer's second batch without the first.
    */
-  private failSegments(): void {
-    const over = this.unresolved.filter(({ command }) => command.kind === "commit-segment")
-    this.unresolved = this.unresolved.filter(({ command }) => command.kind !== "commit-segment")
-    for (const pending of over) this.end(pending, { error: timedOut(pending.sends > 0 ? "indefinite" : "definite") })
+  private failSegments(errorOf = timedOut, from = 0): void {
+    const isFailing = ({ command }: Pending, index: number) => index >= from && command.kind === "commit-segment"
+    const over = this.unresolved.filter(isFailing)
+    this.unresolved = this.unresolved.filter((pending, index) => !isFailing(pending, index))
+    for (const pending of over) this.end(pending, { error: errorOf(pending.sends > 0 ? "indefinite" : "definite") })
     // When the stream ends, the sequencer drops the commands that it has not decided yet.
     this.endStream?.()
   }
@@ -494,6 +555,9 @@ const overloaded = (): CommitLogError => {
 
 const notActing = (): CommitLogError =>
   unavailable("definite", new Error("this agent has just become the sequencer, and has not verified its epoch yet"))
+
+const withoutQuorum = (outcome: "definite" | "indefinite"): CommitLogError =>
+  unavailable(outcome, new Error("too few buckets acknowledged this segment, or an earlier one"))
 
 const timedOut = (outcome: "definite" | "indefinite"): CommitLogError =>
   unavailable(outcome, new Error(`the command was not confirmed within ${limits.commandResolveMs} ms`))

@@ -31,6 +31,8 @@ export interface Scenario {
   readonly scrub?: ScrubPace | undefined
   /** Bounds that every run of it has: see knobs.ts. */
   readonly knobs?: Knobs
+  /** Settings that override those that the seed selects. */
+  readonly settings?: Partial<Settings>
   /** Objects that nobody refers to, and damage, are planted in buckets this often. */
   readonly plantMs?: number
   /** One bucket, once, comes back empty, or is exchanged for another cluster's for a while; within this time. */
@@ -236,6 +238,34 @@ export const SCENARIOS = {
     faults: [4, 14],
     activeMs: SHORT,
     clocks: "slightly-wrong"
+  },
+  forwarding: {
+    doc: "agents forward PUTs to the sequencer's agent, while buckets fail, links are cut and the sequencer changes",
+    mix: {
+      "bucket-fault": 8,
+      "bucket-away": 1,
+      isolate: 4,
+      "cut-outside": 2,
+      cut: 2,
+      "reset-connections": 2,
+      kill: 1,
+      stop: 1,
+      freeze: 1
+    },
+    faults: [8, 20],
+    activeMs: SHORT,
+    clocks: "slightly-wrong",
+    agentsPerRegion: [1, 1, 1],
+    sequencerShare: 0.5,
+    settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000 },
+    // Forwarding starts at once, and resumes soon after each failure.
+    knobs: {
+      formatNewLogDelayMs: 0,
+      formatCheckMs: 100,
+      forwardingAvoidMs: 50,
+      commandHeldMs: 700,
+      commandHeldCheckMs: 100
+    }
   },
   skew: {
     doc: "clocks are minutes wrong, drift and jump",

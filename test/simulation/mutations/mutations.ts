@@ -3,6 +3,7 @@ import { CLOCK_MUTATIONS } from "./clock-mutations.ts"
 import { REWRITE_MUTATIONS } from "./rewrite-mutations.ts"
 import { GARBAGE_COLLECTION_MUTATIONS } from "./garbage-collection-mutations.ts"
 import { COMPACTION_MUTATIONS } from "./compaction-mutations.ts"
+import { FORWARDING_MUTATIONS } from "./forwarding-mutations.ts"
 import { GROUP_MUTATIONS } from "./group-mutations.ts"
 import { FLUSH_MUTATIONS } from "./flush-mutations.ts"
 import { LIST_MUTATIONS } from "./list-mutations.ts"
@@ -392,8 +393,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SUBMITTER,
-        find: "for (const pending of this.unresolved.slice())",
-        replace: "for (const pending of this.unresolved.toReversed())"
+        find: "for (const pending of this.unresolved) this.unsent.add(pending)",
+        replace: "for (const pending of this.unresolved.toReversed()) this.unsent.add(pending)"
       }
     ],
     scenario: "kills",
@@ -422,6 +423,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   ...OPERATOR_MUTATIONS,
   ...FAILOVER_MUTATIONS,
   ...FLUSH_MUTATIONS,
+  ...FORWARDING_MUTATIONS,
   ...ROLE_MUTATIONS,
   ...LIST_MUTATIONS,
   ...LOG_START_MUTATIONS,

@@ -5,9 +5,15 @@
  * either side's scope does.
  */
 import { Effect, Latch } from "effect"
-import { type LogMember, LogPeerError, type LogPeers, type SubmitStream } from "#core/log/log-peers.ts"
+import {
+  type IncomingStream,
+  type LogMember,
+  LogPeerError,
+  type LogPeers,
+  type SubmitStream
+} from "#core/log/log-peers.ts"
 import { limits } from "#core/model/limits.ts"
-import { type IncomingStream, type LogServer } from "#core/log/sequenced-log.ts"
+import { type LogServer } from "#core/log/sequenced-log.ts"
 
 type LogServerService = LogServer["Service"]
 
@@ -164,11 +170,13 @@ export class MemoryPeers {
       }
     }
     const stream: SubmitStream = {
-      send: (command, epoch) =>
+      reportQuorum: (report) =>
+        this.through(from, to, (server) => Effect.sync(() => server.quorumReached(report, incoming))),
+      send: (submitted) =>
         Effect.suspend(() =>
           isOver
             ? Effect.fail(new LogPeerError({ reason: "Unreachable", member: to.name, cause: "the stream is over" }))
-            : this.through(from, to, (server) => server.submit({ command, epoch }, incoming))
+            : this.through(from, to, (server) => server.submit(submitted, incoming))
         ),
       onClosed: (listener) => void closeListeners.add(listener)
     }

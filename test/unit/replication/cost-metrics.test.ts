@@ -28,7 +28,8 @@ describe("an agent's cost", () => {
       const { metrics, observed } = observedMetrics()
       const opened = ["near", "far"].map((bucket) => InstrumentedStore.make(MemoryStore.make({ bucket })))
       const [near, far] = opened.map(({ counters }) => counters)
-      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened).pipe(
+      const forwarded = { far: { forwardedBytesSent: 0 } }
+      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened, forwarded).pipe(
         Effect.provideService(Metrics, metrics)
       )
       const told = (name: ObservedName, bucket: string, kind: string): number =>
@@ -39,7 +40,8 @@ describe("an agent's cost", () => {
       near!.get.requests += 500
       near!.head.requests += 500
       near!.put.bytes += GIB
-      far!.put.bytes += GIB
+      far!.put.bytes += GIB / 2
+      forwarded.far.forwardedBytesSent += GIB / 2
       yield* TestClock.adjust(60_000)
       assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
       assert.closeTo(told("costDollars", "near", "get"), 0.0004, 1e-12)
