@@ -1,5 +1,6 @@
 /**
- * Selects the input runs of one compaction plan, and groups them into pieces that each become one output run [pure].
+ * Selects a partition's input runs for one plan of a compaction or a move, and groups them into pieces that each become
+ * one output run [pure].
  */
 import { compactionLimits } from "./limits.ts"
 

@@ -435,6 +435,11 @@ export const logLimits = {
   rewritePiecesMax: 4_096,
   rewriteParametersMax: 16,
   /**
+   * The most offset ranges outside its topic's bucket set that the log state distinguishes in one partition. Further
+   * ranges extend the last one. The log state depends on this value, so it is part of format level 5.
+   */
+  misplacedRangesMax: 8,
+  /**
    * The maximum number of attempts of a compare-and-set on configs or security rows. An attempt fails if a concurrent
    * change is applied first.
    */

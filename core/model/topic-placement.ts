@@ -73,3 +73,5 @@ export const isInlineValue = (text: string | undefined): boolean => text?.trim()
 /** Returns whether the topic's small batches travel in the commit log. The log is in all regions, so `local` forbids it. */
 export const isInline = (topicConfigs: Configs): boolean =>
   isInlineValue(topicConfigs.get(INLINE_CONFIG)) && pinnedRegionOf(topicConfigs) === undefined
+
+export const bucketSetOfTopic = (topicConfigs: Configs): string => bucketSetOf(placementOf(topicConfigs))

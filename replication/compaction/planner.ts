@@ -5,7 +5,7 @@
  * The planner's own state is only a cache. The progress of a pass is in the log, so another agent can continue the
  * pass. Mirror topics are not compacted until they are promoted, and no topic is compacted while it is in a snapshot.
  */
-import { Effect, Result } from "effect"
+import { Array as Arr, Effect, Result } from "effect"
 import { compactionLimits } from "#core/compaction/limits.ts"
 import {
   cleanedEndOf,
@@ -26,11 +26,14 @@ import { nextGeneration } from "#core/log/state/generations.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
-import { pieceOf } from "../rewrite/stored-runs.ts"
+import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
+import { piecesWithin } from "../rewrite/stored-runs.ts"
 import { extendSurvey, type Survey, surveyFrom } from "./dirty-records.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
+import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 
 export interface PlannerOptions {
   /** The value of the setting `compaction.keys.max`. */
@@ -77,7 +80,7 @@ const REST_MS_PER_SLICE = 200
 const ATTEMPTS_UNTIL_FAILING = 6
 
 export const makePlanner = (tools: RewriteTools, maps: KeyMaps, { keysMax }: PlannerOptions) => {
-  const planner: Planner = {
+  const planners = new PerBucketSet((): Planner => ({
     keysMax,
     maps,
     surveys: new WeakMap(),
@@ -86,17 +89,31 @@ export const makePlanner = (tools: RewriteTools, maps: KeyMaps, { keysMax }: Pla
     largePasses: new LargePasses(),
     turn: 0,
     restUntilMs: 0
-  }
+  }))
   return {
     propose: (share: PlannerShare) =>
-      Effect.map(propose(planner, { ...tools, ...share }), (draft) => (draft === undefined ? [] : [draft])),
-    failingCount: () => [...planner.attempts.values()].filter(({ count }) => count >= ATTEMPTS_UNTIL_FAILING).length
+      Effect.map(propose(planners.get(share.bucketSet), toolsFor(tools, share)), Arr.fromNullishOr),
+    failingCount: () =>
+      planners
+        .all()
+        .flatMap(({ attempts }) => [...attempts.values()])
+        .filter(({ count }) => count >= ATTEMPTS_UNTIL_FAILING).length
   }
 }
 
+/** A planner reads the keys of its partitions, so it must own only the topics of its bucket set. */
+const toolsFor = (tools: RewriteTools, share: PlannerShare): Tools => ({
+  ...tools,
+  ...share,
+  isOwn: (topicId, partition) =>
+    bucketSetOfTopic(tools.state.topicById(topicId)?.configs ?? NO_CONFIGS) === share.bucketSet &&
+    share.isOwn(topicId, partition)
+})
+
 const propose = Effect.fnUntraced(function* (planner: Planner, tools: Tools) {
   yield* forgetFinished(planner, tools)
-  planner.largePasses.observe(tools.state.rewrites.open, tools.nowMs(), tools)
+  const running = tools.state.rewrites.open.filter(({ plan }) => tools.canBeSealed(plan.bucketSet))
+  planner.largePasses.observe(running, tools.nowMs(), tools)
   // The pass with the large key map goes first, because other large passes wait for it. The planner visits the other
   // partitions while that pass's plan is being executed.
   const ofLarge = planner.large === undefined ? undefined : yield* takeTurn(planner, tools, planner.large.partition)
@@ -161,7 +178,8 @@ const takeTurn = Effect.fnUntraced(function* (planner: Planner, tools: Tools, pa
   if (planner.large?.partition === partition) planner.large = undefined
   const settings = settingsOf(tools.state, partition.topic)
   const before = planner.attempts.get(partition)
-  if (settings === undefined || (before !== undefined && tools.nowMs() < before.retryAtMs)) return undefined
+  if (settings === undefined || tools.isMoving(partition)) return undefined
+  if (before !== undefined && tools.nowMs() < before.retryAtMs) return undefined
   const progress = progressOf(partition)
   const step = yield* Effect.result(nextPlan(planner, tools, partition, settings))
   if (Result.isSuccess(step) && typeof step.success !== "object") {
@@ -260,13 +278,8 @@ const draftPlan = Effect.fnUntraced(function* (
   if (fromOffset >= pass.endOffset) return undefined
   const most = { bytesMax: compactionLimits.planBytes, runsMax: compactionLimits.planRuns }
   const [stored = []] = yield* tools.loadStoredRuns([{ partition, fromOffset, toOffset: pass.endOffset, ...most }])
-  const bucketSet = stored[0]?.run.segment.bucketSet
-  if (bucketSet === undefined) return yield* unfit(`the index page of offset ${fromOffset} is unusable`)
+  if (stored.length === 0) return yield* unfit(`the index page of offset ${fromOffset} is unusable`)
   const chosen = new PlanPieces(isDeletedFrom && retentionMs >= 0 ? retentionMs : undefined)
-  for (const { run } of stored) if (run.segment.bucketSet !== bucketSet || !chosen.add(run)) break
-  const pieces = chosen.ranges.map((range) => {
-    const runs = stored.filter(({ run }) => run.baseOffset >= range.baseOffset && run.nextOffset <= range.nextOffset)
-    return pieceOf(partition, generation, runs)
-  })
-  return { bucketSet, parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft
+  const pieces = piecesWithin(chosen, { partition, generation }, stored)
+  return { parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft
 })

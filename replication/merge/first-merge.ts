@@ -11,7 +11,6 @@
  */
 import { Array as Arr, Effect } from "effect"
 import { type RewritePiece } from "#core/log/format/rewrite.ts"
-import { type SegmentRef } from "#core/log/format/run-ref.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type OutputDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
@@ -32,8 +31,8 @@ const SHARE_MARGIN = 2
 const SLICE_FILL_MIN = 0.8
 
 /**
- * Calls `postpone` for each partition that the plan must leave behind, because its next index page is unreadable or its
- * bucket set is unwritable. Such a partition would otherwise keep its group overdue, and cause many tiny plans.
+ * Calls `postpone` for each partition that the plan must leave behind, because its next index page is unreadable.
+ * Such a partition would otherwise keep its group overdue, and cause many tiny plans.
  */
 export const draftFirstMerge = Effect.fnUntraced(function* (
   tools: RewriteTools,
@@ -51,18 +50,9 @@ export const draftFirstMerge = Effect.fnUntraced(function* (
       runsMax: sizes.planRuns * (weights[index]! / total + 1 / ranges.length)
     }))
   )
-  const firsts = loaded.map(([first]) => first?.run.segment)
-  const isUsable = (segment: SegmentRef | undefined): segment is SegmentRef =>
-    segment !== undefined && tools.canBeSealed(segment.bucketSet)
-  const segments = firsts.filter(isUsable)
-  for (const [index, segment] of firsts.entries()) {
-    // If an outage affects the whole group, merging must resume as soon as the outage ends.
-    if (segment === undefined || (segments.length > 0 && !isUsable(segment))) postpone(ranges[index]!.partition)
-  }
-  if (segments.length === 0) return undefined
-  const { bucketSet } = segments.reduce((oldest, segment) => (segment.seq < oldest.seq ? segment : oldest))
-  const usable = loaded.map((runs) => Arr.takeWhile(runs, ({ run }) => run.segment.bucketSet === bucketSet))
-  const cuts = cutIntoSlices(usable, sizes)
+  for (const [index, runs] of loaded.entries()) if (runs.length === 0) postpone(ranges[index]!.partition)
+  const cuts = cutIntoSlices(loaded, sizes)
+  if (cuts.length === 0) return undefined
   if (!isOverdue && cuts.length > 1 && cuts.at(-1)!.bytes < SLICE_FILL_MIN * sizes.sliceBytes) cuts.pop()
   const slices = cuts.map((): Array<RewritePiece> => [])
   // One entry can exceed a whole plan. The plan then ends within that entry, so that an older agent can hold it in memory.
@@ -73,7 +63,7 @@ export const draftFirstMerge = Effect.fnUntraced(function* (
     return true
   }
   for (const [index, { partition }] of ranges.entries()) {
-    let rest: ReadonlyArray<StoredRun> = usable[index]!
+    let rest: ReadonlyArray<StoredRun> = loaded[index]!
     for (const [slice, { lastSeq }] of cuts.entries()) {
       const runs = Arr.takeWhile(rest, (stored) => stored.run.segment.seq <= lastSeq && takeIfRoom(stored))
       slices[slice]!.push(...mergePiecesOf(partition, FIRST_GENERATION, runs))
@@ -81,7 +71,7 @@ export const draftFirstMerge = Effect.fnUntraced(function* (
     }
   }
   while (slices.length > 1 && slices.flat().length > logLimits.rewritePiecesMax) slices.pop()
-  return { bucketSet, parameters: [], slices }
+  return { parameters: [], slices }
 })
 
 interface Slice {

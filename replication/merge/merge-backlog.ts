@@ -68,17 +68,20 @@ export const mergeBacklogBytes = (state: LogState, delayMs: number, skipped?: Re
 }
 
 /**
- * Returns the share of the bytes in recent segments that belongs to these partitions, or undefined if no segment is
- * recent.
+ * Returns the share of these partitions in the bytes that the topics have in recent segments, or undefined if no segment
+ * is recent.
  */
-export const recentShareOf = (state: LogState, partitions: Iterable<PartitionState>): number | undefined => {
+export const recentShareOf = (
+  topics: ReadonlyArray<TopicState>,
+  partitions: Iterable<PartitionState>
+): number | undefined => {
   const residentBytesOf = (some: Iterable<PartitionState>): number => {
     let bytes = 0
     for (const each of some)
       if (each.runCount > 0) bytes += each.writtenBytes - each.bytePositionOf(each.residentOffset)
     return bytes
   }
-  const total = state.topics().reduce((sum, topic) => sum + residentBytesOf(topic.partitions), 0)
+  const total = topics.reduce((sum, topic) => sum + residentBytesOf(topic.partitions), 0)
   return total === 0 ? undefined : residentBytesOf(partitions) / total
 }
 
@@ -89,8 +92,8 @@ export interface WaitingRange {
 }
 
 /**
- * Returns the offsets that the next plan for this generation may take. Returns undefined if there are none, or if the
- * partition has an open plan for another generation.
+ * Returns the offsets that the next plan for this generation may take. Returns undefined if there are none, if the
+ * partition is being moved, or if it has an open plan for another generation.
  */
 export const waitingRangeOf = (
   tools: RewriteTools,
@@ -98,7 +101,7 @@ export const waitingRangeOf = (
   generation: number
 ): WaitingRange | undefined => {
   const planned = tools.plannedOf(partition)
-  if (planned !== undefined && planned.generation !== generation) return undefined
+  if (tools.isMoving(partition) || (planned !== undefined && planned.generation !== generation)) return undefined
   const fromOffset = planned?.nextOffset ?? Math.max(frontierOf(partition, generation), partition.logStartOffset)
   const toOffset = generation === FIRST_GENERATION ? partition.residentOffset : frontierOf(partition, FIRST_GENERATION)
   return fromOffset >= partition.logStartOffset && fromOffset < toOffset

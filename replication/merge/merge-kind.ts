@@ -6,16 +6,18 @@
  *    partitions is due when it has enough bytes for long runs, or has waited for `merge.delay.ms`.
  * 2. The second merge (second-merge.ts) combines the small runs of the first merge, and the index pages of large ones.
  *
- * The partitions are divided into ranges of neighbours, and each leader plans for its own ranges. A *scan* of those
- * ranges uses only the log state, and queues the groups that are due. Their index pages are read when the workers have
- * room for more plans.
+ * The partitions of a bucket set are divided into ranges of neighbours, and each of the set's planners has its own
+ * ranges. A *scan* of those ranges uses only the log state, and queues the groups that are due. Their index pages are
+ * read when the workers have room for more plans.
  */
 import { Array as Arr, Effect } from "effect"
 import { isPackId } from "#core/log/format/inline.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
+import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
 import {
   type PlannerShare,
   type RewriteDraft,
@@ -66,7 +68,7 @@ export const makeMergeKind = (
   settings: MergeSettings,
   skippedTopics: Merging["skippedTopics"] = () => undefined
 ): RewriteKind => {
-  const merging: Merging = {
+  const planners = new PerBucketSet((): Merging => ({
     tools,
     settings,
     skippedTopics,
@@ -76,10 +78,12 @@ export const makeMergeKind = (
     due: [],
     segmentBytes: 0,
     rest: undefined
-  }
+  }))
   return {
-    propose: (share) => (settings.mergeDelayMs === 0 ? Effect.succeed([]) : propose(merging, share)),
+    propose: (share) =>
+      settings.mergeDelayMs === 0 ? Effect.succeed([]) : propose(planners.get(share.bucketSet), share),
     decided: (plan, outcome) => {
+      const merging = planners.get(plan.bucketSet)
       merging.rest = undefined
       merging.suspects.note(tools.state, plan, outcome, tools.nowMs())
       if (outcome === "swapped") merging.second.noteSwapped(plan)
@@ -115,7 +119,9 @@ interface Member extends Omit<MergedTopic, "topic"> {
 const scan = Effect.fnUntraced(function* (merging: Merging, share: PlannerShare) {
   const { tools, settings, second, suspects } = merging
   const sizes = mergeSizesOf(settings, tools.state.formatLevel)
-  const topics = mergedTopicsOf(tools.state, settings.mergeDelayMs, merging.skippedTopics())
+  const isInSet = ({ configs }: TopicState): boolean => bucketSetOfTopic(configs) === share.bucketSet
+  const merged = mergedTopicsOf(tools.state, settings.mergeDelayMs, merging.skippedTopics())
+  const topics = merged.filter(({ topic }) => isInSet(topic))
   const partitionCount = topics.reduce((sum, { topic }) => sum + topic.partitions.length, 0)
   const rangeCount = Math.ceil(partitionCount / rewriteLimits.mergePlanPartitionsMax)
   const isOwn = Array.from({ length: rangeCount }, (_, index) => share.isOwn("merge", index))
@@ -133,7 +139,7 @@ const scan = Effect.fnUntraced(function* (merging: Merging, share: PlannerShare)
       isMergedTwice && !suspects.isPaused(partition, wallMs) ? partition : []
     )
   const secondGroups = yield* second.findDue(mergedTwice, { ...sizes, groupMaxOf: (each) => suspects.groupMaxOf(each) })
-  const grouping = { ...sizes, readShare: readShareOf(merging, all) }
+  const grouping = { ...sizes, readShare: readShareOf(merging, all, tools.state.topics().filter(isInSet)) }
   const firstGroups: Array<FirstMerge> = []
   for (const range of own) {
     firstGroups.push(...findFirstMerges(merging, range, grouping, yield* monotonicMs))
@@ -146,8 +152,8 @@ const scan = Effect.fnUntraced(function* (merging: Merging, share: PlannerShare)
   ]
 })
 
-/** Estimates how many bytes one GET reads for each unmerged byte of a group. */
-const readShareOf = (merging: Merging, all: ReadonlyArray<Member>): number => {
+/** Estimates how many bytes one GET reads for each unmerged byte of a group. `topics` share their segments. */
+const readShareOf = (merging: Merging, all: ReadonlyArray<Member>, topics: ReadonlyArray<TopicState>): number => {
   let weight = 0
   const sample: Array<number> = []
   for (const { partition } of all) {
@@ -158,11 +164,10 @@ const readShareOf = (merging: Merging, all: ReadonlyArray<Member>): number => {
     if (inlineBytes === undefined && !isPackId(segmentId)) sample.push(segmentBytes)
   }
   if (sample.length > 0) {
-    const { state } = merging.tools
     // Finding the share takes two more passes over all partitions, and usually every topic is merged.
-    const isEveryTopic = all.length === state.topics().reduce((sum, topic) => sum + topic.partitions.length, 0)
+    const isEveryTopic = all.length === topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
     const partitions = all.values().map(({ partition }) => partition)
-    const share = isEveryTopic ? 1 : (recentShareOf(state, partitions) ?? 1)
+    const share = isEveryTopic ? 1 : (recentShareOf(topics, partitions) ?? 1)
     merging.segmentBytes = (share * sample.reduce((sum, bytes) => sum + bytes)) / sample.length
   }
   return merging.segmentBytes / Math.max(weight, 1)

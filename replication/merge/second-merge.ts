@@ -8,8 +8,7 @@
  * The open plans of a partition must all have the same generation, and the first merge of a busy partition always has
  * an open plan. Due partitions are therefore *reserved*: the first merge skips them, so that they become available.
  * Only a fraction of the partitions is reserved at a time, and they are neighbours, so that the first merge can catch
- * up with large reads. A partition is not due while its runs are in an unwritable bucket set, because its reservation
- * would then never end.
+ * up with large reads.
  *
  * All of this state is only a cache. A new leader does not know how much has accumulated, which delays a partition's
  * second merge at most until the period ends.
@@ -30,9 +29,8 @@ import { type MergeSizes } from "./merge-sizes.ts"
 interface Waiting {
   runs: number
   bytes: number
-  /** The oldest run's creation time and bucket set. They are undefined if they have to be read from the index. */
+  /** The oldest run's creation time, or undefined if it has to be read from the index. */
   oldestMs: number | undefined
-  bucketSet: string | undefined
 }
 
 interface Chosen {
@@ -115,17 +113,16 @@ export class SecondMerge {
     }
     const [rewritten, joins] = [fitIntoRewrite(small, sizes), fitIntoJoins(large)]
     for (const { partition, runs } of [...rewritten, ...joins.flat()]) this.#noteTaken(partition, runs)
-    const draftOf = ([first]: ReadonlyArray<Chosen>) => ({ bucketSet: bucketSetOf(first!), parameters: [] })
     const pieces = rewritten.flatMap(({ partition, runs }) => mergePiecesOf(partition, SECOND_GENERATION, runs))
     return [
-      ...(rewritten.length === 0 ? [] : [{ ...draftOf(rewritten), slices: [pieces] }]),
-      ...joins.map((join) => ({ ...draftOf(join), joined: join.map(joinedPieceOf) }))
+      ...(rewritten.length === 0 ? [] : [{ parameters: [], slices: [pieces] }]),
+      ...joins.map((join) => ({ parameters: [], joined: join.map(joinedPieceOf) }))
     ]
   })
 
   /** Unlike `waitingRangeOf`, this includes a partition that has an open plan of the first merge. */
   #rangeOf(partition: PartitionState): WaitingRange | undefined {
-    if (this.#tools.plannedOf(partition)?.generation !== FIRST_GENERATION) {
+    if (this.#tools.plannedOf(partition)?.generation !== FIRST_GENERATION || this.#tools.isMoving(partition)) {
       return waitingRangeOf(this.#tools, partition, SECOND_GENERATION)
     }
     const fromOffset = Math.max(frontierOf(partition, SECOND_GENERATION), partition.logStartOffset)
@@ -143,9 +140,7 @@ export class SecondMerge {
 
   /** A partition whose index is unreadable is tried again in the next period. */
   #noteOldest(partition: PartitionState, oldest: StoredRun | undefined): void {
-    const waiting = this.#waitingOf(partition)
-    waiting.oldestMs = oldest?.run.segment.createdAtMs ?? this.#tools.nowMs()
-    waiting.bucketSet = oldest?.run.segment.bucketSet
+    this.#waitingOf(partition).oldestMs = oldest?.run.segment.createdAtMs ?? this.#tools.nowMs()
   }
 
   #reserve(partitions: ReadonlyArray<PartitionState>, due: ReadonlySet<PartitionState>): void {
@@ -161,19 +156,14 @@ export class SecondMerge {
 
   #isDue(partition: PartitionState, periodStartMs: number): boolean {
     const waiting = this.#waitingOf(partition)
-    const isDue = isEnough(waiting) || (waiting.oldestMs ?? Infinity) < periodStartMs
-    return isDue && (waiting.bucketSet === undefined || this.#tools.canBeSealed(waiting.bucketSet))
+    return isEnough(waiting) || (waiting.oldestMs ?? Infinity) < periodStartMs
   }
 
-  /** Returns the leading runs that are due and belong to one bucket set. */
+  /** Returns the leading runs that are due. */
   #dueRunsOf(partition: PartitionState, loaded: ReadonlyArray<StoredRun>): ReadonlyArray<StoredRun> {
     const waiting = this.#waitingOf(partition)
     const endMs = isEnough(waiting) ? Infinity : this.#periodStartMs()
-    const bucketSet = loaded[0]?.run.segment.bucketSet
-    const runs = Arr.takeWhile(
-      loaded,
-      ({ run: { segment } }) => segment.createdAtMs < endMs && segment.bucketSet === bucketSet
-    )
+    const runs = Arr.takeWhile(loaded, ({ run }) => run.segment.createdAtMs < endMs)
     this.#noteOldest(partition, loaded[0])
     if (loaded.length === 0) waiting.runs = waiting.bytes = 0
     return runs
@@ -184,11 +174,11 @@ export class SecondMerge {
     const isAll = runs.at(-1)!.run.nextOffset >= frontierOf(partition, FIRST_GENERATION)
     const bytes = isAll ? 0 : Math.max(0, before.bytes - bytesOfRuns(runs))
     const left = bytes === 0 ? 0 : Math.max(0, before.runs - runs.length)
-    this.#waiting.set(partition, { runs: left, bytes, oldestMs: undefined, bucketSet: undefined })
+    this.#waiting.set(partition, { runs: left, bytes, oldestMs: undefined })
   }
 
   #waitingOf(partition: PartitionState): Waiting {
-    const waiting = this.#waiting.get(partition) ?? { runs: 0, bytes: 0, oldestMs: undefined, bucketSet: undefined }
+    const waiting = this.#waiting.get(partition) ?? { runs: 0, bytes: 0, oldestMs: undefined }
     this.#waiting.set(partition, waiting)
     return waiting
   }
@@ -210,13 +200,11 @@ const isEnough = (amount: Amount): boolean =>
 const mergedOnceBytesOf = ({ rewrittenRanges, logStartPosition }: PartitionState): number =>
   Math.max(1, rewrittenRanges.at(-1)!.position - Math.max(rewrittenRanges.at(-2)?.position ?? 0, logStartPosition))
 
-const bucketSetOf = ({ runs }: Chosen): string => runs[0]!.run.segment.bucketSet
-
 const fitIntoRewrite = (all: ReadonlyArray<Chosen>, { planBytes }: MergeSizes): ReadonlyArray<Chosen> => {
   const fitting: Array<Chosen> = []
   let bytes = 0
   for (const chosen of all) {
-    if (bytes >= planBytes || bucketSetOf(chosen) !== bucketSetOf(all[0]!)) continue
+    if (bytes >= planBytes) break
     let count = 0
     while (count < chosen.runs.length && bytes < planBytes) bytes += chosen.runs[count++]!.run.byteLength
     fitting.push({ ...chosen, runs: chosen.runs.slice(0, count) })

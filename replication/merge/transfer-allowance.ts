@@ -18,7 +18,7 @@ import { type Settings } from "#core/config/settings.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
@@ -71,7 +71,9 @@ export const topicsOverAllowance = (
   settings: AllowanceSettings
 ): ReadonlySet<TopicState> => {
   if (settings.mergeDelayMs === 0) return new Set()
-  const loads = state.topics().map((topic) => loadOf(state, topic, nowMs, settings.mergeDelayMs))
+  // A topic that is pinned to a region is merged within that region.
+  const replicated = state.topics().filter(({ configs }) => bucketSetOfTopic(configs) === QUORUM_SET)
+  const loads = replicated.map((topic) => loadOf(state, topic, nowMs, settings.mergeDelayMs))
   const byRetention = loads.toSorted((left, right) => right.retentionMs - left.retentionMs)
   const pinning = byRetention.splice(0, countPinning(byRetention))
   const produced = sumOf(loads, ({ bytesPerSecond }) => bytesPerSecond)

@@ -48,7 +48,7 @@ export const locateRuns = Effect.fnUntraced(function* (
   isWanted: (partitionKey: string) => boolean
 ): Effect.fn.Return<ReadonlyArray<LocatedRun>, ObjectStoreError> {
   const key = segmentKey(address)
-  const wanted = (yield* readFooter(buckets, key)).filter((entry) => isWanted(partitionKeyOf(entry)))
+  const wanted = ((yield* readFooter(buckets, key)) ?? []).filter((entry) => isWanted(partitionKeyOf(entry)))
   if (wanted.length === 0) return []
   const areClose = wanted.at(-1)!.byteOffset - wanted[0]!.byteOffset < wanted.length * HEADER_DISTANCE_BYTES
   const located: Array<LocatedRun> = []
@@ -72,10 +72,15 @@ const locateByHeader = (header: Buffer, address: SegmentAddress, entry: SegmentR
   return [{ address, entry, baseOffset: lastOffset + 1 - offsetCount, nextOffset: lastOffset + offsetCount }]
 }
 
-const readFooter = Effect.fnUntraced(function* (buckets: ReadonlyArray<Bucket>, key: string) {
-  for (let last = SEGMENT_TAIL_BYTES; ;) {
+/** Returns the runs of a segment, or undefined if no bucket has a valid footer. The first read has `firstBytes`. */
+export const readFooter = Effect.fnUntraced(function* (
+  buckets: ReadonlyArray<Bucket>,
+  key: string,
+  firstBytes: number = SEGMENT_TAIL_BYTES
+) {
+  for (let last = firstBytes; ;) {
     const found = yield* readFirstValid(buckets, { key, range: { last } }, (tail) => runsOrLength(tail, last))
-    if (typeof found !== "number") return found ?? []
+    if (typeof found !== "number") return found
     last = found
   }
 })

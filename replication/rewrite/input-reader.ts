@@ -7,10 +7,13 @@
  * - Each run is validated as if it were served to a consumer. Another bucket is read only if this region's copy is
  *   missing or damaged. That read uses the ordinary segment reader, which also reports the copy for repair. Reads from
  *   this region's bucket are not hedged, because no client waits for them.
+ * - Only a move reads the local bucket set of another region. It reads no byte between its runs there, because those
+ *   bytes may belong to topics that are still pinned.
  * - Clients have priority. Jobs are short, and requests wait while producers' writes are queueing.
  */
 import { Effect } from "effect"
 import { isRunValid } from "#core/fetch/run-bytes.ts"
+import { type RewritePlan } from "#core/log/format/rewrite.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { Budget } from "#core/model/budget.ts"
@@ -18,6 +21,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { unpackRows } from "#core/model/number-table.ts"
 import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { type TokenBucket } from "#core/model/token-bucket.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentStore } from "#core/ports/segment-store.ts"
 import { inlineWorkers, Workers } from "#core/ports/workers.ts"
@@ -31,7 +35,7 @@ import { copyRunsJob, describeRuns, type PlacedRun } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
 import { failureOfLoss, leaseTarget, makeTurns } from "./rewrite-jobs.ts"
-import { RewriteFailed } from "./rewrite-kind.ts"
+import { RewriteFailed, unfit } from "./rewrite-kind.ts"
 
 export interface InputSource extends Pick<
   RewriteContext,
@@ -53,8 +57,13 @@ interface Reading {
 /** Implements `RewriteTools.readGroups`. */
 export const readInputs = Effect.fnUntraced(function* (
   source: InputSource,
-  groups: ReadonlyArray<ReadonlyArray<RunRef>>
+  groups: ReadonlyArray<ReadonlyArray<RunRef>>,
+  kind?: RewritePlan["kind"]
 ) {
+  const isForeign = (segment: SegmentRef): boolean => isForeignSet(segment.bucketSet, source.directory.self.region)
+  if (kind !== "move" && groups.some((runs) => runs.some(({ segment }) => isForeign(segment)))) {
+    return yield* unfit("an input is pinned to another region")
+  }
   const places = new Map<RunRef, PlacedRun>()
   const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   for (const runs of groups) {
@@ -69,7 +78,7 @@ export const readInputs = Effect.fnUntraced(function* (
   const reading: Reading = { source, takeTurn: makeTurns(), places, copies: new Map() }
   const memory = new Budget(source.memoryBytes * rewriteLimits.rewriteReadingShare)
   yield* Effect.forEach(
-    rangesOf([...places.keys()]),
+    rangesOf([...places.keys()], isForeign),
     (range) => withReserved(memory, range.length, readRange(reading, range)),
     { concurrency: concurrencyOf(source.memoryBytes).readsInFlight, discard: true }
   )
@@ -98,13 +107,16 @@ export interface InputRange {
   readonly runs: Array<RunRef>
 }
 
-/** Returns the byte ranges that are read for these runs, with one GET each. */
-export const rangesOf = (runs: ReadonlyArray<RunRef>): ReadonlyArray<InputRange> => {
+/** Returns the byte ranges that are read for these runs, with one GET each. `isExact` forbids gaps in a segment's ranges. */
+export const rangesOf = (
+  runs: ReadonlyArray<RunRef>,
+  isExact = (_segment: SegmentRef) => false
+): ReadonlyArray<InputRange> => {
   const ranges: Array<InputRange> = []
   for (const ofSegment of Map.groupBy(runs, (run) => run.segment.segmentId).values()) {
     let range: InputRange | undefined
     for (const run of ofSegment.sort((left, right) => left.byteOffset - right.byteOffset)) {
-      if (range === undefined || !isNear(range, run)) {
+      if (range === undefined || !isNear(range, run, isExact(run.segment) ? 0 : rewriteLimits.rewriteGapBytesMax)) {
         range = { segment: run.segment, offset: run.byteOffset, length: 0, runBytes: 0, runs: [] }
         ranges.push(range)
       }
@@ -116,10 +128,14 @@ export const rangesOf = (runs: ReadonlyArray<RunRef>): ReadonlyArray<InputRange>
   return ranges
 }
 
-const isNear = ({ offset, length, runBytes }: InputRange, { byteOffset, byteLength }: RunRef): boolean => {
+const isNear = (
+  { offset, length, runBytes }: InputRange,
+  { byteOffset, byteLength }: RunRef,
+  gapBytesMax: number
+): boolean => {
   const gapBytes = byteOffset - offset - length
   const joinedBytes = byteOffset + byteLength - offset
-  if (gapBytes > rewriteLimits.rewriteGapBytesMax || joinedBytes > rewriteLimits.rewriteOutputBytes) return false
+  if (gapBytes > gapBytesMax || joinedBytes > rewriteLimits.rewriteOutputBytes) return false
   return gapBytes <= rewriteLimits.rewriteCheapGapBytes || joinedBytes <= 2 * (runBytes + byteLength)
 }
 

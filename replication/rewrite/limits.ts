@@ -1,8 +1,9 @@
-/** Limits of rewrites and of merging. The limits that log entries are validated against are in core/log/limits.ts. */
+/** Limits of rewrites, merging and moves. The limits that log entries are validated against are in core/log/limits.ts. */
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
+import { compactionLimits } from "#core/compaction/limits.ts"
 
 export const rewriteLimits = {
   /** The interval at which an agent looks for work, unless a rewrite step wakes it earlier. */
@@ -129,7 +130,18 @@ export const rewriteLimits = {
    * In that comparison, a longer retention counts as `mergePinningHorizonMs`.
    */
   mergeTransferAsStorageMs: 60 * 86_400_000,
-  mergePinningHorizonMs: 365 * 86_400_000
+  mergePinningHorizonMs: 365 * 86_400_000,
+
+  /** A plan of a move has about this many bytes, from one group of neighbouring partitions of a topic. */
+  movePlanBytes: 64 * MiB,
+  moveGroupPartitions: 256,
+  /** The worker of moves holds this share of `rewrite.memory.bytes`, in addition to the worker of merges. */
+  moveMemoryShare: 1 / 4,
+  /** A check for old copies reads this many footers at once, and records its progress after this range of time. */
+  moveFootersAtOnce: 8,
+  moveCheckedRangeMs: 600_000,
+  /** A check of one bucket set starts no further range after this time, so that other moves get their turn. */
+  moveCheckTurnMs: 60_000
 } as const
 
 export const concurrencyOf = (memoryBytes: number): Readonly<Record<"readsInFlight" | "putsInFlight", number>> => {
@@ -142,5 +154,9 @@ export const concurrencyOf = (memoryBytes: number): Readonly<Record<"readsInFlig
 
 assert(rewriteLimits.rewritePatienceMs * 2 < limits.orphanHorizonMs, "a plan is sealed before it is too late")
 assert(rewriteLimits.mergePlanPartitionsMax * 2 <= logLimits.rewritePiecesMax, "a merge fits into a plan")
+assert(
+  rewriteLimits.moveGroupPartitions * compactionLimits.planPieces <= logLimits.rewritePiecesMax,
+  "a group of a move fits into a plan"
+)
 assert(logLimits.rewritePiecesMax <= limits.segmentBatchesMax, "the pieces of a plan fit into one segment")
 assert(rewriteLimits.mergeRunBytes * 2 <= limits.peerBlockBytesMax, "agents can share merged runs")

@@ -1,11 +1,11 @@
 /**
- * The interface through which merging and compaction plug into the shared rewrite mechanism. docs/decisions/0031
- * describes a rewrite's plan and its steps.
+ * The interface through which merging, compaction and moves plug into the shared rewrite mechanism.
+ * docs/decisions/0031 describes a rewrite's plan and its steps.
  */
 import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
 import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
-import { type JoinedPiece, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type JoinedPiece, type RewritePiece, type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 
@@ -47,6 +47,10 @@ export interface RewriteTools {
    */
   readonly plannedOf: (partition: PartitionState) => RewritePiece | undefined
   readonly isBusy: (partition: PartitionState) => boolean
+  /** Returns whether the partition has records outside its topic's bucket set. Only a move may then rewrite it. */
+  readonly isMoving: (partition: PartitionState) => boolean
+  /** Returns whether every bucket set that holds misplaced records of the partition has a bucket that serves reads. */
+  readonly canBeMoved: (partition: PartitionState) => boolean
   /**
    * Returns whether the buckets that must have the outputs of a plan for this bucket set accept writes. If they do not,
    * a plan would only leave orphans.
@@ -76,17 +80,27 @@ export interface RewriteTools {
   /**
    * Reads the accepted batches of each run, validated and stamped with their offsets. It reads from this region's
    * bucket, within the byte budget, and bypasses the cache. The runs of a group follow each other in one leased buffer,
-   * which is released when the scope closes.
+   * which is released when the scope closes. Only a move may read the local bucket set of another region.
    */
   readonly readGroups: (
-    groups: ReadonlyArray<ReadonlyArray<RunRef>>
+    groups: ReadonlyArray<ReadonlyArray<RunRef>>,
+    kind: RewritePlan["kind"]
   ) => Effect.Effect<ReadonlyMap<RunRef, SummarizedBatches>, RewriteFailed, Scope.Scope>
   /** Reads one group, and returns its batches in as few chunks as possible. */
   readonly read: (runs: ReadonlyArray<RunRef>) => Effect.Effect<ReadonlyArray<Buffer>, RewriteFailed, Scope.Scope>
 }
 
+/** Returns whether the plan is a move that waits because a bucket set with its inputs is unavailable. */
+export const isStalled = ({ state, canBeMoved }: RewriteTools, plan: RewritePlan): boolean =>
+  plan.kind === "move" &&
+  spansOf(plan)
+    .values()
+    .some(({ topicId, partition: index }) => {
+      const partition = state.topicById(topicId)?.partitions[index]
+      return partition !== undefined && !canBeMoved(partition)
+    })
+
 interface Draft {
-  readonly bucketSet: string
   readonly parameters: ReadonlyArray<number>
 }
 
@@ -104,11 +118,13 @@ export type RewriteDraft = OutputDraft | JoinDraft
 
 /** The part of the planning that falls to this agent. */
 export interface PlannerShare {
+  /** The bucket set of the plans' outputs. The planner may draft plans only for the topics of this set. */
+  readonly bucketSet: string
   /** The number of plans for which the workers have room now. */
   readonly plansMax: number
   /** Returns whether this leader plans for the item with this name and number. */
   readonly isOwn: (name: string, number: number) => boolean
-  /** Returns the sessions of the agents that compact the partition, one in each region. */
+  /** Returns the sessions of the agents that compact the partition, one in each region of its bucket set. */
   readonly compactorsOf: (partition: Pick<RewritePiece, "topicId" | "partition">) => ReadonlyArray<string>
 }
 

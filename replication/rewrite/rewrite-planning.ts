@@ -1,25 +1,35 @@
 /**
- * Turns the drafts of one kind of rewrite into plans, and submits them to the log.
+ * Turns the drafts of one kind of rewrite, for the topics of one bucket set, into plans, and submits them to the log.
  *
- * All leaders plan at the same time, each for its own share of the partitions. A leader plans only while the workers
- * have short queues, so the slowest region sets the pace, and the backlog stays in index pages instead of in the log
- * state.
+ * All planners of a set work at the same time, each for its own share of the partitions. They plan only while the
+ * workers have short queues, so the slowest region sets the pace, and the backlog stays in index pages instead of in the
+ * log state. Each set has its own planners, pauses and open plans, so a set that is unavailable never delays another.
  */
 import { Effect } from "effect"
-import { outputIdOf, type RewritePiece, type RewritePlan, type RewriteStep, spansOf } from "#core/log/format/rewrite.ts"
+import { LEVEL_OF_MOVES } from "#core/log/format/format-level.ts"
+import {
+  outputIdOf,
+  REWRITE_KINDS,
+  type RewritePiece,
+  type RewritePlan,
+  type RewriteStep,
+  spansOf
+} from "#core/log/format/rewrite.ts"
 import { rewriteCapsOf } from "#core/log/state/rewrites.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
+import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { rewriteLimits } from "./limits.ts"
 import { layOut } from "./output-layout.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
-import { type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
-import { balancedPlanId, compactorAmong, leadersOf, rewritersByRegion } from "./work-division.ts"
+import { isStalled, type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
+import { balancedPlanId, compactorAmong, plannersOf, workersByRegion } from "./work-division.ts"
 
 interface Planning extends RewriteContext {
   readonly kind: RewritePlan["kind"]
+  readonly bucketSet: string
   readonly entropy: Entropy["Service"]
   /** The plans that this agent has submitted, until it has seen their outcome. */
   readonly own: Map<string, RewritePlan>
@@ -38,10 +48,11 @@ export interface Planner {
 export const makePlanner = (
   context: RewriteContext,
   kind: RewritePlan["kind"],
-  entropy: Entropy["Service"]
+  entropy: Entropy["Service"],
+  bucketSet = QUORUM_SET
 ): Planner => {
   const pauses = new Pauses({ firstMs: rewriteLimits.rewriteCheckMs / 5, maxMs: rewriteLimits.rewritePatienceMs }, 1)
-  const planning: Planning = { ...context, kind, entropy, own: new Map(), outcomes: [], pauses }
+  const planning: Planning = { ...context, kind, bucketSet, entropy, own: new Map(), outcomes: [], pauses }
   const applied = ({ name, planId }: RewriteStep): void => {
     const plan = planning.own.get(planId)
     if (plan === undefined || (name !== "swapped" && name !== "dropped")) return
@@ -81,38 +92,59 @@ const noteOutcomes = ({ log, kind, own, outcomes, kinds, pauses }: Planning, now
   }
 }
 
-/** Returns undefined if this agent is not a leader, or if there is no room for another plan. */
+/** Returns undefined if this agent does not plan for the bucket set, or if there is no room for another plan. */
 const shareOf = (planning: Planning): PlannerShare | undefined => {
+  const { bucketSet, tools, log } = planning
+  if (bucketSet !== QUORUM_SET && !log.state.usedLocalSets.has(bucketSet)) return undefined
   const { self } = planning.directory
-  const leaders = leadersOf(planning)
-  if (!leaders.some(({ session }) => session === self.session)) return undefined
-  const regions = rewritersByRegion(planning)
+  const leaders = plannersOf(planning, bucketSet)
+  if (!leaders.some(({ session }) => session === self.session) || !tools.canBeSealed(bucketSet)) return undefined
+  const regions = workersByRegion(planning, bucketSet)
   const room = roomOf(planning, Math.min(...regions.map(({ length }) => length)))
   if (room <= 0) return undefined
   return {
+    bucketSet,
     plansMax: Math.min(room, rewriteLimits.rewriteDraftsAtOnce),
     isOwn: (name, number) => isOwner(self, leaders, name, number),
-    compactorsOf: (partition) => regions.map((rewriters) => compactorAmong(rewriters, partition).session)
+    compactorsOf: (partition) => {
+      const ownSet = bucketSetOfTopic(log.state.configsOf({ type: "topic", name: partition.topicId }))
+      const workers = ownSet === bucketSet ? regions : workersByRegion(planning, ownSet)
+      return workers.map((rewriters) => compactorAmong(rewriters, partition).session)
+    }
   }
 }
 
-/** Returns how many more plans of this kind may be opened. Each kind may use half of the places in the log state. */
-const roomOf = ({ log: { state }, kind }: Planning, workers: number): number => {
+/** Returns how many more plans of this kind may be opened for the bucket set. */
+const roomOf = (planning: Planning, workers: number): number => {
+  const { kind, bucketSet, tools } = planning
+  const { state } = planning.log
   const { open, swapped } = state.rewrites
   const caps = rewriteCapsOf(state.formatLevel)
   const partitions =
     open.reduce((sum, { plan }) => sum + spansOf(plan).size, 0) +
     swapped.reduce((sum, { hidden }) => sum + hidden.length, 0)
   if (swapped.length >= caps.swappedMax || partitions >= rewriteLimits.rewritePartitionsTrackedMax) return 0
-  const openMax = Math.min(workers * rewriteLimits.rewritesPerWorker + rewriteLimits.rewritesAhead, caps.openMax / 2)
-  return openMax - open.filter(({ plan }) => plan.kind === kind).length
+  const own = open.filter(({ plan }) => plan.kind === kind && plan.bucketSet === bucketSet)
+  const queued = own.filter(({ plan }) => !isStalled(tools, plan))
+  return Math.min(
+    workers * rewriteLimits.rewritesPerWorker + rewriteLimits.rewritesAhead - queued.length,
+    Math.floor(caps.openMax * placesShareOf(planning)) - own.length
+  )
+}
+
+/**
+ * Returns the planner's share of the log state's places for open plans. The set `quorum` has half of them, the local
+ * sets divide the other half, and the kinds divide a set's places. Moves and local sets require format level 5.
+ */
+const placesShareOf = ({ log: { state }, bucketSet }: Planning): number => {
+  if (state.formatLevel < LEVEL_OF_MOVES) return 1 / 2
+  return 1 / (2 * REWRITE_KINDS.length * (bucketSet === QUORUM_SET ? 1 : state.usedLocalSets.size))
 }
 
 /** Returns whether the log has accepted the plan. */
 const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: RewriteDraft) {
-  const { log, kind, entropy } = planning
-  const { bucketSet, parameters } = draft
-  if (!planning.tools.canBeSealed(bucketSet)) return false
+  const { log, kind, bucketSet, entropy } = planning
+  const { parameters } = draft
   const work =
     "joined" in draft
       ? { outputs: [], joined: draft.joined }

@@ -4,6 +4,7 @@ import { findAborted } from "#core/fetch/aborted-transactions.ts"
 import { type IndexPages, type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { joinAdjacent } from "#core/model/copy-bytes.ts"
+import { allBucketsOf } from "../quorum/placement.ts"
 import { type InputSource, readInputs } from "./input-reader.ts"
 import { PlannedSpans } from "./planned-spans.ts"
 import { RewriteFailed, type RewriteTools } from "./rewrite-kind.ts"
@@ -24,6 +25,9 @@ export const makeTools = (
     steadyMs,
     plannedOf,
     isBusy: (partition) => plannedOf(partition) !== undefined,
+    isMoving: (partition) => state.moves.misplacedOf(partition).length > 0,
+    canBeMoved: (partition) =>
+      state.moves.misplacedOf(partition).every(({ bucketSets }) => bucketSets.every((set) => canBeRead(source, set))),
     canBeSealed: (bucketSet) => canBeSealed(source, bucketSet),
     loadRuns: (partition, from, to) =>
       Effect.suspend(() =>
@@ -33,7 +37,7 @@ export const makeTools = (
       ),
     loadStoredRuns: (wanted) => loadStoredRuns({ store: source.store, loadPage }, wanted),
     findAborted: (search, batches) => Effect.mapError(findAborted(pages, search, batches), toFailure),
-    readGroups: (groups) => readInputs(source, groups),
+    readGroups: (groups, kind) => readInputs(source, groups, kind),
     read: (runs) =>
       Effect.map(readInputs(source, [runs]), (copies) => joinAdjacent(runs.map((run) => copies.get(run)!.batches)))
   }
@@ -43,6 +47,12 @@ const canBeSealed = ({ quorum, bucketSets }: InputSource, bucketSet: string): bo
   const targets = bucketSets.get(bucketSet)?.moves?.to ?? []
   const isTargetDown = quorum.buckets().some(({ name, writes }) => targets.includes(name) && writes !== "healthy")
   return quorum.isWritable(bucketSet) && !isTargetDown
+}
+
+const canBeRead = ({ quorum, bucketSets }: InputSource, bucketSet: string): boolean => {
+  const set = bucketSets.get(bucketSet)
+  const holders = set === undefined ? [] : allBucketsOf(set)
+  return quorum.buckets().some(({ name, reads }) => reads === "healthy" && holders.includes(name))
 }
 
 const toFailure = ({ reason, message }: IndexPageUnreadable): RewriteFailed =>

@@ -1,10 +1,11 @@
 /**
  * Writes the outputs of rewrite plans to the buckets in this agent's region, and reports each completed bucket in the
- * log. An agent has one worker for merging and one for compaction, and each executes one plan at a time.
+ * log. An agent has one worker for each kind of rewrite, and each executes one plan at a time.
  *
  * Invariants:
  * - A bucket is reported only if it has acknowledged every output to this agent. An object that already exists may be
  *   incomplete or belong to another program. In that case the plan is dropped, and the next plan uses other keys.
+ * - The worker stops as soon as it sees that the placement of one of the plan's topics has changed.
  * - The worker changes nothing that readers use. A worker that was frozen, or two workers on the same plan, can at
  *   worst leave orphan segments.
  */
@@ -17,7 +18,7 @@ import {
   type RewritePlan,
   type WrittenOutput
 } from "#core/log/format/rewrite.ts"
-import { type OpenRewrite } from "#core/log/state/rewrites.ts"
+import { followsPlacement, type OpenRewrite } from "#core/log/state/rewrites.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -38,9 +39,9 @@ import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
 import { type PlanInputs, slicesOf } from "./plan-slices.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
 import { leaseTarget, makeTurns } from "./rewrite-jobs.ts"
-import { type Cleaner, RewriteFailed, unfit } from "./rewrite-kind.ts"
+import { type Cleaner, isStalled, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
-import { rewritersOf, workerAmong } from "./work-division.ts"
+import { workerAmong, workersOf } from "./work-division.ts"
 
 interface Worker extends RewriteContext {
   readonly kind: RewritePlan["kind"]
@@ -91,11 +92,13 @@ const unsealed = ({ log }: Worker, planId: string): OpenRewrite | undefined =>
 const bucketsDue = (worker: Worker, { planId, plan, buckets }: OpenRewrite): ReadonlyArray<Bucket> => {
   const set = worker.bucketSets.get(plan.bucketSet)
   if (set === undefined || plan.joined !== undefined) return []
+  if (!followsPlacement(worker.log.state, plan) || isStalled(worker.tools, plan)) return []
   return membersOf(set)
     .flatMap((name) => (buckets.includes(name) || !worker.quorum.mayPut(name) ? [] : (worker.buckets.get(name) ?? [])))
-    .filter(
-      ({ region }) => workerAmong(rewritersOf(worker, region), planId, plan).session === worker.directory.self.session
-    )
+    .filter(({ region }) => {
+      const workers = workersOf(worker, plan.bucketSet, region)
+      return workers.length > 0 && workerAmong(workers, planId, plan).session === worker.directory.self.session
+    })
 }
 
 /** The progress of executing one plan. */
@@ -108,6 +111,7 @@ interface Execution {
   /** The buckets that have acknowledged every output so far. */
   buckets: ReadonlyArray<Bucket>
   failure: RewriteFailed | undefined
+  isOutdated?: boolean
 }
 
 const executePlan = Effect.fnUntraced(function* (
@@ -124,13 +128,20 @@ const executePlan = Effect.fnUntraced(function* (
   for (const slice of slicesOf(plan.outputs, inputs, worker.memoryBytes)) {
     if (isWanted(worker, execution)) yield* Effect.scoped(writeSlice(worker, execution, slice))
   }
-  if (unsealed(worker, planId) === undefined) return
+  if (!isCurrent(worker, execution)) return
   for (const { name } of execution.buckets) yield* report(worker, execution, name)
   if (execution.failure !== undefined) return yield* Effect.fail(execution.failure)
 })
 
-const isWanted = (worker: Worker, { planId, buckets }: Execution): boolean =>
-  buckets.length > 0 && unsealed(worker, planId) !== undefined
+/** Once this function has returned false, the execution may have omitted outputs, and must not be reported. */
+const isCurrent = (worker: Worker, execution: Execution): boolean => {
+  const { planId, plan } = execution
+  execution.isOutdated ||= unsealed(worker, planId) === undefined || !followsPlacement(worker.log.state, plan)
+  return !execution.isOutdated
+}
+
+const isWanted = (worker: Worker, execution: Execution): boolean =>
+  execution.buckets.length > 0 && isCurrent(worker, execution)
 
 const writeSlice = Effect.fnUntraced(function* (
   worker: Worker,
@@ -173,7 +184,7 @@ type BatchSource = (piece: RewritePiece) => Effect.Effect<ReadonlyArray<Summariz
  */
 const openSlice = Effect.fnUntraced(function* (
   { tools }: Worker,
-  { inputs, clean }: Execution,
+  { plan, inputs, clean }: Execution,
   outputs: ReadonlyArray<PlannedOutput>
 ): Effect.fn.Return<BatchSource, RewriteFailed, Scope.Scope> {
   if (clean !== undefined) {
@@ -184,7 +195,8 @@ const openSlice = Effect.fnUntraced(function* (
       )
     })
   }
-  const copies = yield* tools.readGroups(outputs.map(({ pieces }) => pieces.flatMap((piece) => inputs.get(piece)!)))
+  const groups = outputs.map(({ pieces }) => pieces.flatMap((piece) => inputs.get(piece)!))
+  const copies = yield* tools.readGroups(groups, plan.kind)
   return (piece) => Effect.sync(() => inputs.get(piece)!.map((run) => copies.get(run)!))
 })
 

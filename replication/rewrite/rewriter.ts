@@ -9,6 +9,8 @@ import { IndexPages } from "#core/fetch/index-pages.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
+import { REWRITE_KINDS } from "#core/log/format/rewrite.ts"
+import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -24,11 +26,14 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { mergeBacklogBytes } from "../merge/merge-backlog.ts"
 import { makeMergeKind } from "../merge/merge-kind.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "../merge/transfer-allowance.ts"
+import { makeMoveKind } from "../move/move-kind.ts"
+import { makeMoveLogger, observeMoves } from "../move/move-telemetry.ts"
+import { endCleanMoves } from "../move/old-copies.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, type RewriteCounters, type Step } from "./rewrite-context.ts"
 import { makeLeader } from "./rewrite-leader.ts"
-import { makePlanner } from "./rewrite-planning.ts"
+import { makePlanner, type Planner } from "./rewrite-planning.ts"
 import { makeTools } from "./rewrite-tools.ts"
 import { makeWorker } from "./rewrite-worker.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
@@ -51,7 +56,7 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   const { regions = [], buckets, bucketSets, settings } = options
   const log = yield* CommitLog
   const counters: RewriteCounters = {
-    plans: { merge: { swapped: 0, dropped: 0 }, compact: { swapped: 0, dropped: 0 } },
+    plans: { merge: { swapped: 0, dropped: 0 }, compact: { swapped: 0, dropped: 0 }, move: { swapped: 0, dropped: 0 } },
     readBytes: { own: 0, any: 0 },
     writtenBytes: { own: 0, other: 0 }
   }
@@ -82,17 +87,15 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   const context: RewriteContext = {
     ...shared,
     namePrefixes: listItems(settings.rewriteAgents),
-    kinds: { merge: makeMergeKind(tools, settings, skippedTopics), compact: compaction },
+    kinds: { merge: makeMergeKind(tools, settings, skippedTopics), compact: compaction, move: makeMoveKind(tools) },
     tools
   }
-  for (const kind of ["compact", "merge"] as const) {
-    const planner = makePlanner(context, kind, entropy)
-    const stop = log.onApplied(({ effects }) => {
-      for (const effect of effects) if (effect.kind === "rewrite-stepped") planner.applied(effect.step)
-    })
-    yield* Effect.addFinalizer(() => Effect.sync(stop))
-    yield* runAfterEachStep(log, planner.plan, "rewrite.planning_failed")
-    const worker = (options.makeWorker ?? makeWorker)(context, kind)
+  for (const kind of REWRITE_KINDS) {
+    for (const bucketSet of [QUORUM_SET, localSetOf(shared.directory.self.region)]) {
+      yield* startPlanner(log, makePlanner(context, kind, entropy, bucketSet))
+    }
+    const memoryBytes = context.memoryBytes * (kind === "move" ? rewriteLimits.moveMemoryShare : 1)
+    const worker = (options.makeWorker ?? makeWorker)({ ...context, memoryBytes }, kind)
     yield* runAfterEachStep(log, kind === "merge" ? yield* withUsageTracked(worker) : worker, "rewrite.write_failed")
   }
   const leader = makeLeader(context)
@@ -100,6 +103,25 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   yield* runAfterEachStep(log, leader.end, "rewrite.cleanup_failed")
   yield* observe(counters, () => mergeBacklogBytes(log.state, settings.mergeDelayMs, skippedTopics()))
   yield* observeCompaction(compaction)
+  yield* watchMoves(context, settings)
+})
+
+const startPlanner = Effect.fnUntraced(function* (log: CommitLog["Service"], planner: Planner) {
+  const stop = log.onApplied(({ effects }) => {
+    for (const effect of effects) if (effect.kind === "rewrite-stepped") planner.applied(effect.step)
+  })
+  yield* Effect.addFinalizer(() => Effect.sync(stop))
+  yield* runAfterEachStep(log, planner.plan, "rewrite.planning_failed")
+})
+
+/** Only garbage collection deletes old copies, so they are checked at its interval. */
+const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeIntervalMs }: Settings) {
+  const { log, directory } = context
+  const failureEvent = "move.check_failed"
+  const logChanges = makeMoveLogger(log.state, directory.self.session)
+  yield* startBackgroundTask({ work: logChanges, pauseMs: () => rewriteLimits.rewriteCheckMs, failureEvent })
+  yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs: () => freeIntervalMs, failureEvent })
+  yield* observeMoves(log.state)
 })
 
 /**

@@ -18,6 +18,7 @@ import { type IndexPage, type IndexPageRange, type MetadataCalls } from "#core/p
 import { makeYielder } from "#core/runtime/yielder.ts"
 import { rewriteLimits } from "./limits.ts"
 import { RewriteFailed, type RewriteTools, type StoredRun, unfit, type WantedRuns } from "./rewrite-kind.ts"
+import { type PlanPieces } from "#core/compaction/pieces.ts"
 
 export interface PageSource {
   readonly store: Pick<MetadataCalls, "readIndexPages">
@@ -147,6 +148,19 @@ export const pieceOf = (
   inputBytes: bytesOfRuns(runs),
   position: runs.at(-1)!.endPosition
 })
+
+/** Returns the pieces for as many leading runs as `chosen` accepts. */
+export const piecesWithin = (
+  chosen: PlanPieces,
+  { partition, generation }: { readonly partition: PartitionState; readonly generation: number },
+  stored: ReadonlyArray<StoredRun>
+): ReadonlyArray<RewritePiece> => {
+  for (const { run } of stored) if (!chosen.add(run)) break
+  return chosen.ranges.map((range) => {
+    const runs = stored.filter(({ run }) => run.baseOffset >= range.baseOffset && run.nextOffset <= range.nextOffset)
+    return pieceOf(partition, generation, runs)
+  })
+}
 
 /**
  * Loads the input runs of each piece of an open plan, and checks them against the plan. The planner may have seen

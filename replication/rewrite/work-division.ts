@@ -8,6 +8,7 @@ import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/format/
 import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { membersOf } from "../quorum/placement.ts"
@@ -39,11 +40,35 @@ export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): Reado
     : [ownerAmong(rewritersOf(context), seedOf("rewrites"))!]
 }
 
+/**
+ * Returns the agents that may write the outputs of a bucket set in this region. Records that are pinned to a region
+ * must not leave it, so a local set has no workers while its region has no agents.
+ */
+export const workersOf = (cluster: Cluster, bucketSet: string, region: string): ReadonlyArray<AgentRecord> => {
+  const pinned = regionOfLocalSet(bucketSet)
+  const rewriters = rewritersOf(cluster, region)
+  return pinned === undefined ? rewriters : rewriters.filter((agent) => agent.region === pinned)
+}
+
+/**
+ * Returns the agents that plan for the topics of a bucket set. A local set is planned in its own region, because the
+ * planner of a compaction reads keys. A region that is down then makes no plans either.
+ */
+export const plannersOf = (
+  context: Cluster & Pick<RewriteContext, "log">,
+  bucketSet: string
+): ReadonlyArray<AgentRecord> => {
+  const region = regionOfLocalSet(bucketSet)
+  return region === undefined
+    ? leadersOf(context)
+    : agentsNearDatabase(workersOf(context, bucketSet, region), context.log.state.holder)
+}
+
 /** Returns the agent among a region's rewriters that executes the plan. */
 export const workerAmong = (rewriters: ReadonlyArray<AgentRecord>, planId: Uuid, plan: RewritePlan): AgentRecord =>
-  plan.kind === "merge"
-    ? ownerAmong(rewriters, seedOf(planId))!
-    : compactorAmong(rewriters, plan.outputs[0]!.pieces[0]!)
+  plan.kind === "compact"
+    ? compactorAmong(rewriters, plan.outputs[0]!.pieces[0]!)
+    : ownerAmong(rewriters, seedOf(planId))!
 
 /** All plans for a compacted partition go to the same agent, because that agent holds the partition's key map. */
 export const compactorAmong = (
@@ -51,18 +76,20 @@ export const compactorAmong = (
   { topicId, partition }: Pick<RewritePiece, "topicId" | "partition">
 ): AgentRecord => ownerAmong(rewriters, seedOf(topicId, partition))!
 
-/** Returns the rewriters of each region that has agents. */
-export const rewritersByRegion = (cluster: Cluster): ReadonlyArray<ReadonlyArray<AgentRecord>> =>
-  Array.from(new Set(cluster.directory.members().map(({ region }) => region)), (region) => rewritersOf(cluster, region))
+/** Returns the bucket set's workers in each region that has any. */
+export const workersByRegion = (cluster: Cluster, bucketSet: string): ReadonlyArray<ReadonlyArray<AgentRecord>> =>
+  [...new Set(cluster.directory.members().map(({ region }) => region))]
+    .map((region) => workersOf(cluster, bucketSet, region))
+    .filter(({ length }) => length > 0)
 
 /**
- * Chooses the id of a merge plan. The id determines the plan's worker in every region, and a random id would leave some
- * workers idle while others have a queue. This function draws several ids, and returns the one whose workers have the
- * least to do.
+ * Chooses the id of a plan that merges or moves. The id determines the plan's worker in every region, and a random id
+ * would leave some workers idle while others have a queue. This function draws several ids, and returns the one whose
+ * workers have the least to do.
  */
 export const balancedPlanId = (context: RewriteContext, plan: RewritePlan, newId: () => Uuid): Uuid => {
-  const regions = rewritersByRegion(context).filter((rewriters) => rewriters.length > 1)
-  if (plan.kind !== "merge" || plan.joined !== undefined || regions.length === 0) return newId()
+  const regions = workersByRegion(context, plan.bucketSet).filter((rewriters) => rewriters.length > 1)
+  if (plan.kind === "compact" || plan.joined !== undefined || regions.length === 0) return newId()
   const queued = queuedBytesOf(context)
   // The sequencer gets a plan only when every other agent has one, because producers wait for its thread.
   const sequencer = context.log.state.holder?.session

@@ -13,6 +13,7 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { PENDING_SNAPSHOT, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
 import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
 import { ABANDONED_SECTION, AT_RISK_SECTION } from "./risk-sections.ts"
+import { MOVES_SECTION } from "./moves-section.ts"
 
 export interface Section<Item = unknown> {
   readonly tag: number
@@ -33,6 +34,7 @@ export type SectionImages = ReadonlyMap<Section, ReadonlyArray<unknown>>
 export const SECTIONS: ReadonlyArray<Section> = [
   AT_RISK_SECTION,
   ABANDONED_SECTION,
+  MOVES_SECTION,
   TAKEN_SNAPSHOTS,
   PENDING_SNAPSHOT,
   LOCAL_SETS_SECTION

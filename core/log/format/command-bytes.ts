@@ -33,6 +33,7 @@
  *     43      commit-segment         the fields of number 1, and the region in which the segment is at risk
  *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
  *     47-49   the commands of snapshots (snapshot.ts)
+ *     51      end-move               topic id, seq of the move's last change
  *
  *     run  topic number in order of first occurrence (the first occurrence is followed by the 16-byte id), partition,
  *          byte offset - end of the previous run (signed), byte length, crc u32,
@@ -72,6 +73,7 @@ import { stepField } from "./rewrite-bytes.ts"
 import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
+import { moveVersionField } from "./move.ts"
 
 const VERSION = 1
 
@@ -94,6 +96,7 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "request-snapshot": 47,
   "settle-snapshot": 48,
   "delete-snapshot": 49,
+  "end-move": 51,
   "init-producer": 31,
   "extend-transaction": 32,
   "end-transaction": 33,
@@ -247,6 +250,7 @@ const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">
   }),
   "allocate-producer-ids": record({}),
   rewrite: record({ step: stepField }),
+  "end-move": moveVersionField,
   indexed: record({ throughSeq: number("seq") }),
   "configure-topics": record({
     changes: list("changes", 18, record({ topicId: uuid("topic id"), before: configs, after: configs }))

@@ -106,6 +106,9 @@ export const assertCommand = (command: Command): void => {
       return assertCount(command.snapshotId, "snapshotId")
     case "rewrite":
       return assertStep(command.step)
+    case "end-move":
+      assertCount(command.changedSeq, "changedSeq")
+      return assert(isUuid(command.topicId), "topicId must be a UUID")
     case "indexed":
       return assertCount(command.throughSeq, "throughSeq")
     case "change-group":

@@ -21,6 +21,7 @@ import {
   type TransactionResult,
   type TransactionRole
 } from "./transaction.ts"
+import { type EndMove, type EndMoveResult } from "./move.ts"
 
 export type { OffsetToCommit, TopicPartition }
 
@@ -387,6 +388,7 @@ export interface ConditionalResult {
 export type Command =
   | CommitBatches
   | Rewrite
+  | EndMove
   | CreateTopic
   | DeleteTopic
   | RestoreTopic
@@ -438,6 +440,7 @@ export interface ResultByKind
   readonly "commit-segment": CommitSegmentResult
   readonly "commit-inline": CommitSegmentResult
   readonly rewrite: RewriteResult
+  readonly "end-move": EndMoveResult
   readonly "create-topic": CreateTopicResult
   readonly "delete-topic": DeleteTopicResult
   readonly "restore-topic": RestoreTopicResult

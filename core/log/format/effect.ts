@@ -21,6 +21,7 @@ import { type RewriteStep } from "./rewrite.ts"
 import { type RiskEffect } from "./risk.ts"
 import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
+import { type MoveEnded } from "./move.ts"
 
 /** The first entry of shard 0. */
 interface Genesis {
@@ -218,6 +219,7 @@ interface RewriteStepped {
 
 export type LogEffect =
   | RewriteStepped
+  | MoveEnded
   | TimePassed
   | Genesis
   | TopicCreated

@@ -45,6 +45,7 @@
  *     41      inline-declined         id (16 bytes), created at ms
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
+ *     51      move-ended              topic id (16 bytes), seq of the move's last change
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored), base offset + 1, [batch],
@@ -105,6 +106,7 @@ import { stepField } from "./rewrite-bytes.ts"
 import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
+import { moveVersionField } from "./move.ts"
 
 const ENTRY_VERSION = 1
 
@@ -143,7 +145,8 @@ const KINDS = {
   "inline-declined": 41,
   "segment-at-risk": 43,
   "copies-confirmed": 44,
-  "region-abandoned": 45
+  "region-abandoned": 45,
+  "move-ended": 51
 } as const
 
 const FLAG_APPEND_TIME = 1
@@ -315,6 +318,7 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
     rows: list("rows", 2, pair(text("row's key"), optionalText("row's value")))
   }),
   "rewrite-stepped": record({ step: stepField }),
+  "move-ended": moveVersionField,
   "time-passed": record({ elapsedMs: number("elapsed time") }),
   "format-raised": record({ level: number("format level") }),
   "log-start-moved": record({

@@ -45,6 +45,9 @@ export const LEVEL_OF_SNAPSHOTS = 5
 /** From this level on, all agents understand forwarded PUTs and early commands. */
 export const LEVEL_OF_FORWARDED_PUTS = 5
 
+/** From this level on, the records of a topic can be moved to another bucket set. */
+export const LEVEL_OF_MOVES = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,
@@ -53,6 +56,7 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "topic-restored": LEVEL_OF_STORAGE,
   "topic-purged": LEVEL_OF_STORAGE,
   "security-changed": LEVEL_OF_SECURITY,
+  "move-ended": LEVEL_OF_MOVES,
   "runs-inlined": LEVEL_OF_TRANSACTIONS,
   "runs-packed": LEVEL_OF_TRANSACTIONS,
   "inline-committed": LEVEL_OF_TRANSACTIONS,

@@ -64,6 +64,7 @@ const FIELDS: {
   }),
   "allocate-producer-ids": record({ first: number("first producer id"), count: number("producer id count") }),
   rewrite: record({ result: result(...REWRITE_RESULTS) }),
+  "end-move": record({ result: result("ended", "outdated") }),
   "init-producer": transactionResultField,
   "extend-transaction": transactionResultField,
   "end-transaction": transactionResultField,

@@ -3,7 +3,7 @@
  *
  * Every step starts with its number (u8) and the plan id (16 bytes). The rest depends on the step:
  *
- *     0 planned  kind u8 (0 merge, 1 compact), created at ms, bucket set, [parameter (signed)],
+ *     0 planned  kind u8 (0 merge, 1 compact, 2 move), created at ms, bucket set, [parameter (signed)],
  *                [output: segment id (16 bytes), [piece]],
  *                only if there are no outputs: [joined piece: piece, [run] (run-codec.ts)]
  *     1 written  bucket, [output: segment bytes, append time ms, block offsets,
@@ -20,6 +20,7 @@ import { readBlockOffsets, writeBlockOffsets } from "./batch-bytes.ts"
 import { type Field, list, number, oneOf, record, text, uuid } from "./field.ts"
 import {
   type JoinedPiece,
+  REWRITE_KINDS,
   type RewritePiece,
   type RewritePlan,
   type RewriteStep,
@@ -45,7 +46,7 @@ const pieceField = record<RewritePiece>({
 })
 
 const outputsPlanField = record<Omit<RewritePlan, "joined">>({
-  kind: oneOf("kind of rewrite", ["merge", "compact"] as const),
+  kind: oneOf("kind of rewrite", REWRITE_KINDS),
   createdAtMs: number("plan's time"),
   bucketSet: text("bucket set"),
   parameters: parametersField,

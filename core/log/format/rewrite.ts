@@ -1,6 +1,6 @@
 /**
- * A rewrite copies stored records into new segments, which then replace the old ones [pure]. Merging and compaction are
- * both rewrites (docs/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
+ * A rewrite copies stored records into new segments, which then replace the old ones [pure]. Merging, compaction and
+ * moves are rewrites (docs/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
  * segments, which are called "outputs". All steps of a rewrite use the same command kind and the same effect kind.
  */
 import { type RunRef } from "./run-ref.ts"
@@ -34,10 +34,14 @@ export interface JoinedPiece extends RewritePiece {
   readonly runs: ReadonlyArray<RunRef>
 }
 
+/** A kind is stored as its index. `move` requires format level 5. */
+export const REWRITE_KINDS = ["merge", "compact", "move"] as const
+
 export interface RewritePlan {
-  readonly kind: "merge" | "compact"
+  readonly kind: (typeof REWRITE_KINDS)[number]
   /** The creation time of all of the plan's outputs. */
   readonly createdAtMs: number
+  /** The bucket set of the outputs. The inputs may be in other sets. */
   readonly bucketSet: string
   /** Parameters whose meaning depends on `kind`. They are stored in the rewritten ranges that the plan extends. */
   readonly parameters: ReadonlyArray<number>
@@ -105,6 +109,7 @@ export const partitionKeyOf = ({ topicId, partition }: Pick<RewritePiece, "topic
 /** What is derived from a plan's pieces. A plan is immutable, and is consulted at every step of every other plan. */
 interface PlanSpans {
   readonly spans: ReadonlyMap<string, RewritePiece>
+  readonly topicIds: ReadonlyArray<Uuid>
   /** The lowest and the highest partition. */
   readonly first: RewritePiece
   readonly last: RewritePiece
@@ -128,7 +133,7 @@ const derivedOf = (plan: RewritePlan): PlanSpans => {
     if (comparePartitions(piece, first) < 0) first = piece
     if (comparePartitions(piece, last) > 0) last = piece
   }
-  const all = { spans, first, last }
+  const all = { spans, topicIds: [...new Set(pieces.map(({ topicId }) => topicId))], first, last }
   derived.set(plan, all)
   return all
 }
@@ -139,6 +144,8 @@ export const comparePartitions = (left: RewritePiece, right: RewritePiece): numb
 
 /** Combines the pieces of each partition into a single piece. */
 export const spansOf = (plan: RewritePlan): ReadonlyMap<string, RewritePiece> => derivedOf(plan).spans
+
+export const topicIdsOf = (plan: RewritePlan): ReadonlyArray<Uuid> => derivedOf(plan).topicIds
 
 /** Returns whether two plans have a partition in common. */
 export const sharePartition = (one: RewritePlan, other: RewritePlan): boolean => {

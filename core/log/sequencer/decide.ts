@@ -60,6 +60,7 @@ import { type LogTimes } from "#core/log/tail/log-clock.ts"
 import { StateOverlay } from "#core/log/state/state-overlay.ts"
 import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { NO_PRODUCER } from "#core/log/format/transaction.ts"
+import { type EndMove } from "#core/log/format/move.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 
@@ -188,6 +189,8 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return noteIndexFlushed(context, command)
     case "rewrite":
       return rewrite(context, command)
+    case "end-move":
+      return endMove(context, command)
     case "change-group":
       return changeGroup(context, command)
     case "commit-offsets":
@@ -301,6 +304,12 @@ const rewrite = ({ overlay, effects }: DecideContext, command: Rewrite): ResultO
   const dropped = { name: "dropped", planId: command.step.planId } as const
   if (overlay.rewrites.take(dropped) === "due") effects.push({ kind: "rewrite-stepped", step: dropped })
   return { result: "differs" }
+}
+
+const endMove = ({ overlay, effects }: DecideContext, command: EndMove): ResultOf<EndMove> => {
+  if (!overlay.moves.canEnd(command)) return { result: "outdated" }
+  effects.push({ ...command, kind: "move-ended" })
+  return { result: "ended" }
 }
 
 const changeGroup = ({ overlay, effects, databaseMs }: DecideContext, command: ChangeGroup): ResultOf<ChangeGroup> => {

@@ -97,6 +97,7 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
       return checkOffsets(overlay, effect)
     case "offsets-removed":
     case "security-changed":
+    case "move-ended":
       return
     case "configured": {
       const { type, name } = effect.resource

@@ -16,7 +16,7 @@ import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { SortedValues } from "#core/model/sorted-values.ts"
 import { Tally } from "#core/model/tally.ts"
-import { bucketSetOf, placementOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { assert } from "#core/model/assert.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -28,6 +28,7 @@ import {
   type Configured,
   type EpochHolder,
   type LogEffect,
+  type LogStartMoved,
   type SegmentCommitted,
   type TopicKept,
   type TopicRestored
@@ -55,6 +56,7 @@ import { applyStep, NO_REWRITES, type RewritesImage, withoutListed } from "./rew
 import { bySecurityTable, type BySecurityTable, SecurityTable, type SecurityTableView } from "./security-tables.ts"
 import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
+import { TopicMoves, type TopicMovesView } from "./topic-moves.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 
@@ -99,6 +101,8 @@ export interface LogState {
   readonly usedLocalSets: ReadonlySet<string>
   /** The snapshots that users have created. The object is replaced, never modified. */
   readonly snapshots: Snapshots
+  /** The topics that have records, or old copies of records, outside the bucket set of their placement. */
+  readonly moves: TopicMovesView
   /** The format level, which determines what may be written (format-level.ts). */
   readonly formatLevel: number
   /** The log's time, which is the largest append time seen. */
@@ -261,6 +265,7 @@ export class MutableLogState implements LogState {
   rewrites = NO_REWRITES
   snapshots = NO_SNAPSHOTS
   usedLocalSets = new Set<string>()
+  readonly moves: TopicMoves = new TopicMoves(this)
   checked: CheckedEntry | undefined = undefined
   readonly segments = new RememberedSegments()
   readonly groupLogs = new GroupLogs()
@@ -403,6 +408,8 @@ export class MutableLogState implements LogState {
       case "snapshot-removed":
         this.snapshots = this.snapshots.after(effect, this.seq, this)
         return
+      case "move-ended":
+        return this.moves.end(effect)
       case "group-changed":
       case "offsets-committed":
       case "offsets-removed":
@@ -417,9 +424,7 @@ export class MutableLogState implements LogState {
         this.formatLevel = effect.level
         return
       case "log-start-moved":
-        return this.byId
-          .get(effect.topicId)!
-          .partitions[effect.partition]!.moveLogStart(effect.logStartOffset, effect.position)
+        return this.moveLogStart(effect)
       default:
         return this.changeTransaction(effect)
     }
@@ -457,12 +462,20 @@ export class MutableLogState implements LogState {
     }
   }
 
+  private moveLogStart({ topicId, partition: index, logStartOffset, position }: LogStartMoved): void {
+    const partition = this.byId.get(topicId)!.partitions[index]!
+    partition.moveLogStart(logStartOffset, position)
+    this.moves.noteDeleted(partition)
+  }
+
   private configure({ resource, configs }: Configured): void {
     if (resource.type !== "topic") return this.configs.set(resource, configMapOf(configs))
     const topic = this.byId.get(resource.name)!
+    const oldTarget = bucketSetOfTopic(topic.configs)
     topic.configure(configs)
     this.liveByName.set(topic.name, topic)
-    this.noteUseOf(bucketSetOf(placementOf(topic.configs)))
+    this.moves.noteConfigured(topic, oldTarget)
+    this.noteUseOf(bucketSetOfTopic(topic.configs))
   }
 
   private noteUseOf(bucketSet: string): void {
@@ -491,7 +504,7 @@ export class MutableLogState implements LogState {
   }
 
   private addTopic(topic: TopicLog): void {
-    this.noteUseOf(bucketSetOf(placementOf(topic.configs)))
+    this.noteUseOf(bucketSetOfTopic(topic.configs))
     this.countProducers(topic, 1)
     this.byId.set(topic.topicId, topic)
     this.byName.set(topic.name, topic)
@@ -540,6 +553,7 @@ export class MutableLogState implements LogState {
     this.keptTopics.delete(topicId)
     this.storedById.delete(topicId)
     this.deletedTopicIds.set(topicId, this.seq)
+    this.moves.notePurged(topicId)
     for (const partition of partitions) this.residentRuns -= partition.runCount
   }
 
@@ -597,6 +611,7 @@ export class MutableLogState implements LogState {
       partition.commitRun(run, live === undefined ? { ...at, totals: new Tally() } : at)
       this.residentRuns += 1
       this.transactions.noteRun(run, moment)
+      this.moves.noteCommitted(partition, run, segment)
     }
   }
 

@@ -9,6 +9,7 @@
  * - A plan can be sealed only while a segment of the same age could still be committed. Until the plan is sealed, its
  *   outputs are too young to be deleted as orphans. Afterwards the log state or a segment list refers to them, as it
  *   does to committed segments.
+ * - A plan can be opened and sealed only while its bucket set is that of its topics' placement.
  * - A sealed plan cannot be dropped. Any agent that writes the plan's index pages, however late, therefore writes the
  *   pages that the log specifies.
  */
@@ -24,12 +25,14 @@ import {
   type RewriteStep,
   sharePartition,
   spansOf,
+  topicIdsOf,
   type WrittenOutput
 } from "#core/log/format/rewrite.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { type PartitionState, type RunRef, type SegmentRef } from "./log-state.ts"
+import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
 import { type PartitionLog } from "./partition-log.ts"
 import { isNextSpan } from "./generations.ts"
+import { isMisplaced, type TopicMoves } from "./topic-moves.ts"
 
 /** A rewrite whose new segments have not yet replaced the old ones. The object is replaced, never modified. */
 export interface OpenRewrite {
@@ -71,7 +74,9 @@ export interface RewrittenState<Partition extends PartitionState = PartitionStat
   readonly formatLevel: number
   readonly segments: { readonly forgottenMs: number }
   readonly snapshots: { readonly includes: (topicId: Uuid) => boolean }
-  readonly storedTopicById: (topicId: Uuid) => { readonly partitions: ReadonlyArray<Partition> } | undefined
+  readonly storedTopicById: (
+    topicId: Uuid
+  ) => (Pick<TopicState, "configs"> & { readonly partitions: ReadonlyArray<Partition> }) | undefined
 }
 
 /** Returns the new segments of sealed rewrites that are not yet in an index page, or not yet in a segment list. */
@@ -159,6 +164,13 @@ const partitionOf = <Partition extends PartitionState>(
   { topicId, partition }: RewritePiece
 ): Partition | undefined => state.storedTopicById(topicId)?.partitions[partition]
 
+/** Returns whether the plan's bucket set is that of the current placement of all its topics. */
+export const followsPlacement = (state: Pick<RewrittenState, "storedTopicById">, plan: RewritePlan): boolean =>
+  topicIdsOf(plan).every((topicId) => {
+    const topic = state.storedTopicById(topicId)
+    return topic === undefined || !isMisplaced(plan.bucketSet, topic.configs)
+  })
+
 /** Returns how many plans may be open, and how many may be swapped but not ended. */
 export const rewriteCapsOf = (formatLevel: number): { readonly openMax: number; readonly swappedMax: number } =>
   formatLevel < LEVEL_OF_LARGE_PLANS
@@ -171,7 +183,7 @@ const compactsSnapshot = ({ snapshots }: RewrittenState, plan: RewritePlan): boo
 
 const standingOfPlan = (state: RewrittenState, { open, swapped }: RewritesImage, plan: RewritePlan): StepStanding => {
   if (compactsSnapshot(state, plan)) return "refused"
-  if (plan.createdAtMs <= state.segments.forgottenMs) return "refused"
+  if (plan.createdAtMs <= state.segments.forgottenMs || !followsPlacement(state, plan)) return "refused"
   const { openMax, swappedMax } = rewriteCapsOf(state.formatLevel)
   if (open.length >= openMax || swapped.length >= swappedMax) return "later"
   const earlier = open.flatMap((rewrite) => (sharePartition(rewrite.plan, plan) ? spansOf(rewrite.plan) : []))
@@ -191,6 +203,7 @@ const standingOfPlan = (state: RewrittenState, { open, swapped }: RewritesImage,
 const standingOfSeal = (state: RewrittenState, { open }: RewritesImage, rewrite: OpenRewrite): StepStanding => {
   if (compactsSnapshot(state, rewrite.plan)) return "refused"
   if (rewrite.plan.createdAtMs <= state.segments.forgottenMs) return "refused"
+  if (!followsPlacement(state, rewrite.plan)) return "refused"
   if (open.slice(0, open.indexOf(rewrite)).some(({ plan }) => sharePartition(plan, rewrite.plan))) return "later"
   for (const span of spansOf(rewrite.plan).values()) {
     const partition = partitionOf(state, span)
@@ -241,7 +254,7 @@ export const withStep = (rewrites: RewritesImage, step: RewriteStep, seq: number
 
 /** Applies a step whose standing is `due`. A swap also modifies the partitions. */
 export const applyStep = (
-  state: RewrittenState<PartitionLog>,
+  state: RewrittenState<PartitionLog> & { readonly moves: TopicMoves },
   rewrites: RewritesImage,
   step: RewriteStep
 ): RewritesImage => {
@@ -264,6 +277,7 @@ export const applyStep = (
     if (rewrite.plan.kind !== "compact" || state.formatLevel < LEVEL_OF_TRANSACTIONS) continue
     partition.noteCleaned(Math.min(span.nextOffset, passOf(rewrite.plan.parameters).endOffset))
   }
+  state.moves.noteSwapped(rewrite.plan)
   return { ...later, swapped: [...later.swapped, { planId: step.planId, hidden }] }
 }
 

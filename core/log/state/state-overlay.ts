@@ -26,6 +26,7 @@ import { residentSegments } from "./resident-segments.ts"
 import { outputsOf, RewritesOverlay } from "./rewrites.ts"
 import { RisksOverlay } from "./segment-risks.ts"
 import { SecurityTableOverlay } from "./security-tables.ts"
+import { type TopicMoves } from "./topic-moves.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid
@@ -235,6 +236,11 @@ export class StateOverlay {
   /** The configs that apply to all brokers, as they were before this entry. */
   get clusterConfigs(): ReadonlyMap<string, string> {
     return this.state.configsOf(ALL_BROKERS)
+  }
+
+  /** The moves of topics, as they were before this entry. */
+  get moves(): Pick<TopicMoves, "canEnd"> {
+    return this.state.moves
   }
 
   hasTopicConfig(topicId: Uuid, name: string): boolean {

@@ -169,6 +169,8 @@ const PASSES_LOST = 3
 const generationsAtWork = (partition: PartitionState): ReadonlySet<number> =>
   new Set([
     ...Array.from({ length: LAST_MERGE_GENERATION }, (_, index) => index + 1),
+    // A move extends a rewritten range, or replaces it with the next higher generation.
+    ...partition.rewrittenRanges.flatMap(({ generation }) => [generation, generation + 1]),
     ...Array.from({ length: 1 + PASSES_LOST }, (_, index) => nextGeneration(partition) - 1 + index)
   ])
 

@@ -96,6 +96,7 @@ export class WindowFlusher {
     // Flush even if all in-memory runs belong to later entries. The next flush can reach those runs only after this one.
     if (residentRuns + rewrites.unlisted.length > 0 && ageMs >= options.maxMs) return true
     if (ageMs >= options.maxMs && (hasPagesToDelete(state) || hasAbortsToPage(state, this.seen))) return true
+    if (ageMs >= options.keepMs && hasMisplacedRuns(state)) return true
     return seq > through && seq - through >= options.keepEntries && ageMs >= options.keepMs
   }
 
@@ -150,6 +151,15 @@ const hasAbortsToPage = (state: MutableLogState, window: SeenWindow): boolean =>
   (window.hasAborts ??= state
     .storedTopics()
     .some(({ partitions }) => partitions.some(({ transactions }) => transactions?.needsPages === true)))
+
+/** A move can rewrite runs only after they have left memory. */
+const hasMisplacedRuns = (state: MutableLogState): boolean =>
+  Array.from(state.moves.values()).some(({ topicId, misplaced }) => {
+    const partitions = state.topicById(topicId)?.partitions ?? []
+    return misplaced
+      .entries()
+      .some(([at, ranges]) => ranges.at(-1)!.nextOffset > (partitions[at]?.residentOffset ?? Infinity))
+  })
 
 const hasPagesToDelete = ({ deletedTopicIds, indexedSeq, formatLevel }: MutableLogState): boolean =>
   formatLevel >= LEVEL_OF_STORAGE && deletedTopicIds.values().some((seq) => seq > indexedSeq)

@@ -73,16 +73,20 @@ export const STORAGE_EVENTS = {
   ),
   "gc.failed": warning("garbage collection is failing: the segments of deleted records stay in the buckets"),
   "compaction.failed": warning("could not compact a partition; retrying"),
-  "rewrite.planning_failed": warning("could not plan the merging or compaction of segments"),
-  "rewrite.write_failed": warning("could not write the output segments of a merge or compaction in this region"),
+  "rewrite.planning_failed": warning("could not plan the merging, compaction or move of segments"),
+  "rewrite.write_failed": warning("could not write the output segments of a merge, compaction or move in this region"),
   "rewrite.swap_failed": warning(
-    "could not replace the original segments with their merged or compacted versions in the index"
+    "could not replace the original segments with their merged, compacted or moved versions in the index"
   ),
-  "rewrite.cleanup_failed": warning("could not delete the old index pages of merged or compacted segments"),
-  "rewrite.abandoned": info("abandoned a plan to merge or compact segments"),
+  "rewrite.cleanup_failed": warning("could not delete the old index pages of merged, compacted or moved segments"),
+  "rewrite.abandoned": info("abandoned a plan to merge, compact or move segments"),
   "rewrite.outputs_differ": warning(
-    "abandoned a plan to merge or compact segments: the regions produced different output"
+    "abandoned a plan to merge, compact or move segments: the regions produced different output"
   ),
+  "move.started": info("started to move a topic's records to its new placement"),
+  "move.copied": info("all records of a topic are in its new placement; old copies remain until they are deleted"),
+  "move.completed": info("completed the move of a topic: no segment holds an old copy of its records"),
+  "move.check_failed": warning("could not check whether the old copies of a moved topic have been deleted"),
   "tiering.overdue": warning("tiering is overdue: segments stay in the buckets that they were written to"),
   "tiering.caught_up": info("tiering is no longer overdue"),
   "tiering.waiting_for_lists": info(

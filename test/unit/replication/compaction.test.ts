@@ -41,6 +41,7 @@ class Partition {
   runs: Array<Run> = []
   nowMs = 1_000 * HOUR_MS
   isSteady = true
+  isMoving = false
   pageReads = 0
 
   constructor(configs: Readonly<Record<string, string>>) {
@@ -69,6 +70,7 @@ class Partition {
       steadyMs: () => (this.isSteady ? this.nowMs : undefined),
       plannedOf: () => undefined,
       isBusy: () => false,
+      isMoving: () => this.isMoving,
       findAborted: (search, batches) => findAborted(undefined, search, batches),
       loadStoredRuns: (wanted) =>
         Effect.succeed(
@@ -128,7 +130,7 @@ class Partition {
 const agentOf = (log: Partition, keysMax = 1_000, digit = "1"): Compaction =>
   makeCompaction(log.tools, { keysMax, entropy: { uuid: () => digit.repeat(32) } })
 
-const ONLY_LEADER = { plansMax: 1, isOwn: () => true, compactorsOf: () => [] }
+const ONLY_LEADER = { bucketSet: "quorum", plansMax: 1, isOwn: () => true, compactorsOf: () => [] }
 
 const propose = (agent: Compaction) =>
   Effect.map(agent.propose(ONLY_LEADER), ([draft]) => draft as OutputDraft | undefined)

@@ -12,7 +12,6 @@ import { deletePagesBefore } from "#core/log/tail/bulk-pages.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { mergeBacklogBytes } from "#replication/merge/merge-backlog.ts"
 import { groupsOf } from "#replication/merge/merge-groups.ts"
-import { rewriteLimits } from "#replication/rewrite/limits.ts"
 import { rangesOf } from "#replication/rewrite/input-reader.ts"
 import { slicesOf } from "#replication/rewrite/plan-slices.ts"
 import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
@@ -155,36 +154,6 @@ describe("a partition that cannot be merged", () => {
       assert.deepEqual(frontiersOf(cluster, 1), [0, 2, 2, 2])
       for (let round = 0; round < 3; round++) yield* writeAndMerge(cluster, MERGE_DELAY_MS / 10)
       assert.lengthOf(cluster.planned, 1)
-    })
-  )
-
-  it.effect("does not block its neighbours if its bucket set is unwritable", () =>
-    Effect.gen(function* () {
-      const cluster = yield* MergingCluster.start(options)
-      cluster.bucketSet = "other"
-      cluster.unwritable.add("other")
-      yield* cluster.write(1, KiB)
-      cluster.submit({ kind: "create-partitions", topicId: cluster.partitions[0]!.topic.topicId, partitions: 5 })
-      cluster.bucketSet = "quorum"
-      yield* writeAndMerge(cluster)
-      assert.deepEqual(frontiersOf(cluster, 1), [0, 0, 0, 0, 1])
-    })
-  )
-
-  it.effect("is not reserved for a second merge until the bucket set of its merged runs is writable", () =>
-    Effect.gen(function* () {
-      const cluster = yield* MergingCluster.start(options)
-      cluster.bucketSet = "other"
-      yield* writeAndMerge(cluster)
-      cluster.unwritable.add("other")
-      cluster.bucketSet = "quorum"
-      cluster.nowMs += MERGE_DELAY_MS * rewriteLimits.mergePeriodDelays
-      yield* writeAndMerge(cluster)
-      assert.deepEqual([frontiersOf(cluster, 1)[0], frontiersOf(cluster, 2)[0]], [2, 0])
-      cluster.unwritable.clear()
-      yield* TestClock.adjust(rewriteLimits.rewriteCheckMs)
-      yield* cluster.mergeAll()
-      assert.deepEqual(frontiersOf(cluster, 2), [1, 1, 1, 1])
     })
   )
 })

@@ -38,6 +38,7 @@ const indexedTransactions = () => {
   const reads: Array<string> = []
   const source = {
     bucketSets: new Map(),
+    directory: { self: { region: "east" } },
     counters: { readBytes: { own: 0, any: 0 } },
     memoryBytes: 1e6,
     rate: new TokenBucket(1e9),
@@ -56,7 +57,7 @@ const planFirstMerge = Effect.fnUntraced(function* ({ state, runs }: ReturnType<
     state,
     nowMs: () => NOW_MS,
     plannedOf: () => undefined,
-    canBeSealed: () => true,
+    isMoving: () => false,
     loadStoredRuns: () => Effect.succeed(runs.map((own) => own.map((run) => ({ run, endPosition: 0 }))))
   } as never
   const group = { partitions: state.topicById(TOPIC)!.partitions, isOverdue: true }

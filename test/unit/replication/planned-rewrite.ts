@@ -118,7 +118,11 @@ export class PlannedRewrite {
     const self = memberOf(1, "east", DEFAULT_PROFILE.roles)
     const store = { ...this.bucket, put, get: wrapGet(this.bucket.get) }
     const shared = {
-      log: { state: { rewrites: { open }, topicById: () => topic }, submit, nowMs: () => NOW_MS },
+      log: {
+        state: { rewrites: { open }, topicById: () => topic, storedTopicById: () => topic },
+        submit,
+        nowMs: () => NOW_MS
+      },
       bucketSets: new Map([["quorum", { name: "quorum", buckets: ["east"], writes: 1, failureDomain: "region" }]]),
       buckets: new Map([["east", { name: "east", region: "east", zone: "east", store }]]),
       quorum: { mayPut: () => true, buckets: () => [] },

@@ -1,0 +1,64 @@
+/** Reports the progress of moves, and the topics that have records in a bucket set, from the log state alone [pure]. */
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { bytesOfRanges } from "#core/log/state/misplaced-ranges.ts"
+import { type TopicMove } from "#core/log/state/topic-moves.ts"
+import { bucketSetOfTopic, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+
+/**
+ * `copying`: some records are not in the bucket set of the topic's placement yet.
+ * `paused`: the same, but the topic is deleted. The move continues if the topic is restored.
+ * `cleaning`: all records are in place, but the old bucket sets may still hold copies of them.
+ */
+export const MOVE_PHASES = ["copying", "paused", "cleaning"] as const
+
+export interface MoveProgress {
+  readonly topic: string
+  readonly topicId: Uuid
+  /** The topic's current placement, such as `local:eu-west-1`. */
+  readonly placement: string
+  /** The bucket sets that may hold records or old copies. */
+  readonly fromSets: ReadonlyArray<string>
+  readonly phase: (typeof MOVE_PHASES)[number]
+  readonly startedAtMs: number
+  /** The bytes that are not in place yet. The total shrinks if records are deleted before they are moved. */
+  readonly remainingBytes: number
+  readonly totalBytes: number
+}
+
+/** Returns the moves that have not ended, by topic name. It visits only the partitions that are being copied. */
+export const movesOf = (state: LogState): ReadonlyArray<MoveProgress> =>
+  Array.from(state.moves.values(), (move) => progressOf(state, move)).sort((left, right) =>
+    left.topic < right.topic ? -1 : 1
+  )
+
+const progressOf = (state: LogState, move: TopicMove): MoveProgress => {
+  const { topicId, sources, startedAtMs, copiedBytes, misplaced } = move
+  const topic = state.storedTopicById(topicId)!
+  const remainingBytes = misplaced.values().reduce((bytes, ranges) => bytes + bytesOfRanges(ranges), 0)
+  const unfinished = state.keptTopics.has(topicId) ? "paused" : "copying"
+  return {
+    topic: topic.name,
+    topicId,
+    placement: placementText(placementOf(topic.configs)),
+    fromSets: sources,
+    phase: misplaced.size === 0 ? "cleaning" : unfinished,
+    startedAtMs,
+    remainingBytes,
+    totalBytes: remainingBytes + copiedBytes
+  }
+}
+
+/**
+ * Returns the topics that may have readable records in the bucket set, including deleted topics that can be restored.
+ * Garbage and old copies do not count.
+ */
+export const topicsStoredIn = (state: LogState, bucketSet: string): ReadonlyArray<TopicState> =>
+  state.storedTopics().filter(({ configs, partitions }) => {
+    const isTarget = bucketSetOfTopic(configs) === bucketSet
+    return partitions.some((partition) =>
+      isTarget
+        ? partition.logStartOffset < partition.highWatermark
+        : state.moves.misplacedOf(partition).some(({ bucketSets }) => bucketSets.includes(bucketSet))
+    )
+  })
