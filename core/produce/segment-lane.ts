@@ -403,6 +403,11 @@ const writeAndCommit = Effect.fnUntraced(function* (
   yield* confirm
   const committedMs = yield* monotonicMs
   counters.segmentsWritten++
+  const { kind } = state.options.placement
+  if (kind !== "quorum") {
+    counters[`${kind}Segments`]++
+    counters[`${kind}Bytes`] += sealed.segmentBytes
+  }
   record.segmentBytes(sealed.segmentBytes)
   if (atRisk === undefined) record.quorumWriteMs(writtenMs - startedMs)
   record.commitMs(committedMs - writtenMs)

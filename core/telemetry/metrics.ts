@@ -93,6 +93,18 @@ export const COUNTERS = {
   fetchBytes: spec("meridian_fetch_bytes", "By", "Bytes of record batches sent to consumers."),
   fetchEmpty: spec("meridian_fetch_empty", "{request}", "Fetch requests that waited and returned no records."),
   segmentsWritten: spec("meridian_segments_written", "{segment}", "Segments that reached their quorum."),
+  asyncSegments: spec(
+    "meridian_async_segments_written",
+    "{segment}",
+    "The written segments that belong to async topics."
+  ),
+  asyncBytes: spec("meridian_async_segment_bytes", "By", "Bytes of the written segments of async topics."),
+  localSegments: spec(
+    "meridian_local_segments_written",
+    "{segment}",
+    "The written segments that belong to local topics."
+  ),
+  localBytes: spec("meridian_local_segment_bytes", "By", "Bytes of the written segments of local topics."),
   segmentsFailed: spec("meridian_segments_failed", "{segment}", "Segments that did not reach their quorum in time."),
   segmentsRefused: spec(
     "meridian_segments_refused",

@@ -41,6 +41,7 @@ export interface CostOptions {
   readonly produceMibPerSecond: number | undefined
   readonly agents: number | undefined
   readonly partitions?: number | undefined
+  readonly placement?: string | undefined
   readonly consumersFanout: number | undefined
   readonly flushIntervalMs: number | undefined
   readonly retentionHours: number
@@ -59,6 +60,8 @@ export interface CostReport {
   readonly agents: number
   /** The segments per second that all agents together write for producers. */
   readonly segmentsPerSecond: number
+  /** How often each byte is merged on average. */
+  readonly merges: number
   readonly prices: PriceTable
   readonly retentionHours: number
   readonly flush: { readonly flushIntervalMs: number; readonly putBudgetPerSecond: number }
@@ -66,7 +69,7 @@ export interface CostReport {
   readonly longer: { readonly flushIntervalMs: number; readonly putsLeft: number }
 }
 
-interface Basis {
+export interface Basis {
   readonly options: CostOptions
   readonly topology: Topology
   readonly prices: PriceTable
@@ -191,23 +194,8 @@ const estimate = (
   const { retentionHours } = options
   const moves = costedMoves(topology.bucketSets.get(QUORUM_SET)!)
   const longerMs = longerIntervalMs(policy.flushIntervalMs)
-  const buckets = topology.buckets.map(({ name, region, location }) =>
-    pricedBucket(name, region, priceKindOf(location), options)
-  )
-  const regions = topology.regions.map((region) => ({
-    name: region.name,
-    zones: Math.max(1, region.zones.length),
-    hasAgents: hasAgents(region)
-  }))
-  const cost = computeCost(load, {
-    buckets,
-    prices,
-    retentionHours,
-    merges,
-    gcDelayHours: topology.settings.freeDelayMs / MS_PER_HOUR,
-    moves,
-    betweenRegions: { way: options.betweenRegions, regions }
-  })
+  const cost = priceLoad({ options, topology, prices }, load, merges)
+  const buckets = cost.buckets.map(({ bucket }) => bucket)
   return {
     basis,
     betweenRegions: options.betweenRegions,
@@ -227,11 +215,32 @@ const estimate = (
     producedBytesPerSecond: load.producedBytes,
     agents: agents.length,
     segmentsPerSecond: agents.reduce((sum, { segments }) => sum + segments, 0),
+    merges,
     prices,
     retentionHours,
     flush: policy,
     longer: { flushIntervalMs: longerMs, putsLeft: putsLeft(agents, policy, longerMs) }
   }
+}
+
+export const priceLoad = ({ options, topology, prices }: Basis, load: Load, merges: number): Cost => {
+  const buckets = topology.buckets.map(({ name, region, location }) =>
+    pricedBucket(name, region, priceKindOf(location), options)
+  )
+  const regions = topology.regions.map((region) => ({
+    name: region.name,
+    zones: Math.max(1, region.zones.length),
+    hasAgents: hasAgents(region)
+  }))
+  return computeCost(load, {
+    buckets,
+    prices,
+    retentionHours: options.retentionHours,
+    merges,
+    gcDelayHours: topology.settings.freeDelayMs / MS_PER_HOUR,
+    moves: costedMoves(topology.bucketSets.get(QUORUM_SET)!),
+    betweenRegions: { way: options.betweenRegions, regions }
+  })
 }
 
 const isMerged = ({ retentionHours }: CostOptions, { settings: { mergeDelayMs } }: Topology): boolean =>

@@ -3,12 +3,15 @@
  * between the readings. A counter that has decreased means that its agent restarted, and the measurement then fails.
  */
 import { type OrProblem } from "#core/model/problem.ts"
+import { ASYNC_PLACEMENT, QUORUM_PLACEMENT, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { type PlacedWrites } from "./placements.ts"
 import { type BucketLoad, type Load } from "./cost-model.ts"
 import { type AgentWrites } from "./planned-load.ts"
 
 export interface Measured {
   readonly load: Load
   readonly agents: ReadonlyArray<AgentWrites & { readonly name: string; readonly region: string }>
+  readonly placements: ReadonlyArray<PlacedWrites>
   /** The regions that have more agents than were queried. Part of their load is missing from the measurement. */
   readonly unseen: ReadonlyArray<{ readonly region: string; readonly alive: number; readonly queried: number }>
 }
@@ -42,6 +45,7 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
   const buckets: Array<BucketLoad> = []
   const agents: Array<Measured["agents"][number]> = []
   const betweenZones: Array<Load["betweenZones"][number]> = []
+  const placements: Array<PlacedWrites> = []
   const alive = new Map<string, number>()
   let producedBytes = 0
   for (const [index, reading] of after.entries()) {
@@ -63,6 +67,7 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
       segments: difference.sum("meridian_segments_written_total"),
       bytes: difference.sum("meridian_segment_bytes_sum")
     })
+    placements.push(...placedWrites(difference, agents.at(-1)!))
     for (const [place, count] of agentCountsOf(reading, region))
       alive.set(place, Math.max(count, alive.get(place) ?? 0))
   }
@@ -71,7 +76,21 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
     return count > queried ? [{ region, alive: count, queried }] : []
   })
   const segmentBytes = agents.reduce((sum, { bytes }) => sum + bytes, 0)
-  return { load: { buckets, producedBytes, segmentBytes, betweenZones }, agents, unseen }
+  return { load: { buckets, producedBytes, segmentBytes, betweenZones }, agents, placements, unseen }
+}
+
+/** An agent writes local segments only for its own region. Its remaining segments are those of `quorum`. */
+const placedWrites = (difference: Difference, all: Measured["agents"][number]): ReadonlyArray<PlacedWrites> => {
+  const { region } = all
+  const writesOf = (placement: TopicPlacement): PlacedWrites => ({
+    placement,
+    region,
+    segments: difference.sum(`meridian_${placement.kind}_segments_written_total`),
+    bytes: difference.sum(`meridian_${placement.kind}_segment_bytes_total`)
+  })
+  const others = [writesOf(ASYNC_PLACEMENT), writesOf({ kind: "local", region })]
+  const rest = (field: keyof AgentWrites): number => all[field] - others.reduce((sum, each) => sum + each[field], 0)
+  return [{ placement: QUORUM_PLACEMENT, region, segments: rest("segments"), bytes: rest("bytes") }, ...others]
 }
 
 /** Returns the number of agents by region. An agent of an older version counts only the agents of its own region. */

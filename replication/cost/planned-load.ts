@@ -60,7 +60,7 @@ export const plannedLoad = (plan: Plan): Load => {
     // If the agents do not divide evenly, the first regions get one more.
     const count = Math.floor(agents / regions.length) + (index < agents % regions.length ? 1 : 0)
     return plan.buckets.map(({ name }) => ({
-      ...NOTHING,
+      ...NO_REQUESTS,
       bucket: name,
       agentRegion,
       puts: count * agentSegments,
@@ -80,7 +80,7 @@ export const plannedLoad = (plan: Plan): Load => {
   }
 }
 
-const NOTHING = { puts: 0, gets: 0, lists: 0, putBytes: 0, getBytes: 0 } as const
+export const NO_REQUESTS = { puts: 0, gets: 0, lists: 0, putBytes: 0, getBytes: 0 } as const
 
 const plannedReads = (plan: Plan, allSegments: number): ReadonlyArray<BucketLoad> => {
   if (allSegments === 0) return []
@@ -89,7 +89,7 @@ const plannedReads = (plan: Plan, allSegments: number): ReadonlyArray<BucketLoad
   // data.
   const share = Math.min(1, plan.consumersFanout / plan.regions.length)
   return plan.regions.map((agentRegion) => ({
-    ...NOTHING,
+    ...NO_REQUESTS,
     bucket: (plan.buckets.find(({ region }) => region === agentRegion) ?? plan.buckets[0]!).name,
     agentRegion,
     gets: allSegments * blocks * share,
@@ -108,8 +108,8 @@ const plannedMoves = (plan: Plan, target: PlannedBucket, allSegments: number): R
   const bytes = plan.producedBytesPerSecond / sources.length
   return sources.flatMap(({ name, region: agentRegion }) => [
     // The copy takes one HEAD and one GET.
-    { ...NOTHING, bucket: name, agentRegion, gets: segments * 2, getBytes: bytes },
-    { ...NOTHING, bucket: target.name, agentRegion, gets: segments, puts: segments, putBytes: bytes }
+    { ...NO_REQUESTS, bucket: name, agentRegion, gets: segments * 2, getBytes: bytes },
+    { ...NO_REQUESTS, bucket: target.name, agentRegion, gets: segments, puts: segments, putBytes: bytes }
   ])
 }
 
@@ -122,12 +122,12 @@ const plannedMerges = (plan: Plan, { bytes, gets, puts }: MergeLoad): ReadonlyAr
   const writerOf = ({ region }: PlannedBucket): string => (regions.includes(region) ? region : regions[0]!)
   const reads = [...new Set(buckets.map(writerOf))].map((agentRegion) => {
     const { name } = buckets.find(({ region }) => region === agentRegion) ?? buckets[0]!
-    return { ...NOTHING, bucket: name, agentRegion, gets, getBytes: bytes }
+    return { ...NO_REQUESTS, bucket: name, agentRegion, gets, getBytes: bytes }
   })
   return [
     ...reads,
     ...buckets.map((bucket) => ({
-      ...NOTHING,
+      ...NO_REQUESTS,
       bucket: bucket.name,
       agentRegion: writerOf(bucket),
       puts,

@@ -10,7 +10,8 @@ import { Effect } from "effect"
 import { problemText } from "#core/config/problem.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { parseYaml } from "#regions/topology/yaml-text.ts"
-import { type CostOptions, estimatePlanned, estimateMeasured } from "#replication/cost/estimate.ts"
+import { measureByPlacement, planByPlacement } from "#replication/cost/by-placement.ts"
+import { type CostOptions } from "#replication/cost/estimate.ts"
 import { LIST_PRICES, parsePrices, type PriceTable } from "#replication/cost/prices.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
@@ -39,7 +40,7 @@ export const run = Effect.fnUntraced(function* (flags: CostFlags): Effect.fn.Ret
   const report =
     flags.produceMibPerSecond === undefined
       ? yield* measuredReport(flags, topology, prices)
-      : estimatePlanned(flags, topology, prices)
+      : planByPlacement({ options: flags, topology, prices })
   if (typeof report === "string") return yield* invalid(report)
   yield* print(flags.json ? jsonReport(report) : textReport(report))
 })
@@ -61,7 +62,7 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
     return "--from measures a load and --produce-mib-per-second plans one: give only one of them"
   }
   if (produced !== undefined) return undefined
-  const planned = (["agents", "partitions", "consumersFanout", "flushIntervalMs"] as const).find(
+  const planned = (["agents", "partitions", "consumersFanout", "flushIntervalMs", "placement"] as const).find(
     (field) => flags[field] !== undefined
   )
   if (planned === undefined) return undefined
@@ -69,7 +70,8 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
     agents: "--agents",
     partitions: "--partitions",
     consumersFanout: "--consumers-fanout",
-    flushIntervalMs: "--flush-interval-ms"
+    flushIntervalMs: "--flush-interval-ms",
+    placement: "--placement"
   }
   return `${flag[planned]} applies only to a planned load: add --produce-mib-per-second, or remove the flag to measure the load`
 }
@@ -86,7 +88,7 @@ const measuredReport = Effect.fnUntraced(function* (flags: CostFlags, topology: 
   if (typeof urls === "string") return yield* invalid(`--from ${urls}`)
   const { httpToken } = topology.security
   const [token] = httpToken === undefined ? [] : yield* readSecrets(httpToken)
-  return estimateMeasured(yield* measure(urls, flags.seconds, token), { options: flags, topology, prices })
+  return measureByPlacement(yield* measure(urls, flags.seconds, token), { options: flags, topology, prices })
 })
 
 const readPrices = (file: string | undefined): Effect.Effect<PriceTable, CommandFailed> =>

@@ -21,6 +21,7 @@ export const cost = command(
       Flag.Int("partitions"),
       "For a planned load: number of busy partitions, which determines the requests of merging (default: few enough for one merge)"
     ),
+    placement: optional(text("placement"), "For a planned load: quorum, async or local:REGION (default quorum)"),
     consumersFanout: optional(
       Flag.Finite("consumers-fanout"),
       "For a planned load: how many times each byte is read in total (default: once in each region)"

@@ -1,11 +1,13 @@
 /** Formats the output of `meridian cost` [pure], as tables or as one JSON document. */
 import { GiB, MiB } from "#core/model/byte-units.ts"
+import { percentText } from "#regions/status/words.ts"
+import { type PlacedReport } from "#replication/cost/by-placement.ts"
 import { COST_KINDS, HOURS_PER_MONTH, total } from "#replication/cost/cost-model.ts"
 import { type CostReport, putsPerMonth, savedPerMonth } from "#replication/cost/estimate.ts"
 import { type PriceKind } from "#replication/cost/prices.ts"
 import { textTable } from "../shared/output.ts"
 
-export const textReport = (report: CostReport): string => {
+export const textReport = (report: PlacedReport): string => {
   const { cost } = report
   const usedKinds = kindsOf(report)
   const lines = [
@@ -15,6 +17,7 @@ export const textReport = (report: CostReport): string => {
     "",
     ...kindTable(report),
     "",
+    ...(report.placement === undefined ? sharesTable(report) : alternativesTable(report)),
     cost.perGibProduced === undefined
       ? "nothing is produced, so there is no price per GiB"
       : `${dollars(cost.perGibProduced)} per GiB produced, of which storage for ${report.retentionHours} h is ${dollars((cost.perHour.storage / cost.totalPerHour || 0) * cost.perGibProduced)}`,
@@ -31,7 +34,7 @@ export const textReport = (report: CostReport): string => {
   return `${lines.join("\n")}\n`
 }
 
-export const jsonReport = (report: CostReport): string => {
+export const jsonReport = (report: PlacedReport): string => {
   const { cost } = report
   const document = {
     basis: report.basis,
@@ -50,6 +53,8 @@ export const jsonReport = (report: CostReport): string => {
     })),
     dollarsPerHour: { ...cost.perHour, total: cost.totalPerHour },
     dollarsPerMonth: cost.totalPerHour * HOURS_PER_MONTH,
+    placement: report.placement ?? null,
+    placements: report.placements.map((each) => ({ ...each, dollarsPerMonth: each.dollarsPerHour * HOURS_PER_MONTH })),
     dollarsPerGibProduced: cost.perGibProduced ?? null,
     dollarsPerHourBetweenZones: cost.betweenZonesPerHour,
     betweenRegions: report.betweenRegions,
@@ -75,7 +80,7 @@ const bucketTable = ({ cost }: CostReport): ReadonlyArray<string> =>
       (requests.getBytes / MiB).toFixed(3),
       (storedBytes / GiB).toFixed(1),
       total(perHour).toFixed(4),
-      (total(perHour) * HOURS_PER_MONTH).toFixed(2)
+      monthText(total(perHour))
     ])
   )
 
@@ -84,13 +89,31 @@ const kindTable = ({ cost }: CostReport): ReadonlyArray<string> =>
     ["", ...COST_KINDS, "total"],
     [
       ["$/hour", ...COST_KINDS.map((kind) => cost.perHour[kind].toFixed(4)), cost.totalPerHour.toFixed(4)],
-      [
-        "$/month",
-        ...COST_KINDS.map((kind) => (cost.perHour[kind] * HOURS_PER_MONTH).toFixed(2)),
-        (cost.totalPerHour * HOURS_PER_MONTH).toFixed(2)
-      ]
+      ["$/month", ...COST_KINDS.map((kind) => monthText(cost.perHour[kind])), monthText(cost.totalPerHour)]
     ]
   )
+
+const monthText = (dollarsPerHour: number): string => (dollarsPerHour * HOURS_PER_MONTH).toFixed(2)
+
+/** Compares a planned load's cost with each placement to its cost with `quorum`, which comes first. */
+const alternativesTable = ({ placement: chosen, placements }: PlacedReport): ReadonlyArray<string> => {
+  const quorum = placements[0]!.dollarsPerHour
+  const rows = placements.map(({ placement, dollarsPerHour }) => [
+    placement === chosen ? `${placement} (above)` : placement,
+    monthText(dollarsPerHour),
+    quorum > 0 ? percentText(1 - dollarsPerHour / quorum) : "-"
+  ])
+  return [...textTable(["placement", "$/month", "saved"], rows), ""]
+}
+
+const sharesTable = ({ placements }: PlacedReport): ReadonlyArray<string> => {
+  const rows = placements.map(({ placement, bytesPerSecond, dollarsPerHour }) => [
+    placement,
+    (bytesPerSecond / MiB).toFixed(3),
+    monthText(dollarsPerHour)
+  ])
+  return rows.length === 0 ? [] : [...textTable(["placement", "MiB/s", "$/month to write and store"], rows), ""]
+}
 
 const wayTexts = ({ betweenRegions: way, cost }: CostReport): ReadonlyArray<string> => {
   if (way === "direct") return []

@@ -9,7 +9,8 @@ import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
 import { parseTopology, type Topology } from "#regions/topology/topology.ts"
-import { type CostReport, estimatePlanned, estimateMeasured } from "#replication/cost/estimate.ts"
+import { measureByPlacement, planByPlacement } from "#replication/cost/by-placement.ts"
+import { type CostReport } from "#replication/cost/estimate.ts"
 import { computeLoad, type Measured, parseSamples, type Reading } from "#replication/cost/measured-load.ts"
 import { LIST_PRICES } from "#replication/cost/prices.ts"
 import { type CostFlags, flagProblem, run } from "../../../../../bin/commands/cost/cost.ts"
@@ -56,6 +57,9 @@ const parsedTopologyOf = (...args: Parameters<typeof topologyText>): Topology =>
   if (Result.isFailure(parsed)) throw parsed.failure
   return parsed.success
 }
+
+const planOf = (options, topology, prices) => planByPlacement({ options, topology, prices })
+const measureOf = (measured, basis) => measureByPlacement({ placements: [], ...measured }, basis)
 
 const S3 = ["s3://one-bucket/", "s3://two-bucket/"]
 
@@ -128,13 +132,11 @@ describe("the load of running agents", () => {
   })
 
   it("says which agents it did not see", () => {
-    const report = reported(
-      estimateMeasured(measuredOf(3), { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES })
-    )
+    const report = reported(measureOf(measuredOf(3), { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES }))
     assert.include(report.warnings[0], "east has 3 agents and 1 was queried")
     const { load, agents, unseen } = measuredOf()
     const onlyEast = { load, agents: agents.slice(0, 1), unseen }
-    const half = reported(estimateMeasured(onlyEast, { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES }))
+    const half = reported(measureOf(onlyEast, { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES }))
     assert.include(half.warnings[0], "no agent of west was queried")
   })
 
@@ -151,7 +153,7 @@ describe("the load of running agents", () => {
         { name: "west", zones: [], agents: false }
       ]
     }
-    const { warnings } = reported(estimateMeasured(measured, { options: FLAGS, topology, prices: LIST_PRICES }))
+    const { warnings } = reported(measureOf(measured, { options: FLAGS, topology, prices: LIST_PRICES }))
     assert.include(warnings[0], "east has 3 agents and 1 was queried")
     assert.include(warnings[1], "west has 1 agent and 0 were queried")
     assert.notInclude(warnings.join(), "no agent runs")
@@ -171,7 +173,7 @@ describe("the load of running agents", () => {
     )
     const topology = topologyOf(["s3://one-bucket/"])
     assert.match(
-      problemIn(estimateMeasured(measuredOf(), { options: FLAGS, topology, prices: LIST_PRICES })),
+      problemIn(measureOf(measuredOf(), { options: FLAGS, topology, prices: LIST_PRICES })),
       /^--from: the agents use a bucket b1, but the topology has b0: give the agents' topology with --config$/
     )
   })
@@ -199,7 +201,7 @@ describe("the load of running agents", () => {
 
 describe("the report", () => {
   const measured = () =>
-    reported(estimateMeasured(measuredOf(), { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES }))
+    reported(measureOf(measuredOf(), { options: FLAGS, topology: topologyOf(S3), prices: LIST_PRICES }))
 
   it("for people has a row for each bucket, the split, the price per GiB, the saving and the sources", () => {
     const text = textReport(measured())
@@ -224,23 +226,20 @@ describe("the report", () => {
 
   it("of a plan follows the topology's flush policy and buckets", () => {
     const plan = { ...FLAGS, produceMibPerSecond: 2 }
-    const regional = reported(estimatePlanned(plan, topologyOf(S3), LIST_PRICES))
+    const regional = reported(planOf(plan, topologyOf(S3), LIST_PRICES))
     assert.strictEqual(regional.cost.buckets[0]!.requests.puts, 8)
     const express = ["s3://name--use1-az4--x-s3/", "s3://name--use1-az5--x-s3/"]
-    assert.strictEqual(
-      reported(estimatePlanned(plan, topologyOf(express), LIST_PRICES)).cost.buckets[0]!.requests.puts,
-      80
-    )
+    assert.strictEqual(reported(planOf(plan, topologyOf(express), LIST_PRICES)).cost.buckets[0]!.requests.puts, 80)
     const budget = topologyOf(S3, { "put.budget.per.second": 1 })
-    assert.strictEqual(reported(estimatePlanned(plan, budget, LIST_PRICES)).cost.buckets[0]!.requests.puts, 2)
-    const slower = estimatePlanned({ ...plan, flushIntervalMs: 1_000, agents: 8 }, topologyOf(S3), LIST_PRICES)
+    assert.strictEqual(reported(planOf(plan, budget, LIST_PRICES)).cost.buckets[0]!.requests.puts, 2)
+    const slower = planOf({ ...plan, flushIntervalMs: 1_000, agents: 8 }, topologyOf(S3), LIST_PRICES)
     assert.strictEqual(reported(slower).cost.buckets[0]!.requests.puts, 8)
   })
 
   it("of a plan has the requests of merging in each region, and what waits to be freed", () => {
     const reportOf = (retentionHours: number, settings = {}) => {
       const plan = { ...FLAGS, produceMibPerSecond: 8, consumersFanout: 0, retentionHours }
-      return reported(estimatePlanned(plan, parsedTopologyOf(S3, settings), LIST_PRICES))
+      return reported(planOf(plan, parsedTopologyOf(S3, settings), LIST_PRICES))
     }
     const figuresOf = ({ cost: { buckets } }: CostReport) => {
       const { requests, storedBytes } = buckets[1]!
@@ -263,7 +262,7 @@ describe("the report", () => {
   it("of a plan includes the second merge if there are too many partitions for one", () => {
     const mergeOf = (partitions: number, retentionHours = 168) => {
       const plan = { ...FLAGS, produceMibPerSecond: 64, consumersFanout: 0, partitions, retentionHours }
-      const { requests } = reported(estimatePlanned(plan, parsedTopologyOf(S3), LIST_PRICES)).cost.buckets[1]!
+      const { requests } = reported(planOf(plan, parsedTopologyOf(S3), LIST_PRICES)).cost.buckets[1]!
       return { merges: requests.getBytes / (64 * MIB), gets: requests.gets }
     }
     // The agents write eight segments a second. Each group of partitions reads each segment once.
@@ -280,7 +279,7 @@ describe("the report", () => {
       const merge = { bucket: "b0", agentRegion: "east", puts: 1, gets: 0, lists: 0, putBytes, getBytes: 0 }
       const during = { ...others, load: { ...load, buckets: [...load.buckets, merge] } }
       const basis = { options: FLAGS, topology: parsedTopologyOf(S3), prices: LIST_PRICES }
-      return reported(estimateMeasured(during, basis)).cost.buckets[0]!.storedBytes / (5 * MIB * 3_600)
+      return reported(measureOf(during, basis)).cost.buckets[0]!.storedBytes / (5 * MIB * 3_600)
     }
     assert.deepStrictEqual([storedWith(0), storedWith(64 * MIB)], [24 + 2 * 25, 24 + 2 * 25])
   })
@@ -304,7 +303,7 @@ describe("the report", () => {
     )
     if (Result.isFailure(topology)) throw topology.failure
     const plan = { ...FLAGS, produceMibPerSecond: 40, retentionHours: 730, consumersFanout: 0 }
-    const report = reported(estimatePlanned(plan, withoutUpkeep(topology.success), LIST_PRICES))
+    const report = reported(planOf(plan, withoutUpkeep(topology.success), LIST_PRICES))
     const [zone, , , regional] = report.cost.buckets
     // 40 MiB/s for 21.5 min in a zone; for a month behind them: 102,656.25 GiB
     assert.closeTo(zone!.storedBytes, 40 * MIB * 1_290, 1)
@@ -319,7 +318,7 @@ describe("the report", () => {
     assert.include(text, `would save $${saved.toFixed(2)} of PUTs a month (50 %`)
 
     // Ten outputs of merges a second pass the zones as well.
-    const merged = reported(estimatePlanned(plan, topology.success, LIST_PRICES)).cost.buckets
+    const merged = reported(planOf(plan, topology.success, LIST_PRICES)).cost.buckets
     assert.deepStrictEqual(
       merged.map(({ requests }) => requests.puts),
       [50, 50, 50, 50]
@@ -336,7 +335,7 @@ describe("the report", () => {
     const warnings = (moved: number) => {
       const measured = { load: { ...load, buckets: [{ ...load.buckets[0]!, putBytes: moved }] }, agents, unseen: [] }
       const basis = { options: FLAGS, topology: topology.success, prices: LIST_PRICES }
-      return reported(estimateMeasured(measured, basis)).warnings.filter((warning) => warning.includes("moved to b3"))
+      return reported(measureOf(measured, basis)).warnings.filter((warning) => warning.includes("moved to b3"))
     }
     assert.lengthOf(warnings(0), 1)
     assert.lengthOf(warnings(90), 0)
@@ -347,19 +346,19 @@ describe("the report", () => {
     const topology = topologyOf(["file:a", "file:b"], { "flush.interval.ms": 0 })
     const plan = { ...FLAGS, produceMibPerSecond: 2 }
     assert.match(
-      problemIn(estimatePlanned(plan, topology, LIST_PRICES)),
+      problemIn(planOf(plan, topology, LIST_PRICES)),
       /is 0 and there is no put\.budget.*give --flush-interval-ms$/
     )
-    const free = reported(estimatePlanned({ ...plan, flushIntervalMs: 250 }, topology, LIST_PRICES))
+    const free = reported(planOf({ ...plan, flushIntervalMs: 250 }, topology, LIST_PRICES))
     assert.strictEqual(free.cost.totalPerHour, 0)
     assert.match(textReport(free), /would save nothing/)
-    const asS3 = reported(estimatePlanned({ ...plan, flushIntervalMs: 250, priceAs: "s3" }, topology, LIST_PRICES))
+    const asS3 = reported(planOf({ ...plan, flushIntervalMs: 250, priceAs: "s3" }, topology, LIST_PRICES))
     assert.isAbove(asS3.cost.perHour.put, 0)
     assert.include(asS3.warnings, "local buckets are priced as s3")
   })
 
   it("of nothing produced has no price per GiB", () => {
-    const none = reported(estimatePlanned({ ...FLAGS, produceMibPerSecond: 0 }, topologyOf(S3), LIST_PRICES))
+    const none = reported(planOf({ ...FLAGS, produceMibPerSecond: 0 }, topologyOf(S3), LIST_PRICES))
     assert.include(textReport(none), "nothing is produced, so there is no price per GiB")
     assert.isNull((JSON.parse(jsonReport(none)) as { dollarsPerGibProduced: unknown }).dollarsPerGibProduced)
   })
@@ -430,7 +429,7 @@ describe("the way to other regions' buckets", () => {
   )
   /** One GiB an hour. */
   const planned = (betweenRegions: CostFlags["betweenRegions"]) =>
-    estimatePlanned(
+    planOf(
       { ...FLAGS, produceMibPerSecond: 1024 / 3600, betweenRegions },
       withoutUpkeep(Result.getOrThrow(parsed)),
       LIST_PRICES
@@ -447,7 +446,7 @@ describe("the way to other regions' buckets", () => {
     const topology = Result.getOrThrow(parsed)
     const reportOf = (settings: Partial<Topology["settings"]>, produceMibPerSecond = 100) => {
       const changed = { ...topology, settings: { ...topology.settings, ...settings } }
-      return estimatePlanned({ ...FLAGS, produceMibPerSecond }, changed, LIST_PRICES) as CostReport
+      return planOf({ ...FLAGS, produceMibPerSecond }, changed, LIST_PRICES) as CostReport
     }
     const sentMib = ({ cost }: CostReport): number => cost.buckets[0]!.requests.putBytes / MIB
     const limited = reportOf({})
@@ -473,5 +472,51 @@ describe("the way to other regions' buckets", () => {
     assert.closeTo(report.cost.totalPerHour - planned("direct").cost.totalPerHour, added, 1e-9)
     assert.match(textReport(report), text)
     assert.closeTo(JSON.parse(jsonReport(report)).dollarsPerHourBetweenRegions, added, 1e-9)
+  })
+})
+
+describe("the cost by placement", () => {
+  const plan = (flags) =>
+    planOf({ ...FLAGS, produceMibPerSecond: 50, agents: 6, ...flags }, parsedTopologyOf(S3), LIST_PRICES)
+
+  it("compares a planned load under every placement, and a local topic pays for one copy and no transfer", () => {
+    const [quorum, local] = [plan({}), plan({ placement: "local:west" })]
+    assert.deepStrictEqual(
+      quorum.placements.map(({ placement, dollarsPerHour }) => [placement, dollarsPerHour]),
+      [
+        ["quorum", quorum.cost.totalPerHour],
+        ["async", quorum.cost.totalPerHour],
+        ["local:east", local.cost.totalPerHour],
+        ["local:west", local.cost.totalPerHour]
+      ]
+    )
+    assert.strictEqual(local.cost.perHour.transfer, 0)
+    assert.closeTo(local.cost.perHour.storage * 2, quorum.cost.perHour.storage, 1e-9)
+    assert.match(textReport(local), /local:west \(above\) +\d+\.\d\d +7\d %/)
+    assert.strictEqual(JSON.parse(jsonReport(local)).placement, "local:west")
+  })
+
+  it("refuses a placement that the topology cannot provide, and one without a planned load", () => {
+    assert.include(plan({ placement: "near" }), "--placement near: give quorum, async or local:REGION")
+    assert.match(plan({ placement: "local:south" }), /^--placement local:south: .*east, west/)
+    assert.include(flagProblem({ ...FLAGS, placement: "async" }), "--placement applies only to a planned load")
+  })
+
+  it("divides a measured load", () => {
+    const withLocal = (segments) =>
+      `${metricsOf("e1", "east", 4 * segments)}meridian_local_segments_written_total ${segments}\n` +
+      `meridian_local_segment_bytes_total ${segments * MIB}\n`
+    const measured = computeLoad([lookAt(0, withLocal(0))], [lookAt(10, withLocal(10))])
+    const options = { ...FLAGS, retentionHours: 0 }
+    const [quorum, local] = measureByPlacement(measured, {
+      options,
+      topology: topologyOf(S3),
+      prices: LIST_PRICES
+    }).placements
+    assert.deepInclude(quorum, { placement: "quorum", bytesPerSecond: 3 * MIB })
+    assert.deepInclude(local, { placement: "local:east", bytesPerSecond: MIB })
+    // One PUT a second costs $0.018 an hour, and 1 MiB/s to another region $0.0703.
+    assert.closeTo(local.dollarsPerHour, 0.018, 1e-4)
+    assert.closeTo(quorum.dollarsPerHour, 3 * (2 * 0.018 + 0.0703), 1e-3)
   })
 })
