@@ -73,6 +73,10 @@ describe("a drill on its own playground", () => {
     assert.strictEqual(exitCode, 0, `${stdout}\n${stderr}`)
     const found = reportIn(reports)
     assertProof(found)
+    assert.deepStrictEqual(
+      found.report.placements.map(({ placement, wasRun }) => [placement, wasRun]),
+      ["quorum, inline", "async", `local:${REGION}`, "local:us-east-1"].map((placement) => [placement, true])
+    )
     assert.deepStrictEqual(found.report.cut, ["1 agent killed, 1 bucket offline"])
     for (const line of [
       /region us-west-2 is down: 1 agent killed/,

@@ -41,6 +41,10 @@ export const REPORT: DrillReport = {
   isRepairWatched: true,
   delivery: DELIVERY,
   clients: [CLIENT],
+  placements: [
+    { placement: "async", wasRun: true, topic: "drill-1", delivery: DELIVERY, clients: [CLIENT] },
+    { placement: "local:west", wasRun: false, why: "west has no <bucket>" }
+  ],
   transactions: TRANSACTIONS,
   cut: ["1 agent killed"],
   notCut: ["the database"],

@@ -8,27 +8,27 @@
 import { relative, resolve } from "node:path"
 import { Cause, Effect, Exit, Option, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
-import { type Cluster } from "#core/client/cluster.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
-import { createTopic, deleteTopic } from "#core/client/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { readCommandSecurity } from "../shared/cluster-client.ts"
 import { quietly } from "../shared/output.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { DeliveryCheck } from "./delivery-check.ts"
 import { openDeployment } from "./deployment.ts"
 import { failureText } from "./failure-text.ts"
 import { drillLimits } from "./limits.ts"
 import { connectCluster, type Load, startLoad } from "./load.ts"
+import { createQuorumTopic, topicCreator } from "./topics.ts"
 import { type Target } from "./target.ts"
 import { type DrillFlags, type DrillPlan, planDrill } from "./plan.ts"
+import { startPlacements } from "./placements.ts"
 import { openPlayground } from "./playground.ts"
 import { findObstacle, type ProcessorOptions, startProcessors } from "./processors.ts"
 import {
   type AbortedReport,
   type DrillReport,
   countText,
+  placementProblemsOf,
   problemsOf,
   recordsText,
   secondsText,
@@ -122,14 +122,7 @@ const openTarget = Effect.fnUntraced(function* (plan: DrillPlan, screen: Screen,
   }
 })
 
-interface Facts {
-  readonly topic: string
-  readonly phases: DrillReport["phases"]
-  readonly check: DeliveryCheck
-  readonly load: Load
-  readonly transactions: TransactionsReport
-  readonly cut: ReadonlyArray<string>
-}
+type Facts = Pick<DrillReport, "topic" | "phases" | "delivery" | "clients" | "placements" | "transactions" | "cut">
 
 const runPhases = Effect.fnUntraced(function* (
   plan: DrillPlan,
@@ -150,44 +143,41 @@ const runPhases = Effect.fnUntraced(function* (
   const addresses = { name: "steady", bootstrap: staying.flatMap(({ bootstrap }) => bootstrap), security }
   const steady = yield* connectCluster(addresses, { kind: "consumer" })
   const topicName = `meridian-drill-${new Date().toISOString().replace(/\D/g, "").slice(0, 14)}-${process.pid}`
-  const createTopicNamed = (name: string) => createDrillTopic(connectCluster(addresses, { kind: "consumer" }), name)
-  const [topic, output] = [yield* createTopicNamed(topicName), yield* createTopicNamed(`${topicName}-output`)]
+  const createTopic = topicCreator(connectCluster(addresses, { kind: "consumer" }))
+  const topic = yield* createQuorumTopic(createTopic, topicName)
+  const output = yield* createQuorumTopic(createTopic, `${topicName}-output`)
   const names = target.regions.map(({ name }) => name)
-  const check = new DeliveryCheck({
-    producers: names,
-    consumers: names,
-    partitions: drillLimits.drillPartitions,
-    examplesMax: drillLimits.drillExamplesMax
-  })
   const { rate: recordsPerSecond } = plan
   const regions = target.regions.map((each) => ({ ...each, security }))
-  const load = yield* startLoad({ regions, topic, recordsPerSecond, steady, check, screen })
+  const loadOptions = { regions, topic, recordsPerSecond, steady, screen }
+  const load = yield* startLoad(loadOptions)
   const rateText = `${recordsText(recordsPerSecond)} per second`
   screen.report("drill", `runs a producer (${rateText}) and a consumer in each of ${names.join(", ")}`)
   const watch = yield* startWatching(target, region, screen)
   const stage = { text: "before the outage" }
-  yield* Effect.forkScoped(showProgress(screen, stage, check, load, watch))
-  const [finishTransactions] = yield* Effect.all(
-    [
-      startTransactions(plan, { regions, input: topic, output, steady, screen }),
-      Effect.sleep(drillLimits.drillSteadyMs)
-    ],
-    { concurrency: "unbounded" }
-  )
+  yield* Effect.forkScoped(showProgress(screen, stage, load, watch))
+  // Transactions wait for format level 5 if they can, and the placements need that level too.
+  const startOthers = Effect.all([
+    startTransactions(plan, { regions, input: topic, output, steady, screen }),
+    startPlacements({ ...loadOptions, createTopic, region })
+  ])
+  const [[finishTransactions, placed]] = yield* Effect.all([startOthers, Effect.sleep(drillLimits.drillSteadyMs)], {
+    concurrency: "unbounded"
+  })
   const { awayMs, cut } = yield* runOutage(plan, target, screen, stage)
   const backMs = screen.now()
   screen.report("drill", `region ${region} is back after ${secondsText(backMs - awayMs)}`, backMs)
   stage.text = "recovering"
-  const healedMs = yield* awaitRecovery(load, watch, screen)
+  const healedMs = yield* awaitRecovery([...load.clients, ...placed.clients], watch, screen)
   if (healedMs !== undefined)
     screen.report("drill", `the cluster recovered ${secondsText(healedMs - backMs)} after the region was back`)
   stage.text = "after the outage"
   yield* Effect.sleep(drillLimits.drillSteadyMs)
   stage.text = "reading to the end"
-  yield* load.finish
+  const [result, placements] = yield* Effect.all([load.finish, placed.finish], { concurrency: "unbounded" })
   const transactions = yield* finishTransactions
   const phases = { beginMs: load.beginMs, awayMs, backMs, healedMs: healedMs ?? null, endMs: screen.now() }
-  return { topic, phases, check, load, transactions, cut }
+  return { topic, phases, ...result, placements, transactions, cut }
 })
 
 /** Starts the processors if the cluster allows it. Returns the effect that finishes them. */
@@ -206,33 +196,6 @@ const startTransactions = Effect.fnUntraced(function* (
   options.screen.report("drill", "runs a transactional read-process-write loop (a processor) in each region")
   return yield* startProcessors(options)
 })
-
-/** Creates one of the drill's topics. The topic is deleted when the scope closes, after the clients have stopped. */
-const createDrillTopic = (
-  cluster: Effect.Effect<Cluster, never, Scope.Scope | Connector>,
-  name: string
-): Effect.Effect<string, CommandFailed, Scope.Scope | Connector> => {
-  const { drillPartitions: partitions, drillTopicMs: timeoutMs } = drillLimits
-  return Effect.acquireRelease(
-    cluster.pipe(
-      Effect.flatMap((made) => createTopic(made, { name, partitions }, timeoutMs)),
-      Effect.scoped,
-      Effect.mapError((error) => failed(`could not create topic ${name}: ${failureText(error)}`)),
-      Effect.as(name)
-    ),
-    // The deletion opens new connections, because clients in a closing scope cannot reconnect.
-    () =>
-      cluster.pipe(
-        Effect.flatMap((made) => deleteTopic(made, name, timeoutMs)),
-        Effect.scoped,
-        Effect.catch((error) =>
-          Effect.sync(() =>
-            process.stderr.write(`could not delete topic ${name}; delete it by hand: ${failureText(error)}\n`)
-          )
-        )
-      )
-  )
-}
 
 const startWatching = (target: Target, region: string, screen: Screen) =>
   target.watched === undefined
@@ -277,11 +240,11 @@ const runOutage = ({ region, forMs }: DrillPlan, target: Target, screen: Screen,
  * Waits for the cluster to recover, and returns the time of recovery in milliseconds since the drill started, or
  * undefined on a timeout. Without access to the database, only the clients' recovery can be observed.
  */
-const awaitRecovery = Effect.fnUntraced(function* (load: Load, watch: Watch | undefined, screen: Screen) {
+const awaitRecovery = Effect.fnUntraced(function* (clients: Load["clients"], watch: Watch | undefined, screen: Screen) {
   let healedMs = watch === undefined ? screen.now() : yield* watch.healed
   const deadlineMs = screen.now() + drillLimits.drillHealMs
   const isWorking = (): boolean =>
-    load.clients.every(
+    clients.every(
       ({ pauses, problem }) => problem !== undefined || pauses.since(screen.now()) < drillLimits.drillPauseReportedMs
     )
   while (!isWorking()) {
@@ -295,7 +258,6 @@ const awaitRecovery = Effect.fnUntraced(function* (load: Load, watch: Watch | un
 const showProgress = (
   screen: Screen,
   stage: { readonly text: string },
-  check: DeliveryCheck,
   load: Load,
   watch: Watch | undefined
 ): Effect.Effect<never> =>
@@ -306,7 +268,7 @@ const showProgress = (
           const ms = pauses.since(screen.now())
           return ms < drillLimits.drillPauseReportedMs ? [] : [`${kind} ${region} paused for ${secondsText(ms)}`]
         })
-        const parts = [stage.text, `${countText(check.acknowledged())} written`, copiesText(watch?.missingCopies())]
+        const parts = [stage.text, `${countText(load.acknowledged())} written`, copiesText(watch?.missingCopies())]
         screen.progress([...parts, ...waiting].filter((part) => part !== "").join(" · "))
       }),
       Effect.sleep(drillLimits.drillProgressMs)
@@ -345,31 +307,18 @@ const recordOf = ({
 })
 
 const reportOf = (started: StartedDrill, facts: Facts): DrillReport => {
-  const delivery = facts.check.result()
-  const clients = facts.load.clients.map(({ kind, region, pauses, problem }) => ({
-    kind,
-    region,
-    records:
-      kind === "producer"
-        ? facts.check.acknowledged(region)
-        : delivery.consumers.find(({ consumer }) => consumer === region)!.read,
-    longestPause: pauses.longest,
-    pauses: pauses.reported,
-    ...(problem === undefined ? {} : { problem })
-  }))
   const isRepairWatched = started.target.watched !== undefined
   const healing = { isWatched: isRepairWatched, hasHealed: facts.phases.healedMs !== null }
-  const problems = [...problemsOf(delivery, clients, healing), ...transactionProblemsOf(facts.transactions)]
+  const problems = [
+    ...problemsOf(facts.delivery, facts.clients, healing),
+    ...transactionProblemsOf(facts.transactions),
+    ...placementProblemsOf(facts.placements)
+  ]
   return {
     ...recordOf(started),
     verdict: problems.length === 0 ? "passed" : "failed",
     problems,
-    topic: facts.topic,
-    phases: facts.phases,
     isRepairWatched,
-    delivery,
-    clients,
-    transactions: facts.transactions,
-    cut: facts.cut
+    ...facts
   }
 }

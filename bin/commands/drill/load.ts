@@ -14,12 +14,12 @@ import { makeProducer, type Producer } from "#core/client/producer.ts"
 import { latestOffset } from "#core/client/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
-import { type DeliveryCheck } from "./delivery-check.ts"
+import { DeliveryCheck } from "./delivery-check.ts"
 import { failureText } from "./failure-text.ts"
 import { drillLimits } from "./limits.ts"
 import { Pauses } from "./pauses.ts"
 import { type DrillRegion } from "./plan.ts"
-import { type ClientReport, secondsText } from "./report.ts"
+import { type ClientReport, type LoadResult, secondsText } from "./report.ts"
 import { type Screen } from "./screen.ts"
 
 export interface Client {
@@ -42,18 +42,24 @@ export interface Load {
    * Stops producing, then waits for the last responses and for the consumers to reach the end. This takes at most three
    * times `drillDrainMs`.
    */
-  readonly finish: Effect.Effect<void>
+  readonly finish: Effect.Effect<LoadResult>
+  readonly acknowledged: () => number
 }
 
-interface Options {
+export interface LoadOptions {
   readonly regions: ReadonlyArray<DrillRegion>
   readonly topic: string
   /** The rate of each producer. */
   readonly recordsPerSecond: number
   /** A client that bootstraps from the regions that stay up. */
   readonly steady: Cluster
+  readonly screen: Timeline
+}
+
+type Timeline = Pick<Screen, "now" | "report">
+
+interface Options extends LoadOptions {
   readonly check: DeliveryCheck
-  readonly screen: Screen
 }
 
 export const PARTITIONS = Array.from({ length: drillLimits.drillPartitions }, (_, partition) => partition)
@@ -63,9 +69,13 @@ export const PARTITIONS = Array.from({ length: drillLimits.drillPartitions }, (_
  * start-up does not count as a pause. The clients run until `finish` is called or the scope closes.
  */
 export const startLoad = Effect.fnUntraced(function* (
-  options: Options
+  given: LoadOptions
 ): Effect.fn.Return<Load, CommandFailed, Scope.Scope | Connector> {
-  const { regions, steady, topic, screen } = options
+  const { regions, steady, topic, screen } = given
+  const names = regions.map(({ name }) => name)
+  const { drillPartitions: partitions, drillExamplesMax: examplesMax } = drillLimits
+  const check = new DeliveryCheck({ producers: names, consumers: names, partitions, examplesMax })
+  const options: Options = { ...given, check }
   const work = { isOver: false }
   const consumers: Array<Reading> = []
   const producers: Array<{ readonly client: Client; readonly fiber: Fiber.Fiber<unknown> }> = []
@@ -106,12 +116,29 @@ export const startLoad = Effect.fnUntraced(function* (
   yield* awaitFirstSuccesses(clients, screen)
   const beginMs = screen.now()
   for (const { pauses } of clients) pauses.start(beginMs)
-  return { clients, beginMs, finish }
+  const acknowledged = (): number => check.acknowledged()
+  return { clients, beginMs, acknowledged, finish: Effect.map(finish, () => resultOf(check, clients)) }
 })
+
+const resultOf = (check: DeliveryCheck, clients: ReadonlyArray<Client>): LoadResult => {
+  const delivery = check.result()
+  const readBy = (region: string): number => delivery.consumers.find(({ consumer }) => consumer === region)!.read
+  return {
+    delivery,
+    clients: clients.map(({ kind, region, pauses, problem }) => ({
+      kind,
+      region,
+      records: kind === "producer" ? check.acknowledged(region) : readBy(region),
+      longestPause: pauses.longest,
+      pauses: pauses.reported,
+      ...(problem === undefined ? {} : { problem })
+    }))
+  }
+}
 
 const awaitFirstSuccesses = Effect.fnUntraced(function* (
   clients: ReadonlyArray<Client>,
-  screen: Screen
+  screen: Timeline
 ): Effect.fn.Return<void, CommandFailed> {
   const deadlineMs = screen.now() + drillLimits.drillDrainMs
   while (true) {
@@ -161,12 +188,7 @@ export const noteFailure = (screen: Pick<Screen, "report">, client: Client, what
 const VERBS = { producer: "writes", consumer: "reads", processor: "commits" } as const
 
 /** Records a success, and reports it if it ends a pause or if the client has moved to another agent. */
-export const noteSuccess = (
-  screen: Pick<Screen, "now" | "report">,
-  client: Client,
-  cluster: Cluster,
-  topic: string
-): void => {
+export const noteSuccess = (screen: Timeline, client: Client, cluster: Cluster, topic: string): void => {
   const atMs = screen.now()
   const pause = client.pauses.note(atMs)
   client.isFailing = false
@@ -224,7 +246,7 @@ const writeTo = Effect.fnUntraced(function* (writing: Writing, partition: number
 })
 
 const finishProducer =
-  (screen: Screen) =>
+  (screen: Timeline) =>
   ({ client, fiber }: { readonly client: Client; readonly fiber: Fiber.Fiber<unknown> }): Effect.Effect<void> =>
     Effect.timeoutOrElse(Effect.asVoid(Fiber.await(fiber)), {
       duration: drillLimits.drillDrainMs,
@@ -273,7 +295,7 @@ const startConsumer = Effect.fnUntraced(function* (
 })
 
 const finishConsumer = Effect.fnUntraced(function* (
-  screen: Screen,
+  screen: Timeline,
   { client, fiber, nextOffsets }: Reading,
   ends: ReadonlyArray<number>
 ) {

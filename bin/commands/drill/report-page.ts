@@ -12,6 +12,8 @@ import {
   countText,
   type DrillReport,
   healedText,
+  PLACEMENT_COLUMNS,
+  placementRows,
   secondsText,
   transactionsText
 } from "./report.ts"
@@ -29,6 +31,7 @@ ${outageChart(report)}
 <div class="clients">${clientsOf(report)}</div></section>
 ${timelineOf(report)}
 ${wrongRecords("The first incorrect records", report.delivery)}
+${placementsOf(report)}
 ${transactionsOf(report)}
 <section class="pair">
 <div><h2>What was taken down</h2>${listOf(report.cut)}</div>
@@ -133,6 +136,19 @@ const clientsOf = (report: DrillReport): string =>
     ]),
     [1, 2, 3]
   )
+
+const placementsOf = (report: DrillReport): string => {
+  const details = report.placements.map((each) =>
+    each.wasRun
+      ? wrongRecords(`The first incorrect records of ${escape(each.placement)}`, each.delivery)
+      : `<p>${escape(each.placement)} was not tested: ${escape(each.why)}.</p>`
+  )
+  return `<section><h2>Placements</h2>${tableOf(PLACEMENT_COLUMNS, placementRows(report), [1, 2, 3, 4])}
+<p>Each placement had its own topic and clients. A topic that is pinned to the failed region is expected to pause until the
+region is back. The drill restores the region, so it does not show what async and local topics lose if a region never
+returns.</p></section>
+${details.join("")}`
+}
 
 const transactionsOf = ({ transactions }: DrillReport): string => {
   const result = `<section><h2>Transactions</h2><p>${escape(transactionsText(transactions))}.</p>`

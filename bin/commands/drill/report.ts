@@ -1,6 +1,7 @@
 /** The result of a drill, as stored in the JSON report and shown in the HTML report [pure]. */
 import { type DeliveryResult } from "./delivery-check.ts"
 import { lengthOf, type Pause } from "./pauses.ts"
+import { textTable } from "../shared/output.ts"
 
 /** One event in the timeline. Times are in milliseconds since the drill started. */
 export interface TimelineEvent {
@@ -24,6 +25,17 @@ export interface ClientReport {
   /** The error from which the client could not recover, if any. */
   readonly problem?: string
 }
+
+export interface LoadResult {
+  readonly delivery: DeliveryResult
+  readonly clients: ReadonlyArray<ClientReport>
+}
+
+/** The result for a topic with another placement (placements.ts), or the reason why it was not tested. */
+export type PlacementReport = { readonly placement: string } & (
+  | { readonly wasRun: false; readonly why: string }
+  | ({ readonly wasRun: true; readonly topic: string } & LoadResult)
+)
 
 /** The result of the read-process-write loops (processors.ts), or the reason why they were not run. */
 export type TransactionsReport =
@@ -78,6 +90,7 @@ export interface DrillReport extends DrillRecord {
   readonly isRepairWatched: boolean
   readonly delivery: DeliveryResult
   readonly clients: ReadonlyArray<ClientReport>
+  readonly placements: ReadonlyArray<PlacementReport>
   readonly transactions: TransactionsReport
   readonly cut: ReadonlyArray<string>
 }
@@ -123,6 +136,30 @@ export const transactionProblemsOf = (transactions: TransactionsReport): Readonl
   ]
 }
 
+export const placementProblemsOf = (placements: ReadonlyArray<PlacementReport>): ReadonlyArray<string> =>
+  placements.flatMap((each) => {
+    const problems = each.wasRun ? problemsOf(each.delivery, each.clients, { isWatched: false, hasHealed: true }) : []
+    return problems.map((problem) => `${each.placement}: ${problem}`)
+  })
+
+export const PLACEMENT_COLUMNS = ["placement", "acknowledged", "lost", "longest write pause", "longest read pause"]
+
+/** Returns one row for the main topic, and one for each other placement. */
+export const placementRows = (report: DrillReport): ReadonlyArray<ReadonlyArray<string>> =>
+  [{ ...report, placement: "quorum", wasRun: true as const }, ...report.placements].map((each) => {
+    if (!each.wasRun) return [each.placement, "NOT TESTED", "", "", ""]
+    const { placement, delivery, clients } = each
+    const pauseOf = (kind: ClientReport["kind"]): string =>
+      secondsText(Math.max(...clients.map((client) => (client.kind === kind ? lengthOf(client.longestPause) : 0))))
+    return [
+      placement,
+      countText(delivery.acknowledged),
+      countText(delivery.lost),
+      pauseOf("producer"),
+      pauseOf("consumer")
+    ]
+  })
+
 export const transactionsText = (transactions: TransactionsReport): string => {
   if (!transactions.wasRun) return `NOT TESTED, because ${transactions.why}`
   const { committed, aborted, delivery } = transactions
@@ -167,6 +204,8 @@ export const verdictText = (report: DrillReport): string => {
     "",
     `  ${"client".padEnd(WHO_WIDTH + 2)}${"records".padStart(9)}${"longest pause".padStart(16)}`,
     ...rows,
+    "",
+    ...textTable(PLACEMENT_COLUMNS, placementRows(report)).map((line) => `  ${line}`),
     "",
     `  acknowledged  ${countText(acknowledged)}${unanswered === 0 ? "" : ` (and ${countText(unanswered)} unacknowledged)`}`,
     `  lost          ${countText(lost)}`,

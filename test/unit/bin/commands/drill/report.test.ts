@@ -1,7 +1,12 @@
 /** Goal: a report says what happened, whatever texts it gets, and a drill passes only with a proof. Method: reports of small drills. */
 import { assert, describe, it } from "@effect/vitest"
 import { abortedPage, reportPage } from "../../../../../bin/commands/drill/report-page.ts"
-import { problemsOf, transactionProblemsOf, verdictText } from "../../../../../bin/commands/drill/report.ts"
+import {
+  placementProblemsOf,
+  problemsOf,
+  transactionProblemsOf,
+  verdictText
+} from "../../../../../bin/commands/drill/report.ts"
 import { eventOf } from "../../../../../bin/commands/drill/temporary-playground.ts"
 import { CLIENT, DELIVERY, REPORT, TRANSACTIONS } from "../../../../drill/sample-report.ts"
 
@@ -142,5 +147,18 @@ describe("the transactions of a drill", () => {
       assert.include(text, "80 committed, 20 aborted on purpose, 1,000 records processed exactly once")
       assert.include(text, "processor west")
     }
+  })
+})
+
+describe("the placements of a drill", () => {
+  it("fail the drill if one of them loses a record", () => {
+    assert.deepStrictEqual(placementProblemsOf(REPORT.placements), [])
+    const lossy = { ...REPORT.placements[0], delivery: { ...DELIVERY, lost: 2 } }
+    assert.deepStrictEqual(placementProblemsOf([lossy]), ["async: 2 records lost"])
+  })
+
+  it("are listed, with the reason why one was not tested", () => {
+    assert.match(verdictText(REPORT), /\n {2}quorum +[\d,]+ +0 .*\n {2}async +[\d,]+ +0 .*\n {2}local:west +NOT TESTED/)
+    assert.include(reportPage(REPORT), "local:west was not tested: west has no &lt;bucket&gt;")
   })
 })

@@ -1,0 +1,87 @@
+/**
+ * The drill's test of the other placements (docs/placement.md). Each gets a topic with the same clients and checks as
+ * the drill's main topic, which has the placement `quorum`.
+ *
+ * The region comes back, so no placement may lose a record. The placements differ in how long their clients pause.
+ */
+import { Effect, Exit, Scope } from "effect"
+import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type Connector } from "#core/ports/connector.ts"
+import { type CommandFailed } from "../../process/command-failed.ts"
+import { type Load, type LoadOptions, startLoad } from "./load.ts"
+import { type PlacementReport } from "./report.ts"
+import { type CreateTopic } from "./topics.ts"
+
+interface Options extends LoadOptions {
+  readonly createTopic: CreateTopic
+  /** The region that the drill takes down. */
+  readonly region: string
+}
+
+export interface PlacementLoads {
+  readonly clients: Load["clients"]
+  readonly finish: Effect.Effect<ReadonlyArray<PlacementReport>>
+}
+
+interface Tested {
+  readonly placement: string
+  readonly configs: Readonly<Record<string, string>>
+}
+
+/** One local topic is pinned to the region that goes down, and one to a region that stays up. */
+const testedPlacements = ({ regions, region }: Options): ReadonlyArray<Tested> => {
+  const pinned = [regions.find(({ name }) => name === region), regions.find(({ name }) => name !== region)]
+  const placements = ["async", ...pinned.flatMap((each) => (each === undefined ? [] : `local:${each.name}`))]
+  return [
+    { placement: "quorum, inline", configs: { [PLACEMENT_CONFIG]: "quorum", [INLINE_CONFIG]: "true" } },
+    ...placements.map((placement) => ({ placement, configs: { [PLACEMENT_CONFIG]: placement } }))
+  ]
+}
+
+export const startPlacements = (options: Options): Effect.Effect<PlacementLoads, never, Scope.Scope | Connector> =>
+  Effect.map(
+    Effect.forEach(testedPlacements(options), (tested, index) => startOrSkip(options, tested, index), {
+      concurrency: "unbounded"
+    }),
+    (started) => ({
+      clients: started.flatMap(({ clients }) => clients),
+      finish: Effect.forEach(started, ({ finish }) => finish, { concurrency: "unbounded" })
+    })
+  )
+
+interface Started {
+  readonly clients: Load["clients"]
+  readonly finish: Effect.Effect<PlacementReport>
+}
+
+/** A placement that the cluster refuses, or that the drill's clients cannot reach, is reported as not tested. */
+const startOrSkip = Effect.fnUntraced(function* (
+  options: Options,
+  tested: Tested,
+  index: number
+): Effect.fn.Return<Started, never, Scope.Scope | Connector> {
+  const { placement } = tested
+  const scope = yield* Scope.fork(yield* Effect.scope)
+  const started = yield* Effect.result(Scope.provide(start(options, tested, `${options.topic}-${index + 1}`), scope))
+  if (started._tag === "Success") return started.success
+  yield* Scope.close(scope, Exit.void)
+  const why = started.failure.message
+  options.screen.report("drill", `does not test the placement ${placement}: ${why}`)
+  return { clients: [], finish: Effect.succeed({ placement, wasRun: false, why }) }
+})
+
+const start = Effect.fnUntraced(function* (
+  options: Options,
+  { placement, configs }: Tested,
+  topic: string
+): Effect.fn.Return<Started, CommandFailed, Scope.Scope | Connector> {
+  yield* options.createTopic(topic, configs)
+  // The timeline tells the story of the main topic. The report has the pauses and problems of these clients.
+  const screen = { now: () => options.screen.now(), report: () => {} }
+  const load = yield* startLoad({ ...options, topic, screen })
+  options.screen.report("drill", `runs the same clients on a topic with the placement ${placement}`)
+  return {
+    clients: load.clients,
+    finish: Effect.map(load.finish, (result) => ({ placement, wasRun: true, topic, ...result }))
+  }
+})
