@@ -19,7 +19,7 @@ export interface BenchmarkOptions {
   readonly backupMinutes?: number | undefined
   /** The number of segments per second that `recovery` writes after its backup. */
   readonly segmentRate?: number | undefined
-  /** The names, or the beginnings of the names, of the cases that `scale`, `produce-consume` and `merge` run. */
+  /** The names, or the beginnings of the names, of the cases that `scale`, `produce-consume`, `placement-latency` and `merge` run. */
   readonly cases?: ReadonlyArray<string> | undefined
   readonly throughput?: ThroughputOptions
   readonly soakMinutes?: number | undefined

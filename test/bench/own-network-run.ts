@@ -9,8 +9,13 @@ import { postgresMissing } from "../peers/postgres/postgres.ts"
 import { build } from "../system/harness.ts"
 import { type BenchmarkOptions, type Figures } from "./benchmark.ts"
 
-/** The program gets `{ dir, openDir, quick }` as JSON, and prints its figures as the last line. */
-export const runInOwnNetwork = async (program: string, { dir, quick }: BenchmarkOptions): Promise<Figures> => {
+export interface ProgramOptions extends Pick<BenchmarkOptions, "dir" | "quick" | "cases"> {
+  /** A folder that every user can enter, for the databases. */
+  readonly openDir: string
+}
+
+/** The program gets its `ProgramOptions` as JSON, and prints its figures as the last line. */
+export const runInOwnNetwork = async (program: string, { dir, quick, cases }: BenchmarkOptions): Promise<Figures> => {
   const missing = networkNamespacesMissing() ?? postgresMissing()
   if (missing !== undefined) {
     console.log(`  left out: ${missing}`)
@@ -22,7 +27,7 @@ export const runInOwnNetwork = async (program: string, { dir, quick }: Benchmark
   chmodSync(openDir, 0o755)
   let figures: Figures = {}
   const script = join(import.meta.dirname, program)
-  const running = startInOwnNetwork(process.execPath, [script, JSON.stringify({ dir, openDir, quick })], {
+  const running = startInOwnNetwork(process.execPath, [script, JSON.stringify({ dir, openDir, quick, cases })], {
     logFile: join(dir, "regions.log"),
     onStdout: eachLine((line) => {
       if (line.startsWith("{")) figures = JSON.parse(line) as Figures

@@ -81,7 +81,7 @@ async function main(): Promise<number> {
     `  --old-mib N  \`reads\` and \`merge\` catch up with N MiB of old records, at most ${oldMebibytesMax}, on disk (three copies), and do nothing else`,
     `  --backup-minutes N  \`recovery\` restores a backup of this age, at most ${backupMinutesMax} (20 MB of disk a minute)`,
     `  --segment-rate N    \`recovery\` finds N segments for each second since the backup, at most ${segmentRateMax} (default: 12)`,
-    "  --case NAME  `scale`, `scale-costs`, `produce-consume` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
+    "  --case NAME  `scale`, `scale-costs`, `produce-consume`, `placement-latency` and `merge` run only the cases whose names start with NAME (repeatable; `--case list` lists them)",
     "  --minutes N  `soak` runs for N minutes (default: 30). It also accepts --setting",
     "  --thread-faults  `soak` makes a worker thread crash or hang each minute",
     `  names        ${known.join(", ")} (default: all except soak)\n`,

@@ -38,7 +38,7 @@ export interface DistantRegions {
   readonly distancesMeasured: () => Promise<void>
   /** Runs where the region's clients are. */
   readonly atClientsOf: (region: RegionName, command: Command) => Command
-  readonly createTopic: (topic: string, partitions: number) => Promise<void>
+  readonly createTopic: (topic: string, partitions: number, configs?: Readonly<Record<string, string>>) => Promise<void>
   /** Agent, bucket and database server, in the middle of what they do. */
   readonly kill: (region: RegionName) => Promise<void>
   readonly freeze: (region: RegionName) => void
@@ -54,9 +54,11 @@ export async function startDistantRegions(options: {
   readonly dir: string
   /** For the databases: a folder that every user can enter. */
   readonly openDir: string
-  readonly settings?: Readonly<Record<string, number>>
+  readonly settings?: Readonly<Record<string, number | boolean>>
+  /** The time that the buckets need for a PUT. The default is 0. */
+  readonly putMs?: number
 }): Promise<DistantRegions> {
-  const { dir, openDir, settings = {} } = options
+  const { dir, openDir, settings = {}, putMs = 0 } = options
   const network = await makeWideAreaNetwork({
     places: DISTANT_REGIONS.flatMap((site) => [site, clientsOf(site)].map((name) => ({ name, site }))),
     roundTripMs: (site, other) => roundTripMs(WAN, site, other),
@@ -72,7 +74,7 @@ export async function startDistantRegions(options: {
     const folder = join(dir, `bucket-${region}`)
     mkdirSync(folder, { recursive: true })
     const place = { host: hostOf(region), port: ports.bucket }
-    buckets.set(region, await startS3FakeServer({ folder, bucket, region: "us-east-1", ...place }))
+    buckets.set(region, await startS3FakeServer({ folder, bucket, region: "us-east-1", putMs, ...place }))
   }
   await Promise.all(DISTANT_REGIONS.map(startBucket))
 
@@ -120,8 +122,8 @@ export async function startDistantRegions(options: {
       const [first = "", ...rest] = entering(clientsOf(region), program, args)
       return { program: first, args: rest, env }
     },
-    createTopic: async (topic, partitions) =>
-      await createTopic(Object.values(bootstrap).join(","), topic, partitions, 1),
+    createTopic: async (topic, partitions, configs) =>
+      await createTopic(Object.values(bootstrap).join(","), topic, partitions, 1, configs),
     kill: async (region) => {
       for (const each of [running.get(region), buckets.get(region)?.running]) each?.kill("SIGKILL")
       await database.kill(region)
@@ -177,7 +179,7 @@ function startAgentAt(options: {
 function topologyOf(options: {
   readonly database: ReplicatedDatabase
   readonly endpointOf: (region: RegionName) => string
-  readonly settings: Readonly<Record<string, number>>
+  readonly settings: Readonly<Record<string, number | boolean>>
 }): object {
   const { database, endpointOf, settings } = options
   return {

@@ -334,11 +334,13 @@ export async function createTopic(
   bootstrap: string,
   topic: string,
   partitions: number,
-  replicas: number
+  replicas: number,
+  configs: Readonly<Record<string, string>> = {}
 ): Promise<void> {
   const admin = new Admin({ clientId: "system-test", bootstrapBrokers: bootstrap.split(","), timeout: 30_000 })
   try {
-    await admin.createTopics({ topics: [topic], partitions, replicas })
+    const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
+    await admin.createTopics({ topics: [topic], partitions, replicas, configs: entries })
   } finally {
     await admin.close()
   }

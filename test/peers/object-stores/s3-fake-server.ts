@@ -1,6 +1,7 @@
 /**
  * The S3 fake (s3-fake.ts) as a process of its own, so that it can be killed: its objects lie in a folder, and are there when
- * it is started again. As a program: `node s3-fake-server.ts ADDRESS PORT FOLDER BUCKET REGION`; it answers until it is killed.
+ * it is started again. As a program: `node s3-fake-server.ts ADDRESS PORT FOLDER BUCKET REGION [PUT_MS]`; it answers until
+ * it is killed.
  */
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -26,12 +27,22 @@ export async function startS3FakeServer(options: {
   readonly port?: number
   /** Loopback where nothing is said. */
   readonly host?: Host
+  /** The delay of every PUT. The default is 0. */
+  readonly putMs?: number
 }): Promise<S3FakeServer> {
-  const { folder, bucket, region, host } = options
+  const { folder, bucket, region, host, putMs = 0 } = options
   const address = host?.address ?? "127.0.0.1"
   const port = options.port ?? (await freePort())
   const endpoint = `http://${address}:${port}`
-  const args = [fileURLToPath(import.meta.url), address, String(port), join(folder, "data"), bucket, region]
+  const args = [
+    fileURLToPath(import.meta.url),
+    address,
+    String(port),
+    join(folder, "data"),
+    bucket,
+    region,
+    String(putMs)
+  ]
   const running = start(process.execPath, args, {
     logFile: join(folder, "s3-fake.log"),
     ...(host === undefined ? {} : { network: host.network })
@@ -55,6 +66,7 @@ export async function startS3FakeServer(options: {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const [address = "", port = "", dir = "", bucket = "", region = ""] = process.argv.slice(2)
-  await startS3Fake({ address, port: Number(port), dir, buckets: [bucket], region })
+  const [address = "", port = "", dir = "", bucket = "", region = "", putMs = "0"] = process.argv.slice(2)
+  const { faults } = await startS3Fake({ address, port: Number(port), dir, buckets: [bucket], region })
+  if (Number(putMs) > 0) faults.add({ operation: "put", fault: { kind: "delay", ms: Number(putMs) } })
 }

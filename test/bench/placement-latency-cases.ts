@@ -1,0 +1,59 @@
+/** The cases of the benchmark `placement-latency`. Cases with the same setup share a cluster. */
+import { type RegionName } from "../system/distant-regions.ts"
+
+export interface Setup {
+  readonly settings: Readonly<Record<string, number | boolean>>
+  /** The time that a bucket needs for a PUT, in addition to the network. */
+  readonly putMs: number
+}
+
+export interface LatencyCase {
+  readonly name: string
+  readonly doc: string
+  readonly setup: Setup
+  readonly configsIn: (region: RegionName) => Readonly<Record<string, string>>
+  /** If true, another client writes to a `quorum` topic through the same agent. */
+  readonly isBusy?: true
+  /** The highest acceptable median in each region. */
+  readonly targetMs?: Readonly<Record<RegionName, number>>
+  /** The highest acceptable ratio of the p99 to the median's target. */
+  readonly p99OverTarget?: number
+}
+
+const UNBATCHED = { "flush.interval.ms": 0, "put.budget.per.second": 0 }
+const BATCHED = { "flush.interval.ms": 250, "put.budget.per.second": 4 }
+
+const DIRECT: Setup = { settings: { ...UNBATCHED, "put.forwarding.enable": false }, putMs: 0 }
+const IDLE: Setup = { settings: UNBATCHED, putMs: 0 }
+const SLOW_PUTS: Setup = { settings: BATCHED, putMs: 100 }
+
+const QUORUM = { configsIn: () => ({}) }
+const INLINE = {
+  configsIn: () => ({ "meridian.inline": "true" }),
+  targetMs: { home: 85, west: 155, eu: 175 },
+  p99OverTarget: 1.3
+}
+
+export const CASES: ReadonlyArray<LatencyCase> = [
+  { name: "quorum-direct", doc: "`quorum` without forwarded PUTs", setup: DIRECT, ...QUORUM },
+  { name: "quorum-forwarded", doc: "`quorum`", setup: IDLE, ...QUORUM, targetMs: { home: 145, west: 155, eu: 175 } },
+  { name: "async", doc: "`async`", setup: IDLE, configsIn: () => ({ "meridian.placement": "async" }) },
+  {
+    name: "local",
+    doc: "`local` in the producer's region",
+    setup: IDLE,
+    configsIn: (region) => ({ "meridian.placement": `local:${region}` })
+  },
+  { name: "inline-idle", doc: "inline on an idle agent", setup: IDLE, ...INLINE },
+  { name: "inline-slow-puts", doc: "inline with buckets that take 100 ms for a PUT", setup: SLOW_PUTS, ...INLINE },
+  {
+    name: "inline-busy",
+    doc: "the same, on an agent that also writes 4 segments per second",
+    setup: SLOW_PUTS,
+    isBusy: true,
+    ...INLINE
+  }
+]
+
+export const selectCases = (prefixes: ReadonlyArray<string> | undefined): ReadonlyArray<LatencyCase> =>
+  CASES.filter(({ name }) => prefixes?.some((prefix) => name.startsWith(prefix)) ?? true)
