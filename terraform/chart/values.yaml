@@ -49,6 +49,8 @@ resources:
 roles: []
 # NAME: { roles: [sequence], replicas: 2, resources: …, autoscaling: … }
 pools: {}
+# NAME: { readOnly: true, replicas: 2, resources: …, autoscaling: …, service: … }
+agentGroups: {}
 
 podDisruptionBudget:
   enabled: true

@@ -12,11 +12,13 @@ groups:
               and on (job, region) max_over_time(meridian_region_drained[1d]))
 
       - alert: MeridianRegionDown
-        expr: job_region:meridian_region_drained:last == 0 unless on (job, region) meridian_ready == 1
+        expr: |
+          job_region:meridian_region_drained:last == 0
+            unless on (job, region) (meridian_ready == 1 unless on (job, instance) meridian_agent_group_info)
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No agent in {{ $labels.region }} is ready"
+          summary: "No production agent in {{ $labels.region }} is ready"
           description: >-
             Other regions serve this region's clients if they have guest listeners. Run `meridian status` against another region
             to see the effect of one more failure, and check an agent's /ready endpoint for the cause. If the region stays down,

@@ -23,7 +23,18 @@ const eastDown = 'MeridianRegionDown{region="east",severity="critical"}'
 const warning = (alert: string, labels: string): string => `${alert}{${labels},severity="warning"}`
 const critical = (alert: string, labels: string): string => `${alert}{${labels},severity="critical"}`
 
+const analyst = 'instance="a1",region="east",agent="a1"'
+
 const cases: readonly AlertCase[] = [
+  {
+    name: "an agent group does not keep a region up",
+    series: {
+      ...agent(east, "1x9 stale", "0x9 stale"),
+      ...agent(analyst, "1x20", "0x20"),
+      [`meridian_agent_group_info{${analyst},agent_group="analytics",read_only="true"}`]: "1x20"
+    },
+    firing: { 9: [], 13: [eastDown] }
+  },
   {
     name: "a region that vanishes is down for a day",
     series: { ...healthyWest, ...agent(east, "1x9 stale", "0x9 stale") },

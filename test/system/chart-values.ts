@@ -9,7 +9,9 @@ export type Values = Readonly<Record<string, unknown>>
 export const chart = fileURLToPath(new URL("../../terraform/chart", import.meta.url))
 export const readme = readFileSync(join(chart, "README.md"), "utf8")
 
-const [topologyText, valuesText, poolsText] = [...readme.matchAll(/```yaml\n(.*?)```/gs)].map(([, block]) => block!)
+const [topologyText, valuesText, poolsText, agentGroupsText] = [...readme.matchAll(/```yaml\n(.*?)```/gs)].map(
+  ([, block]) => block!
+)
 export const topology = Yaml.parse(topologyText!) as Values
 export const documented: Values = {
   ...(Yaml.parse(valuesText!) as Values),
@@ -71,6 +73,10 @@ export const accepted = {
     autoscaling: { enabled: true },
     networkPolicy: { enabled: true, agents: network }
   },
+  grouped: {
+    ...(Yaml.parse(agentGroupsText!) as Values),
+    service: { type: "LoadBalancer", annotations: { "external-dns.alpha.kubernetes.io/hostname": "kafka.example.com" } }
+  },
   background: { ...withCloud, region: "cloud", roles: ["background"] },
   nodes: { hostNetwork: true, serviceAccount: { create: false }, podDisruptionBudget: { enabled: false } }
 } satisfies Record<string, Values>
@@ -108,6 +114,11 @@ export const refused: ReadonlyArray<readonly [Values, RegExp]> = [
     /pools.more.autoscaling.minReplicas is above/
   ],
   [{ ...accepted.stateful, pools: { more: { roles: ["mirror"] } } }, /set pools.more.advertisedHost/],
+  [{ ...accepted.stateful, agentGroups: { etl: {} } }, /set agentGroups.etl.advertisedHost/],
+  [{ agentGroups: { "data-sciences": {} } }, /data-sciences/],
+  [{ agentGroups: { "etl-agents": {} } }, /etl-agents/],
+  [{ agentGroups: { etl: { roles: ["mirror"] } } }, /agentGroups\/etl/],
+  [{ ...accepted.background, agentGroups: { etl: {} } }, /region is "cloud"/],
   [{ ...withCloud, region: "cloud", roles: ["background", "mirror"] }, /region is "cloud"/],
   [{ networkPolicy: { enabled: true } }, /lock out the agents of other regions: .* of their nodes/],
   [{ networkPolicy: { enabled: true, agents: network }, serviceMonitor: { enabled: true } }, /lock out Prometheus/],

@@ -46,6 +46,7 @@ export const chartValues: SystemTest = {
       assert.match((await helm(args, { ...given(values), exitCodes: [1] })).stderr, reason)
     }
     await checkPools(helm)
+    await checkAgentGroups(helm)
     say(`${Object.keys(accepted).length} sets of values pass, ${refused.length} mistakes are refused`)
     const { version } = JSON.parse(readFileSync(join(chart, "../../package.json"), "utf8"))
     assert.equal((Yaml.parse(readFileSync(join(chart, "Chart.yaml"), "utf8")) as Values)["appVersion"], version)
@@ -57,13 +58,36 @@ export const chartValues: SystemTest = {
   }
 }
 
+async function render(helm: Program, values: Values): Promise<ReadonlyArray<KubernetesObject>> {
+  const { stdout } = await helm(["template", "meridian", chart, "--values=-"], given(values))
+  return parseAllDocuments(stdout.toString()).flatMap((document) => document.toJS() ?? [])
+}
+
+/** An agent group leaves all other objects unchanged, and each bootstrap Service selects only its own pods. */
+async function checkAgentGroups(helm: Program): Promise<void> {
+  const objects = await render(helm, accepted.grouped)
+  const isOfGroup = ({ metadata }: KubernetesObject): boolean => metadata.name.startsWith("meridian-group-analytics")
+  assert.deepEqual(
+    objects.filter((object) => !isOfGroup(object)),
+    await render(helm, { ...accepted.grouped, agentGroups: {} })
+  )
+  const find = (kind: string, name: string) =>
+    objects.find((object) => object["kind"] === kind && object["metadata"].name === name)!
+  const names = ["meridian", "meridian-group-analytics"]
+  const pods = names.map((name) => find("Deployment", name)["spec"].template)
+  assert.deepEqual(pods[1].spec.containers[0].args.slice(-2), ["--group=analytics", "--read-only"])
+  for (const [index, name] of names.entries()) {
+    const selector = Object.entries(find("Service", name)["spec"].selector)
+    const selected = pods.filter(({ metadata }) => selector.every(([key, value]) => metadata.labels[key] === value))
+    assert.deepEqual(selected, [pods[index]])
+  }
+  const { metadata, spec } = find("Service", names[1]!)
+  assert.deepEqual([metadata.annotations, spec.type], [undefined, "ClusterIP"])
+}
+
 /** Each pool has its own roles, size and count, and each selector matches the pods that it should. */
 async function checkPools(helm: Program): Promise<void> {
-  const render = async (values: Values): Promise<ReadonlyArray<KubernetesObject>> => {
-    const { stdout } = await helm(["template", "meridian", chart, "--values=-"], given(values))
-    return parseAllDocuments(stdout.toString()).flatMap((document) => document.toJS() ?? [])
-  }
-  const objects = await render(accepted.pools)
+  const objects = await render(helm, accepted.pools)
   const specsOf = (kind: string) => objects.filter((object) => object["kind"] === kind).map((object) => object["spec"])
   const pods = specsOf("Deployment").map(({ replicas, template: { metadata, spec } }) => ({
     labels: metadata.labels,
@@ -95,7 +119,7 @@ async function checkPools(helm: Program): Promise<void> {
     ),
     ["meridian 3-12", "meridian-workers 2-8"]
   )
-  const ofBackground = (await render(accepted.background)).filter((object) => object["kind"] === "Service")
+  const ofBackground = (await render(helm, accepted.background)).filter((object) => object["kind"] === "Service")
   assert.deepEqual(
     ofBackground.map((object) => object["metadata"].name),
     ["meridian-agents"]

@@ -1,16 +1,23 @@
 {{/*
-A release has a main pool, whose name is empty, and one more pool for each entry of `pools`. The templates of a pool's objects take a
-context like the root context, in which `Values` includes the pool's own values and `pool` is the pool's name.
+A release has a main pool, whose name is empty, one more pool for each entry of `pools`, and a pool `group-NAME` for each entry of
+`agentGroups`. The templates of a pool's objects take a context like the root context, in which `Values` includes the pool's own values
+and `pool` is the pool's name. For an agent group, `Values.agentGroup` is its name.
 */}}
 
 {{/* Renders the template `template` for each pool of `root`, as separate documents. */}}
 {{- define "meridian.eachPool" -}}
 {{- $root := .root }}
-{{- range $name := prepend (keys $root.Values.pools | sortAlpha) "" }}
+{{- $pools := deepCopy $root.Values.pools }}
+{{- range $name, $group := $root.Values.agentGroups }}
+{{- $_ := set $pools (printf "group-%s" $name) (merge (dict "agentGroup" $name "roles" (list "serve")) $group) }}
+{{- end }}
+{{- range $name := prepend (keys $pools | sortAlpha) "" }}
 {{- $values := deepCopy $root.Values }}
 {{- if $name }}
 {{- $defaults := dict "replicas" 2 "autoscaling" (dict "enabled" false "minReplicas" 2) }}
-{{- $values = mergeOverwrite $values $defaults (deepCopy (get $root.Values.pools $name)) }}
+{{- /* An agent group does not inherit `service`, whose annotations may claim the DNS name of the production agents. */}}
+{{- $_ := set $values "service" (dict "type" "ClusterIP") }}
+{{- $values = mergeOverwrite $values $defaults (deepCopy (get $pools $name)) }}
 {{- else }}
 {{- $_ := set $values "roles" (include "meridian.mainRoles" $root | fromJsonArray) }}
 {{- end }}

@@ -20,7 +20,7 @@
 {{/* The entries of the regions in which this release may run, by name. A region with `agents: false` allows only background agents. */}}
 {{- define "meridian.regions" -}}
 {{- $regions := dict }}
-{{- $isBackground := and (eq (join "," .Values.roles) "background") (not .Values.pools) }}
+{{- $isBackground := and (eq (join "," .Values.roles) "background") (not .Values.pools) (not .Values.agentGroups) }}
 {{- range (include "meridian.topology" . | fromJson).regions }}
 {{- if or $isBackground (dig "agents" true .) }}{{ $_ := set $regions (toString .name) . }}{{ end }}
 {{- end }}

@@ -96,6 +96,13 @@ spec:
             - --http-port={{ .Values.ports.http }}
             - --log-format=json
             - --log-level={{ .Values.logLevel }}
+            {{- /* With flags, an image of a version without agent groups fails instead of joining the production agents. */}}
+            {{- with .Values.agentGroup }}
+            - --group={{ . }}
+            {{- end }}
+            {{- if .Values.readOnly }}
+            - --read-only
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}

@@ -75,10 +75,12 @@
 {{- fail "terminationGracePeriodSeconds must be at least 10: an agent needs that long to redirect its clients" }}
 {{- end }}
 
-{{- if and .pools (eq .kind "StatefulSet") (contains "-agents." .advertisedHost) }}
-{{- range $name, $pool := .pools }}
+{{- if and (eq .kind "StatefulSet") (contains "-agents." .advertisedHost) }}
+{{- range $field := list "pools" "agentGroups" }}
+{{- range $name, $pool := get $.Values $field }}
 {{- if not $pool.advertisedHost }}
-{{- fail (printf "advertisedHost names the headless Service of the main pool, but pool %s has its own: set pools.%s.advertisedHost" $name $name) }}
+{{- fail (printf "advertisedHost names the headless Service of the main pool, but %s has its own: set %s.%s.advertisedHost" $name $field $name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -100,6 +102,7 @@
 
 {{- define "meridian.checkPool" }}
 {{- $path := empty .pool | ternary "" (printf "pools.%s." .pool) }}
+{{- with .Values.agentGroup }}{{ $path = printf "agentGroups.%s." . }}{{ end }}
 {{- with .Values }}
 {{- if .autoscaling.enabled }}
 {{- if gt (int .autoscaling.minReplicas) (int .autoscaling.maxReplicas) }}

@@ -1,4 +1,8 @@
-{{- if include "meridian.isServing" . -}}
+{{- include "meridian.eachPool" (dict "root" . "template" "meridian.bootstrapService") }}
+{{- include "meridian.eachPool" (dict "root" . "template" "meridian.headlessService") }}
+
+{{- define "meridian.bootstrapService" }}
+{{- if has "serve" .Values.roles -}}
 # Clients use this Service only to bootstrap. After that they connect to the agents directly.
 apiVersion: v1
 kind: Service
@@ -13,13 +17,13 @@ spec:
   {{- end }}
   {{- end }}
   selector:
-    {{- include "meridian.selector" . | nindent 4 }}
+    {{- include "meridian.poolSelector" . | nindent 4 }}
   ports:
     {{- range include "meridian.listeners" . | fromJsonArray }}
     - { name: tcp-kafka-{{ .port }}, port: {{ .port }} }
     {{- end }}
 {{- end }}
-{{- include "meridian.eachPool" (dict "root" . "template" "meridian.headlessService") }}
+{{- end }}
 
 {{- define "meridian.headlessService" }}
 # This headless Service lists every agent of a pool as soon as it starts. It serves Prometheus, the status page, and the DNS names of a

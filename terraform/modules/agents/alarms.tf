@@ -3,7 +3,15 @@
 locals {
   services = { for name, service in aws_ecs_service.agents : name => { ClusterName = aws_ecs_cluster.this.name, ServiceName = service.name } }
 
-  alarms = merge(local.region_alarms, [
+  # An agent group has no CPU alarm, because a backfill is expected to keep its agents busy.
+  agent_group_alarms = {
+    for name in keys(var.agent_groups) : "group-${name}-memory" => merge(local.region_alarms.memory, {
+      description = "An agent of the agent group ${name} in ${var.region} is near its memory limit. Raise the agent group's memory."
+      dimensions  = local.services["group-${name}"]
+    })
+  }
+
+  alarms = merge(local.region_alarms, local.agent_group_alarms, [
     for name, pool in var.pools : {
       "${name}-cpu" = merge(local.region_alarms.cpu, {
         description = "The pool ${name} in ${var.region} is too busy. Raise its max, or for the role sequence, its cpu."

@@ -1,4 +1,4 @@
-# The agents of one region, as one ECS service for each pool. Nothing here calls IAM, Route 53 or another region, so it can be planned
+# The agents of one region, as one ECS service for each pool and agent group. Nothing here calls IAM, Route 53 or another region, so it can be planned
 # and applied while any other region is down. The exception is `cloud_map`: ECS then calls Route 53 in us-east-1 for each task that starts
 # or stops.
 
@@ -10,11 +10,22 @@ locals {
   # Without a region, the AWS SDK calls STS in us-east-1 when a mirror assumes a role.
   default_environment = { AWS_REGION = var.region }
 
-  # The pool `agents` serves clients, and is the only one behind the load balancer. Its resources have the cluster's name.
+  # The pool `agents` serves the production clients, and is the only one behind their load balancer. Its resources have the cluster's name.
   pools = merge(
-    { for name, pool in var.pools : name => merge(pool, { full_name = "${var.name}-${name}", is_serving = false }) },
-    { agents = merge(var.scaling, { roles = var.roles, cpu = var.size.cpu, memory = var.size.memory, full_name = var.name, is_serving = true }) },
+    { for name, pool in var.pools : name => merge(pool, { full_name = "${var.name}-${name}", flags = [], targets = {} }) },
+    { agents = merge(var.scaling, { roles = var.roles, cpu = var.size.cpu, memory = var.size.memory, full_name = var.name, flags = [], targets = local.targets }) },
+    local.agent_groups,
   )
+  targets = { for name, port in var.bootstrap_ports : name => { port = port, arn = var.foundation.target_group_arns[name] } }
+
+  # An agent group is passed in flags, so that an image of a version without agent groups fails instead of joining the production agents.
+  agent_groups = {
+    for name, group in var.agent_groups : "group-${name}" => merge(group, {
+      roles     = null
+      full_name = "${var.name}-group-${name}"
+      flags     = concat(["--group", name], group.read_only ? ["--read-only"] : [])
+    })
+  }
 
   # Roles are passed in a variable instead of a flag, so that an image of a version without roles still starts after a rollback.
   environments = {
@@ -30,6 +41,7 @@ locals {
   sidecars_memory = sum(concat([0], [for sidecar in local.sidecars : coalesce(try(sidecar.memory, null), try(sidecar.memoryReservation, null), 0)]))
   containers = {
     for name, pool in local.pools : name => merge(local.agent, {
+      command     = concat(local.agent.command, pool.flags)
       memory      = pool.memory - local.sidecars_memory
       environment = [for variable, value in local.environments[name] : { name = variable, value = value }]
     })
@@ -145,7 +157,7 @@ resource "aws_ecs_service" "agents" {
   deployment_maximum_percent         = 200
 
   # The load balancer's health checks must not stop the first agents while they create the database schema.
-  health_check_grace_period_seconds = each.value.is_serving ? 600 : null
+  health_check_grace_period_seconds = length(each.value.targets) > 0 ? 600 : null
 
   deployment_circuit_breaker {
     enable   = true
@@ -163,17 +175,17 @@ resource "aws_ecs_service" "agents" {
   }
 
   dynamic "load_balancer" {
-    for_each = each.value.is_serving ? var.bootstrap_ports : {}
+    for_each = each.value.targets
 
     content {
-      target_group_arn = var.foundation.target_group_arns[load_balancer.key]
+      target_group_arn = load_balancer.value.arn
       container_name   = local.agent.name
-      container_port   = load_balancer.value
+      container_port   = load_balancer.value.port
     }
   }
 
   dynamic "service_registries" {
-    for_each = each.value.is_serving && var.cloud_map ? [var.foundation.discovery_service_arn] : []
+    for_each = each.key == "agents" && var.cloud_map ? [var.foundation.discovery_service_arn] : []
 
     content {
       registry_arn = service_registries.value

@@ -72,6 +72,20 @@ variable "pools" {
   default     = {}
 }
 
+variable "agent_groups" {
+  description = "The agent groups of this region, by name. `targets` has the ports and target groups of each agent group's load balancer, by listener name."
+  type = map(object({
+    read_only   = bool
+    cpu         = number
+    memory      = number
+    min         = number
+    max         = number
+    cpu_percent = number
+    targets     = map(object({ port = number, arn = string }))
+  }))
+  default = {}
+}
+
 variable "instance_type" {
   description = "The type of the EC2 instances on which agents run. If null, agents run on Fargate."
   type        = string

@@ -49,7 +49,7 @@ locals {
 
   foundation_path = "/meridian/${var.name}/foundation"
   foundations = {
-    for name in keys(local.global_regions) : name => {
+    for name in keys(local.global_regions) : name => merge({
       subnets                  = module.network[name].subnets
       security_group_id        = module.network[name].security_group_ids.agents
       load_balancer_arn_suffix = module.network[name].load_balancer.arn_suffix
@@ -63,7 +63,11 @@ locals {
       database_urls            = local.database_urls
       bucket_names             = values(local.buckets)[*].name
       defaults_version         = local.defaults_version
-    }
+      }, {
+      # The foundation of a region without agent groups lacks this field, as it did before they existed.
+      for field in length(local.agent_groups[name]) == 0 ? [] : ["agent_group_target_group_arns"] :
+      field => { for group, balancer in module.network[name].agent_group_load_balancers : group => balancer.target_groups }
+    })
   }
   own_foundations = merge(local.foundations, { for name, parameter in data.aws_ssm_parameter.foundation : name => jsondecode(parameter.insecure_value) })
 }
@@ -117,6 +121,7 @@ module "network" {
   interface_services = concat(["ecr.api", "ecr.dkr", "logs", "secretsmanager"], var.capacity == "ec2" ? ["ecs", "ecs-agent", "ecs-telemetry"] : [])
   nat_gateways       = var.nat_gateways
   bootstrap_ports    = local.kafka_ports[each.key]
+  agent_group_ports  = { for name in keys(local.agent_groups[each.key]) : name => local.agent_group_ports[each.key] }
   ports              = local.ports
   discovery_domain   = local.uses_cloud_map ? "${each.key}.agents.${local.domain}" : null
   tags               = local.tags
@@ -186,6 +191,14 @@ data "aws_ssm_parameter" "foundation" {
       ])
       error_message = "The global state lacks the Cloud Map service, a guest port or the HTTP token that these inputs need. Apply it first, with cloud_map = true if this region still uses Cloud Map."
     }
+
+    postcondition {
+      condition = alltrue([
+        for pair in setproduct(keys(local.agent_groups[each.key]), keys(local.agent_group_ports[each.key])) :
+        can(jsondecode(self.insecure_value).agent_group_target_group_arns[pair[0]][pair[1]])
+      ])
+      error_message = "The global state lacks the load balancer of an agent group, or one of its ports. Apply it first."
+    }
   }
 }
 
@@ -223,6 +236,15 @@ module "agents" {
   alarm_actions      = each.value.alarm_actions
   wait_for_agents    = var.wait_for_agents
   tags               = local.tags
+
+  agent_groups = {
+    for name, group in local.agent_groups[each.key] : name => merge(group, {
+      targets = {
+        for listener, port in local.agent_group_ports[each.key] :
+        listener => { port = port, arn = local.own_foundations[each.key].agent_group_target_group_arns[name][listener] }
+      }
+    })
+  }
 
   sidecar_secret_arns = { for name in local.http_secrets : name => local.own_foundations[each.key].secret_arns[name] }
 

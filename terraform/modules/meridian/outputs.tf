@@ -3,6 +3,11 @@ output "bootstrap_servers" {
   value       = local.bootstrap_servers
 }
 
+output "agent_group_bootstrap_servers" {
+  description = "`bootstrap.servers` for the clients of each [agent group](#agent-groups), by agent group, region and login method."
+  value       = local.agent_group_bootstrap_servers
+}
+
 output "client_properties" {
   description = "A properties file for Java clients, Kafka's tools and `meridian`, by region and login method. With `scram`, it authenticates as `admin` with the password in `KAFKA_PASSWORD`. Global state only."
   value = {
@@ -54,7 +59,7 @@ output "bucket_arns" {
 }
 
 output "services" {
-  description = "The ECS cluster, service name, task definition and log group of the serving agents, and the names of the other pools' services, for each region in this state."
+  description = "The ECS cluster, service name, task definition and log group of the serving agents, and the service names of the other pools and of the agent groups, for each region in this state."
   value       = { for name, agents in module.agents : name => agents.service }
 }
 

@@ -12,6 +12,7 @@ locals {
     for name, region in local.own_regions : name => 2 * sum(concat(
       [region.agents_max * max(local.agent_cpu / 1024, local.vcpus_min)],
       [for pool in local.pools[name] : pool.max * max(pool.cpu / 1024, local.vcpus_min)],
+      [for group in local.agent_groups[name] : group.max * max(group.cpu / 1024, local.vcpus_min)],
     ))
   }
 
@@ -33,6 +34,6 @@ data "aws_servicequotas_service_quota" "vcpus" {
 check "vcpu_quota" {
   assert {
     condition     = length(local.quota_shortages) == 0
-    error_message = "The vCPU quota is too low to deploy agents_max agents and the pools: ${join(", ", local.quota_shortages)}. Lower agents_max, or run: aws service-quotas request-service-quota-increase --region REGION --service-code ${local.vcpu_quota.service} --quota-code ${local.vcpu_quota.code} --desired-value VCPUS"
+    error_message = "The vCPU quota is too low to deploy agents_max agents, the pools and the agent groups: ${join(", ", local.quota_shortages)}. Lower agents_max, or run: aws service-quotas request-service-quota-increase --region REGION --service-code ${local.vcpu_quota.service} --quota-code ${local.vcpu_quota.code} --desired-value VCPUS"
   }
 }

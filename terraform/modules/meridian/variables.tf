@@ -635,6 +635,47 @@ variable "pools" {
   }
 }
 
+variable "agent_groups" {
+  description = "Agent groups, which serve their own clients behind their own load balancers, by name. See [the fields of an agent group](#agent-groups)."
+  type = map(object({
+    read_only          = optional(bool, false)
+    regions            = optional(list(string))
+    cpu                = optional(number)
+    memory             = optional(number)
+    min                = optional(number, 2)
+    max                = optional(number)
+    cpu_target_percent = optional(number, 60)
+  }))
+  default  = {}
+  nullable = false
+
+  validation {
+    condition     = alltrue([for name in keys(var.agent_groups) : can(regex("^[a-z]([a-z0-9-]{0,10}[a-z0-9])?$", name))])
+    error_message = "An agent group's name must have 1 to 12 lowercase letters, digits and inner hyphens, and start with a letter."
+  }
+
+  validation {
+    condition     = alltrue([for group in var.agent_groups : group.regions == null || try(length(group.regions) > 0 && length(setsubtract(group.regions, keys(var.regions))) == 0, false)])
+    error_message = "An agent group's regions must be one or more keys of regions. Omit the field to run the agent group in every region."
+  }
+
+  validation {
+    condition     = alltrue([for group in var.agent_groups : group.min >= 1 && coalesce(group.max, group.min) >= group.min && group.cpu_target_percent >= 10 && group.cpu_target_percent <= 90])
+    error_message = "An agent group's min must be at least 1, its max at least its min, and its cpu_target_percent from 10 to 90."
+  }
+
+  validation {
+    condition = alltrue([
+      for group in var.agent_groups : (group.cpu == null && group.memory == null) || try(
+        contains([512, 1024, 2048, 4096, 8192], group.cpu) &&
+        (var.capacity == "ec2" ? group.memory >= 1024 : contains(local.fargate_memory[group.cpu], group.memory)),
+        false,
+      )
+    ])
+    error_message = "Set both cpu and memory of an agent group, or neither. The sizes are those that agent_cpu and agent_memory accept."
+  }
+}
+
 variable "environment" {
   description = "Additional environment variables for the agents, such as `OTEL_EXPORTER_OTLP_ENDPOINT`. For secrets, use a region's `secret_arns`."
   type        = map(string)

@@ -28,6 +28,17 @@ output "load_balancer" {
   }
 }
 
+output "agent_group_load_balancers" {
+  description = "The load balancer of each agent group, with its target groups by listener name."
+  value = {
+    for group, balancer in aws_lb.agent_group : group => {
+      dns_name      = balancer.dns_name
+      zone_id       = balancer.zone_id
+      target_groups = { for name in keys(var.agent_group_ports[group]) : name => aws_lb_target_group.agent_group["${group} ${name}"].arn }
+    }
+  }
+}
+
 output "discovery" {
   description = "The Cloud Map service in which agents are registered, and its hosted zone. Both are null without `discovery_domain`."
   value = {

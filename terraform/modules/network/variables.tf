@@ -55,6 +55,12 @@ variable "bootstrap_ports" {
   type        = map(number)
 }
 
+variable "agent_group_ports" {
+  description = "For each agent group, the ports of its load balancer, by listener name."
+  type        = map(map(number))
+  default     = {}
+}
+
 variable "ports" {
   description = "An agent's ports: the range for Kafka clients, the peer port and the HTTP port."
   type        = object({ kafka_first = number, kafka_last = number, peer = number, http = number })

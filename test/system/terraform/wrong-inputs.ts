@@ -32,7 +32,10 @@ const jwks = { "sasl.oauthbearer.jwks.endpoint.url": "https://login.example.com/
 
 const pool = (fields: object) => ({ pools: { workers: { roles: ["background"], ...fields } } })
 
+const agentGroup = (fields: object) => ({ agent_groups: { "data-science": fields } })
+
 const accepted: readonly object[] = [
+  agentGroup({ read_only: true, regions: ["us-east-1"], cpu: 4096, memory: 8192 }),
   {},
   pool({ regions: ["us-east-1"], cpu: 4096, memory: 8192 }),
   { ...zonal, login_methods: ["plaintext"] },
@@ -137,6 +140,10 @@ const refused: ReadonlyArray<readonly [string, object]> = [
   ["its max must be at least its min", pool({ max: 1 })],
   ["A pool's cpu must be 512", pool({ cpu: 2048 })],
   ["If the pool autoscales", pool({ cpu: 4096, memory: 8192, max: 4 })],
+  ["An agent group's name must have 1 to 12", { agent_groups: { "data-sciences": {} } }],
+  ["An agent group's regions must be", agentGroup({ regions: [] })],
+  ["its max at least its min", agentGroup({ max: 1 })],
+  ["Set both cpu and memory of an agent group", agentGroup({ cpu: 4096 })],
   ["Each of sidecars must be JSON", { sidecars: ["collector"] }],
   ["log_retention_days must be one of", { log_retention_days: 10 }]
 ]

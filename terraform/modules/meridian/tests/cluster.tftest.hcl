@@ -170,7 +170,7 @@ run "agents_reach_cockroachdb_in_every_region" {
   }
 }
 
-run "pools_take_roles_over_from_the_serving_agents" {
+run "pools_and_agent_groups_have_their_own_services" {
   command = plan
 
   variables {
@@ -178,6 +178,9 @@ run "pools_take_roles_over_from_the_serving_agents" {
     pools = {
       sequencer = { roles = ["sequence", "mirror"], regions = ["us-east-1"], cpu = 2048, memory = 4096 }
       workers   = { roles = ["background"], regions = ["us-east-1", "us-west-2"], max = 8 }
+    }
+    agent_groups = {
+      analytics = { read_only = true, regions = ["us-east-1", "eu-west-1"], max = 3 }
     }
   }
 
@@ -192,8 +195,23 @@ run "pools_take_roles_over_from_the_serving_agents" {
   }
 
   assert {
-    condition     = local.needed_vcpus["us-east-1"] == 2 * (12 * 2 + 4 + 8)
-    error_message = "The quota check ignores the pools."
+    condition     = local.needed_vcpus["us-east-1"] == 2 * (12 * 2 + 4 + 8 + 3 * 2)
+    error_message = "The quota check ignores the pools or the agent groups."
+  }
+
+  assert {
+    condition     = [for service in output.services : join(",", service.agent_groups)] == ["group-analytics", "group-analytics", ""]
+    error_message = "An agent group does not run in exactly its regions."
+  }
+
+  assert {
+    condition     = output.agent_group_bootstrap_servers.analytics["us-east-1"].scram == "analytics-us-east-1.orders.meridian.internal:9096,analytics-eu-west-1.orders.meridian.internal:9196"
+    error_message = "The bootstrap list of an agent group must have its own load balancer, and its guest addresses in its other regions."
+  }
+
+  assert {
+    condition     = !strcontains(output.topology, "analytics") && !strcontains(jsonencode(output.bootstrap_servers), "analytics")
+    error_message = "An agent group changes the topology or the production bootstrap lists."
   }
 }
 
@@ -213,6 +231,7 @@ run "tasks_have_time_for_the_first_migration" {
     size                = { cpu = 1024, memory = 2048, architecture = "amd64" }
     scaling             = { min = 2, max = 12, cpu_percent = 40 }
     pools               = { workers = { roles = ["background", "mirror"], cpu = 1024, memory = 4096, min = 1, max = 8, cpu_percent = 60 } }
+    agent_groups        = { etl = { read_only = true, cpu = 1024, memory = 3072, min = 1, max = 1, cpu_percent = 60, targets = { scram = { port = 9096, arn = "arn:aws:elasticloadbalancing:us-west-2:123456789012:targetgroup/etl/2" } } } }
     log_retention_days  = 30
     wait_for_agents     = true
     sidecars            = [jsonencode({ name = "collector", image = "collector:1", memory = 256, secrets = [{ name = "OWN", valueFrom = "own" }] })]
@@ -245,18 +264,23 @@ run "tasks_have_time_for_the_first_migration" {
   }
 
   assert {
-    condition     = [for task in aws_ecs_task_definition.agent : jsondecode(task.container_definitions)[0].memory] == [1792, 3840]
+    condition     = [for task in aws_ecs_task_definition.agent : jsondecode(task.container_definitions)[0].memory] == [1792, 2816, 3840]
     error_message = "An agent's container is not limited to the memory that its sidecar leaves."
   }
 
   assert {
-    condition     = [for environment in local.environments : lookup(environment, "MERIDIAN_ROLES", "all")] == ["all", "background,mirror"]
+    condition     = [for environment in local.environments : lookup(environment, "MERIDIAN_ROLES", "all")] == ["all", "all", "background,mirror"]
     error_message = "Agents do not get the roles of their pool."
   }
 
   assert {
-    condition     = [for service in aws_ecs_service.agents : length(service.load_balancer)] == [1, 0]
-    error_message = "Only the serving agents may be behind the load balancer."
+    condition     = [for service in aws_ecs_service.agents : join(",", [for target in service.load_balancer : basename(dirname(target.target_group_arn))])] == ["orders", "etl", ""]
+    error_message = "Only the serving agents may be behind the production load balancer, and an agent group must be behind its own."
+  }
+
+  assert {
+    condition     = [for task in aws_ecs_task_definition.agent : join(" ", slice(jsondecode(task.container_definitions)[0].command, 7, length(jsondecode(task.container_definitions)[0].command)))] == ["", "--group etl --read-only", ""]
+    error_message = "Only the agents of an agent group may get its flags."
   }
 
   assert {
