@@ -38,8 +38,16 @@ import { statusLimits } from "./limits.ts"
 import { byLag, type LogFacts } from "./log-facts.ts"
 import { rolesStatusOf } from "./missing-roles.ts"
 import { peerProofOf } from "./peer-proof.ts"
+import {
+  moveStatusOf,
+  type PlacementFacts,
+  placementProblems,
+  placementsOf,
+  withPlacements
+} from "./placement-status.ts"
+import { sumOfTraffic } from "./traffic.ts"
 import { problemsOf } from "./problems.ts"
-import { type Prospect, type Standing, prospectWithout } from "./region-loss.ts"
+import { type Prospect, type Standing, prospectWithout, whyNoCommits } from "./region-loss.ts"
 import { isoTime, roundRate, sinceOf } from "./words.ts"
 import { type TransactionFacts } from "./transaction-facts.ts"
 import { transactionProblems, transactionsOf } from "./transaction-status.ts"
@@ -80,6 +88,7 @@ export interface StatusFacts {
   readonly holder: { readonly name: string; readonly region: string } | undefined
   readonly log: LogFacts
   readonly transactions: TransactionFacts
+  readonly placement: PlacementFacts
   /** The maximum number of topics, and of groups, to list. */
   readonly shownMax: number
 }
@@ -97,9 +106,21 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
   const regions = topology.regions.map(({ name }) => regionOf(facts, name, sequencer.agent))
   const standing = standingOf(facts, { sequencer, database, buckets, regions })
   const roles = rolesOf(facts, reports, sequencer)
+  const now = prospectWithout(standing, undefined)
+  const { risks, moves } = facts.placement
+  const placed = {
+    topology,
+    topics: facts.log.topics,
+    risks,
+    reports,
+    allReports,
+    whyNoCommits: whyNoCommits(standing)
+  }
+  const placements = placementsOf({ ...placed, quorumWrites: now.writes })
   const problems = problemsOf({
     roles,
-    now: prospectWithout(standing, undefined),
+    now,
+    ofPlacements: placementProblems(placements, placed, nowMs),
     regions,
     buckets,
     database,
@@ -110,24 +131,26 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
   })
   return {
     cluster: topology.cluster,
-    state: stateOf(prospectWithout(standing, undefined), problems.length),
+    state: stateOf(now, problems.length),
     time: isoTime(nowMs),
     answeredBy: self.name,
     problems,
     ifRegionLost: topology.regions.map(({ name }) => {
       const isThere = regions.some((region) => region.name === name && region.agents.some(isLive))
       const isLost = !isThere && buckets.every(({ region, isInAckPath }) => region !== name || !isInAckPath)
-      return { region: name, isLost, ...prospectWithout(standing, name) }
+      return withPlacements({ region: name, isLost, ...prospectWithout(standing, name) }, placements, risks)
     }),
     sequencer,
     database,
     roles,
     peerProof: peerProofOf(membersOf(given), topology.security.clientsLogIn),
-    traffic: sumOf(allReports.map(({ report }) => report)),
+    traffic: sumOfTraffic(allReports.map(({ report }) => report)),
     connections: allReports.reduce((sum, { report }) => sum + report.connections, 0),
     regions,
     agentGroups,
     buckets,
+    placements,
+    moves: { total: moves.length, shown: moves.slice(0, facts.shownMax).map(moveStatusOf) },
     ways: waysOf(facts, reports),
     topics: { total: facts.log.topics.length, shown: topicsOf(facts, allReports) },
     groups: { total: facts.log.groups.length, shown: groupsOf(facts, reports) },
@@ -147,16 +170,6 @@ const reportsOf = (agents: ReadonlyArray<AgentFacts>): ReadonlyArray<Reporter> =
 
 const stateOf = ({ writes }: Prospect, problems: number): ClusterStatus["state"] =>
   writes.goOn ? (problems === 0 ? "healthy" : "degraded") : "unavailable"
-
-const sumOf = (all: ReadonlyArray<Traffic>): Traffic => {
-  const sum = (field: keyof Traffic): number => roundRate(all.reduce((total, each) => total + each[field], 0))
-  return {
-    recordsWrittenPerSecond: sum("recordsWrittenPerSecond"),
-    bytesWrittenPerSecond: sum("bytesWrittenPerSecond"),
-    recordsReadPerSecond: sum("recordsReadPerSecond"),
-    bytesReadPerSecond: sum("bytesReadPerSecond")
-  }
-}
 
 const sequencerOf = (
   { holder, agents, nowMs, self }: StatusFacts,
@@ -253,7 +266,7 @@ const agentGroupsOf = ({ agents, nowMs }: StatusFacts): ReadonlyArray<AgentGroup
 
 const loadOf = (agents: ReadonlyArray<AgentFacts>): Traffic & { readonly connections: number } => {
   const reports = reportsOf(agents).map(({ report }) => report)
-  return { connections: reports.reduce((sum, { connections }) => sum + connections, 0), ...sumOf(reports) }
+  return { connections: reports.reduce((sum, { connections }) => sum + connections, 0), ...sumOfTraffic(reports) }
 }
 
 const agentOf = (
@@ -387,11 +400,11 @@ const topicsOf = ({ log, shownMax }: StatusFacts, reports: ReadonlyArray<Reporte
   )
   const trafficOf = (name: string): Traffic => {
     const seen = byName.get(name)
-    return seen === undefined ? NO_TRAFFIC : sumOf(seen)
+    return seen === undefined ? NO_TRAFFIC : sumOfTraffic(seen)
   }
   const busyness = (topic: Traffic): number => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond
   return log.topics
-    .map(({ name, partitions, records }) => ({ name, partitions, records, ...trafficOf(name) }))
+    .map((topic) => ({ ...topic, ...trafficOf(topic.name) }))
     .toSorted((left, right) => busyness(right) - busyness(left) || compare(left.name, right.name))
     .slice(0, shownMax)
 }

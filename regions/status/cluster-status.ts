@@ -42,6 +42,9 @@ export interface ClusterStatus {
   /** The agent groups that have agents, by name. Older agents omit this field. */
   readonly agentGroups?: ReadonlyArray<AgentGroupStatus>
   readonly buckets: ReadonlyArray<BucketStatus>
+  /** `quorum`, and the other placements that are in use. Older agents omit this field and the next. */
+  readonly placements?: ReadonlyArray<PlacementStatus>
+  readonly moves?: { readonly total: number; readonly shown: ReadonlyArray<MoveStatus> }
   /** The traffic from the production agents of each region to the buckets of each region. */
   readonly ways: ReadonlyArray<WayStatus>
   readonly topics: { readonly total: number; /** The busiest topics. */ readonly shown: ReadonlyArray<TopicStatus> }
@@ -106,8 +109,8 @@ export interface PeerProofStatus {
 }
 
 export interface StatusProblem {
-  readonly kind: "writes" | "database" | "region" | "bucket" | "agent" | "copies" | "transaction" | "note"
-  /** The name of the region, bucket or agent, or the transactional id. It is empty for a problem of the whole cluster. */
+  readonly kind: "writes" | "database" | "region" | "bucket" | "agent" | "copies" | "placement" | "transaction" | "note"
+  /** The name of the region, bucket, agent or placement, or the transactional id. It is empty for a problem of the whole cluster. */
   readonly name: string
   readonly text: string
   readonly why: string | null
@@ -123,7 +126,12 @@ export interface RegionLoss {
    * metadata database would survive.
    */
   readonly writes: { readonly goOn: boolean; readonly why: string | null; readonly isUnknown?: true }
-  readonly reads: { readonly extent: "all" | "some" | "none"; readonly why: string | null }
+  /** `isByPlacement` means that only async and local topics are affected. `writes` describes quorum topics. */
+  readonly reads: {
+    readonly extent: "all" | "some" | "none"
+    readonly why: string | null
+    readonly isByPlacement?: true
+  }
   readonly sequencerRegions: ReadonlyArray<string>
   readonly belowQuorum: { readonly extent: "none" | "some" | "all"; readonly segments: number | null }
 }
@@ -265,6 +273,29 @@ export interface TopicStatus extends Traffic {
    * number.
    */
   readonly records: number
+  /** Older agents omit these two fields. */
+  readonly placement?: string
+  readonly isInline?: boolean
+}
+
+export interface PlacementStatus extends Traffic {
+  /** The value of the topic config `meridian.placement`. */
+  readonly placement: string
+  readonly topics: number
+  readonly inlineTopics: number
+  readonly writes: { readonly goOn: boolean; readonly why: string | null }
+  /** The acknowledged bytes that only one region is known to have. It is null except for `async`. */
+  readonly bytesAtRisk: number | null
+}
+
+/** A topic whose existing records are being brought to its new placement. */
+export interface MoveStatus {
+  readonly topic: string
+  readonly placement: string
+  /** `paused` means that the topic is deleted, and `cleaning` that only old copies remain to be deleted. */
+  readonly phase: "copying" | "paused" | "cleaning"
+  readonly remainingBytes: number
+  readonly totalBytes: number
 }
 
 export interface GroupStatus {

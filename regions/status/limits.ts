@@ -41,6 +41,8 @@ export const statusLimits = {
   statusTransactionOverdueMs: 60_000,
   /** Transaction markers are a problem if they are not in a bucket after this long. They normally need 3 s. */
   statusUnpackedLongMs: 60_000,
+  /** Async segments normally reach their quorum within 2 s. One that has not after this long is a problem. */
+  statusAtRiskLongMs: 30_000,
   /**
    * Topology files whose ages differ by less than this are treated as equally old, because clocks differ and files are
    * not copied at the same moment.

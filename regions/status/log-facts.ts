@@ -9,6 +9,7 @@ import { type PartitionLags } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"
 import { partitionLags, partitionShare } from "./partition-lag.ts"
 import { lagOf } from "#core/coordinator/group-lag.ts"
+import { isInline, placementOf, placementText } from "#core/model/topic-placement.ts"
 
 export interface LogFacts {
   /** The drained regions. */
@@ -23,6 +24,8 @@ export interface TopicFacts {
   readonly name: string
   readonly partitions: number
   readonly records: number
+  readonly placement?: string
+  readonly isInline?: boolean
 }
 
 export interface GroupFacts {
@@ -53,11 +56,17 @@ export function* logFacts(
   const topics: Array<TopicFacts> = []
   const groups: Array<GroupFacts & { readonly offsets: GroupOffsets }> = []
   let looked = 0
-  for (const { name, partitions } of state.topics()) {
+  for (const { name, partitions, configs } of state.topics()) {
     if (isInternalTopic(name)) continue
     let records = 0
     for (const { highWatermark, logStartOffset } of partitions) records += highWatermark - logStartOffset
-    topics.push({ name, partitions: partitions.length, records })
+    topics.push({
+      name,
+      partitions: partitions.length,
+      records,
+      placement: placementText(placementOf(configs)),
+      isInline: isInline(configs)
+    })
     looked += partitions.length
     if (looked < SLICE) continue
     looked = 0

@@ -20,6 +20,7 @@ interface Known extends Pick<ClusterStatus, "regions" | "buckets" | "database" |
   readonly agentGroups: ReadonlyArray<AgentGroupStatus>
   readonly now: Prospect
   readonly reports: ReadonlyArray<Reporter>
+  readonly ofPlacements: ReadonlyArray<StatusProblem>
   readonly ofTransactions: ReadonlyArray<StatusProblem>
 }
 
@@ -35,6 +36,7 @@ export const problemsOf = (known: Known): ReadonlyArray<StatusProblem> => {
     ...lost.map(lostRegion),
     ...unservedRegions(known).filter(({ name }) => !lostNames.has(name)),
     ...drained.map((region) => problem("region", region.name, drainedText(known, region))),
+    ...known.ofPlacements,
     ...survivalProblems(known),
     ...bucketProblems(known),
     ...known.regions.filter(({ name }) => !lostNames.has(name)).flatMap(agentProblems),

@@ -83,6 +83,14 @@ interface Left {
 }
 
 const NO_AGENT = "no agent is left"
+const NO_DATABASE = "the metadata database does not respond"
+const NO_SEQUENCER = "the log has no sequencer"
+
+/** Returns the reason why no topic can be written now, whatever its placement is. */
+export const whyNoCommits = ({ database, sequencerRegion }: Standing): string | null => {
+  if (!database.isAnswering) return NO_DATABASE
+  return sequencerRegion === undefined ? NO_SEQUENCER : null
+}
 
 /**
  * Whether a second region is down. A region that has neither live agents nor reachable buckets has probably lost its
@@ -110,10 +118,10 @@ const whyNoWrites = (left: Left): string | null => {
   const { standing, within, regions, lost, databaseLoss } = left
   const { database, bucketSet } = standing
   if (regions.length === 0) return NO_AGENT
-  if (!database.isAnswering) return "the metadata database does not respond"
+  if (!database.isAnswering) return NO_DATABASE
   // A missing sequencer matters only for the current state. After a region failure, an agent of another region would
   // take over as the sequencer.
-  if (lost === undefined && standing.sequencerRegion === undefined) return "the log has no sequencer"
+  if (lost === undefined && standing.sequencerRegion === undefined) return NO_SEQUENCER
   if (databaseLoss?.isUnknown === false) return databaseLoss.why
   const domains = domainsOf(left, within)
   if (domains >= bucketSet.writes) return null

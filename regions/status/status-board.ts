@@ -14,6 +14,8 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { risksByRegion } from "#core/log/state/segment-risks.ts"
+import { type PlacementFacts } from "./placement-status.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type AgentReport, decodeReport } from "./agent-report.ts"
 import { type AgentResponse, type AgentFacts, assemble } from "./assemble.ts"
@@ -26,6 +28,7 @@ import { transactionFacts } from "./transaction-facts.ts"
 export interface StatusBoardOptions {
   readonly topology: Topology
   readonly ownReport: () => AgentReport
+  readonly moves: () => PlacementFacts["moves"]
 }
 
 interface Board extends StatusBoardOptions {
@@ -110,6 +113,7 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
     holder: log.state.holder,
     log: facts,
     transactions: transactionFacts(log.state, log.databaseMs()),
+    placement: { risks: risksByRegion(log.state, log.nowMs()), moves: board.moves() },
     shownMax: statusLimits.statusListedMax
   })
 })

@@ -80,6 +80,12 @@ export const writesVerdict = ({ goOn, isUnknown }: RegionLoss["writes"]): string
   return isUnknown ? "writes may stop" : "writes stop"
 }
 
+/** Rates the loss of a region. An effect that the topics chose with their placement is only a warning. */
+export const lossTone = ({ writes, reads }: Pick<RegionLoss, "writes" | "reads">): "good" | "warning" | "bad" => {
+  if (writes.goOn && reads.extent === "all") return "good"
+  return writes.isUnknown || (writes.goOn && reads.isByPlacement) ? "warning" : "bad"
+}
+
 const GOALS = {
   region: "survives a region failure",
   zone: "survives a zone failure only",
@@ -91,7 +97,9 @@ export const survivalText = (goal: DatabaseSurvivalStatus["goal"]): string => GO
 
 export const readsText = ({ reads }: Pick<RegionLoss, "reads">): string => {
   if (reads.extent === "all") return "all records can be read"
-  return reads.extent === "none" ? `reads stop: ${reads.why}` : `some reads fail: ${reads.why}`
+  return reads.extent === "none"
+    ? `reads stop: ${reads.why}`
+    : `${reads.isByPlacement ? "" : "some reads fail: "}${reads.why}`
 }
 
 export const sequencerText = ({ sequencerRegions }: Pick<RegionLoss, "sequencerRegions">): string => {

@@ -3,6 +3,7 @@ import { Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { movesOf } from "../move/move-progress.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type AgentReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
@@ -93,7 +94,11 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         database: () => ({ silentForMs: readiness.databaseSilentMs(), ...process.database() })
       })
       yield* watchRoles(file.topology.regions)
-      const cluster = yield* makeStatusBoard({ topology: file.topology, ownReport: report })
+      const cluster = yield* makeStatusBoard({
+        topology: file.topology,
+        ownReport: report,
+        moves: () => movesOf(state)
+      })
       return { notReady, degraded, logStopped: readiness.logStopped, report, cluster }
     })
   )

@@ -3,9 +3,11 @@
  * losing one more region.
  */
 import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#regions/status/cluster-status.ts"
+import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
 import {
   agentGroupText,
   agoText,
+  lossTone,
   bytesText,
   countText,
   isNear,
@@ -43,10 +45,8 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
   })
   const losses = ifRegionLost.map((loss) => {
     const texts = [writesText(loss), readsText(loss), sequencerText(loss), quorumText(loss)]
-    const isSafe = loss.writes.goOn && loss.reads.extent === "all"
     const text = loss.isLost ? "is already down" : texts.filter((each) => each !== undefined).join("; ")
-    const colour = isSafe ? "good" : loss.writes.isUnknown ? "warning" : "bad"
-    return [loss.region, paint(loss.isLost ? "faint" : colour, text)]
+    return [loss.region, paint(loss.isLost ? "faint" : lossTone(loss), text)]
   })
   return [
     `cluster ${status.cluster}: ${paint(COLOURS[status.state], status.state)}`,
@@ -55,6 +55,7 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     "",
     ...textTable(COLUMNS, status.regions.map(rowOf(status))),
     "",
+    ...placementLines(status),
     ...agentGroupLines(status),
     ...roleLines(status),
     ...transactionLines(status),
@@ -66,6 +67,18 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     ...rows(losses).map((line) => `  ${line}`),
     ""
   ].join("\n")
+}
+
+const placementLines = (status: ClusterStatus): ReadonlyArray<string> => {
+  if (!usesPlacements(status)) return []
+  const cells = (status.placements ?? []).map((each) => [
+    each.placement,
+    topicCountText(each),
+    rateText(each.recordsWrittenPerSecond, each.bytesWrittenPerSecond),
+    rateText(each.recordsReadPerSecond, each.bytesReadPerSecond),
+    placementStateText(each)
+  ])
+  return [...textTable(["placement", "topics", "written", "read", "state"], cells), ...moveTexts(status), ""]
 }
 
 /** A cluster without agent groups gets no lines. */

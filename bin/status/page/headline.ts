@@ -78,6 +78,9 @@ const forecastOf = ({ ifRegionLost }: ClusterStatus): string => {
   if (needed.length === 0) {
     return `If ${isOneDown ? "another" : "any one"} region failed now, clients would continue to write and read.`
   }
+  if (remaining.every((loss) => isHarmless(loss) || (loss.writes.goOn && loss.reads.isByPlacement))) {
+    return `Quorum topics would survive the loss of any one region. Losing ${anyOf(needed)} would affect async or local topics.`
+  }
   if (remaining.every((loss) => isHarmless(loss) || loss.writes.isUnknown)) {
     return "It is not known whether the metadata database would survive the loss of a region."
   }

@@ -1,6 +1,6 @@
 /** The panels that list the current problems and the effects of losing one more region. */
 import { type ClusterStatus, type RegionLoss, type StatusProblem } from "#regions/status/cluster-status.ts"
-import { agoText, problemText, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
+import { agoText, problemText, lossTone, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
 import { isPlanned } from "./conditions.ts"
 import { byId, keepList, make, setClass, setText, setTitle } from "./dom.ts"
 import { isHarmless } from "./headline.ts"
@@ -55,13 +55,15 @@ export class LossPanel {
 
 const updateLoss = ({ button, verdict, details }: LossRow, loss: RegionLoss): void => {
   const isSafe = isHarmless(loss)
-  setClass(button, `loss ${loss.isLost ? "gone" : isSafe ? "good" : loss.writes.isUnknown ? "warning" : "bad"}`)
+  setClass(button, `loss ${loss.isLost ? "gone" : lossTone(loss)}`)
   if (loss.isLost) {
     setText(verdict, "already down")
     return setText(details, "missing copies are repaired when it is back")
   }
   const { writes, reads } = loss
-  const readsVerdict = { all: "reads continue", some: "some reads fail", none: "reads stop" }[reads.extent]
+  const readsVerdict = reads.isByPlacement
+    ? "some topics are affected"
+    : { all: "reads continue", some: "some reads fail", none: "reads stop" }[reads.extent]
   setText(verdict, isSafe ? "writes and reads continue" : `${writesVerdict(writes)}, ${readsVerdict}`)
   // The details take one line, so that the rows keep their height.
   setText(details, writes.why ?? reads.why ?? quorumText(loss) ?? sequencerText(loss))

@@ -8,8 +8,11 @@ import {
   isServing,
   type OpenTransactionStatus,
   type PartitionLag,
-  type TopicStatus
+  type PlacementStatus,
+  type TopicStatus,
+  type Traffic
 } from "#regions/status/cluster-status.ts"
+import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
 import {
   agentGroupText,
   agoText,
@@ -64,6 +67,19 @@ const agentGroupRows = ({ agentGroups = [], regions }: ClusterStatus) =>
     }))
   )
 
+const TRAFFIC_COLUMNS = [
+  {
+    head: "written",
+    isNumber: true,
+    cell: (row: Traffic) => rateCell(row.recordsWrittenPerSecond, row.bytesWrittenPerSecond, "written")
+  },
+  {
+    head: "read",
+    isNumber: true,
+    cell: (row: Traffic) => rateCell(row.recordsReadPerSecond, row.bytesReadPerSecond, "read")
+  }
+]
+
 export class Tables {
   #status: ClusterStatus | undefined
   #selectedGroup: string | undefined
@@ -72,17 +88,11 @@ export class Tables {
     id: "topics",
     nameOf,
     columns: [
-      { head: "topic", cell: ({ name }) => nameCell(name) },
       {
-        head: "written",
-        isNumber: true,
-        cell: (topic) => rateCell(topic.recordsWrittenPerSecond, topic.bytesWrittenPerSecond, "written")
+        head: "topic",
+        cell: ({ name, placement }) => ({ ...nameCell(name), title: placement ? `${name} (${placement})` : name })
       },
-      {
-        head: "read",
-        isNumber: true,
-        cell: (topic) => rateCell(topic.recordsReadPerSecond, topic.bytesReadPerSecond, "read")
-      },
+      ...TRAFFIC_COLUMNS,
       {
         head: "offset span",
         explanation: "End offset minus start offset, summed over all partitions. A compacted topic has fewer records.",
@@ -90,6 +100,24 @@ export class Tables {
         cell: ({ records }) => countCell(records)
       },
       { head: "partitions", isNumber: true, isOptional: true, cell: ({ partitions }) => countCell(partitions) }
+    ]
+  })
+
+  readonly #placements = new Table<PlacementStatus>({
+    id: "placements",
+    nameOf: ({ placement }) => placement,
+    columns: [
+      { head: "placement", cell: ({ placement }) => nameCell(placement) },
+      {
+        head: "state",
+        cell: (row) => ({
+          text: placementStateText(row),
+          className: row.writes.goOn ? "good" : "bad",
+          title: row.writes.why
+        })
+      },
+      { head: "topics", isNumber: true, cell: topicCountText },
+      ...TRAFFIC_COLUMNS.map((column) => ({ ...column, isOptional: true }))
     ]
   })
 
@@ -191,6 +219,10 @@ export class Tables {
       "Consumer groups appear here with their lag after they commit offsets."
     ])
     this.#updatePartitions(status)
+    byId("placements-panel").hidden = !usesPlacements(status)
+    byId("moves-summary").hidden = (status.moves?.total ?? 0) === 0
+    setText(byId("moves-summary"), moveTexts(status).join("; "))
+    this.#placements.update(listingOf(status.placements ?? []), time)
     setText(byId("transactions-summary"), transactionTexts(status.transactions, time).join("; "))
     this.#transactions.update(status.transactions?.open ?? listingOf([]), time)
     const notices = roleNotices(status.roles)
