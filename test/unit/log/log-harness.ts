@@ -7,6 +7,7 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { layer as followedLogLayer } from "#core/log/tail/followed-log.ts"
 import { type AgentProfile, sessionWith } from "#core/model/agent-profile.ts"
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
+import { SegmentCommits } from "#core/log/segment-commits.ts"
 import { LogPeers } from "#core/log/log-peers.ts"
 import { LogServer, SequencerView, layer as sequencedLogLayer } from "#core/log/sequenced-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
@@ -60,6 +61,7 @@ export interface AgentOptions {
 export interface LogAgent {
   readonly name: string
   readonly log: CommitLog["Service"]
+  readonly commits: SegmentCommits["Service"]
   readonly view: SequencerView["Service"]
   readonly server: LogServer["Service"]
 }
@@ -94,6 +96,7 @@ export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: Ag
   const agent: LogAgent = {
     name,
     log: Context.get(context, CommitLog),
+    commits: Context.get(context, SegmentCommits),
     view: Context.get(context, SequencerView),
     server
   }

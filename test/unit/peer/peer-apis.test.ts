@@ -9,6 +9,9 @@ import { PeerSubmit } from "#core/peer/api/10001-peer-submit.ts"
 import { PeerEntries } from "#core/peer/api/10002-peer-entries.ts"
 import { PeerPing } from "#core/peer/api/10003-peer-ping.ts"
 import { PeerBlock } from "#core/peer/api/10004-peer-block.ts"
+import { PeerPut } from "#core/peer/api/10013-peer-put.ts"
+import { PeerSubmitEarly } from "#core/peer/api/10014-peer-submit-early.ts"
+import { PeerQuorumReached } from "#core/peer/api/10015-peer-quorum-reached.ts"
 import { advertisedPeerVersions, peerApis } from "#core/peer/peer-apis.ts"
 import { refusalOf } from "#core/peer/peer-identity.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
@@ -113,6 +116,22 @@ describe("bytes of version 0", () => {
     assert.strictEqual(
       response(PeerSubmit, { errorCode: 0, errorMessage: null, seq: 9, answer: Buffer.from("ee", "hex") }),
       `0000000700${"0000"}${"00"}${"0000000000000009"}${"02ee"}00`
+    )
+  })
+
+  it("of PeerPut, PeerSubmitEarly and PeerQuorumReached", () => {
+    assert.strictEqual(
+      request(PeerPut, { key: "k", bucket: "b", crc: 0xfedcba98, segment: Buffer.from("ff", "hex") }),
+      `271d00000000000700016100${"026b"}${"0262"}${"fedcba98"}${"02ff"}00`
+    )
+    assert.strictEqual(response(PeerPut, { errorCode: 56, errorMessage: "no" }), `0000000700${"0038"}${"036e6f"}00`)
+    assert.strictEqual(
+      request(PeerSubmitEarly, { shard: 1, epoch: 2, command: Buffer.from("ff", "hex") }),
+      `271e00000000000700016100${"00000001"}${"0000000000000002"}${"02ff"}00`
+    )
+    assert.strictEqual(
+      request(PeerQuorumReached, { segmentId: session, ackedBuckets: ["b"] }),
+      `271f00000000000700016100${session}${"020262"}00`
     )
   })
 

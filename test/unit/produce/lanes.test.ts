@@ -5,6 +5,7 @@ import { it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/buffer-pool.ts"
+import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { BATCH, pending, quorumNotReached, setUp, TOPIC } from "./buffer-world.ts"
 
@@ -113,6 +114,22 @@ it.effect("a held batch keeps its leased bytes, and releases them when it is wri
       assert.deepEqual(sets(), ["quorum", "local=eu"])
     }).pipe(Effect.scoped)
     assert.equal(bufferPool.counters.leasedBytes, before)
+  })
+)
+
+it.effect("only the quorum lane takes its faster path, and counts as hanging while a quorum is pending", () =>
+  Effect.gen(function* () {
+    const pendingQuorum = { writer: "b".repeat(32), reached: Effect.never }
+    const submitted: Array<unknown> = []
+    const path: CommitPath = {
+      write: () => Effect.succeed({ ackedBuckets: ["a"], pendingQuorum }),
+      submit: (_command, quorum) => Effect.andThen(Effect.sync(() => submitted.push(quorum)), Effect.never)
+    }
+    const { append, settle, sets } = yield* Effect.provideService(twoPlacements, QuorumLanePath, path)
+    append(pending(0), ofLogs(0))
+    yield* Effect.all([settle, TestClock.adjust(produceLimits.laneStalledMs)])
+    assert.deepEqual([sets(), submitted], [["local=eu"], [pendingQuorum]])
+    assert.match(append(pending(1)).value[0].message, /the buckets of placement quorum are failing/)
   })
 )
 

@@ -110,6 +110,17 @@ const reported = (report: CostReport | string): CostReport => {
 }
 
 describe("the load of running agents", () => {
+  it("attributes the bytes of a forwarded PUT to its author's region", () => {
+    const readingOf = (region: string, direction: string, segments: number): Reading => {
+      const forwarded = `meridian_forwarded_put_bytes_total{bucket="b0",direction="${direction}"} ${segments * MIB}`
+      return lookAt(segments, `${metricsOf(region, region, 3 * segments)}${forwarded}\n`)
+    }
+    const readings = (segments: number) => [readingOf("east", "stored", segments), readingOf("west", "sent", segments)]
+    const { load } = computeLoad(readings(0), readings(1))
+    const putBytes = load.buckets.filter(({ bucket }) => bucket === "b0").map((each) => each.putBytes / MIB)
+    assert.deepStrictEqual(putBytes, [2, 4])
+  })
+
   it("is what their counters grew by, each by its own time", () => {
     const { load, agents, unseen } = measuredOf()
     assert.deepStrictEqual(unseen, [])
