@@ -13,22 +13,22 @@
  * A segment is due for its commit when the caller has added all segments that the lost log could have committed before
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
-import { type BatchSummary, type CommitSegment, type RunSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
+import { type BatchSummary, type CommitBatches, type RunSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
 import { type ProducerIdentity, type TopicPartition } from "#core/log/format/transaction.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { batchCountOf, continuesCopy, type FoundSegment } from "./found-segment.ts"
+import { weightOf, continuesCopy, type FoundSegment } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 
-type Ordered = CommitSegment & Partial<Pick<FoundSegment, "author">>
+type Ordered = CommitBatches & Partial<Pick<FoundSegment, "author">>
 
 /** Identifies a batch of an idempotent producer. */
 export type WantedBatch = TopicPartition & Pick<BatchSummary, "producerId" | "producerEpoch" | "baseSequence">
 
 /** Returns the batches that must be committed before the segment, in addition to those that its sequences imply. */
-type WantedBefore = (segment: CommitSegment) => ReadonlyArray<WantedBatch>
+type WantedBefore = (segment: CommitBatches) => ReadonlyArray<WantedBatch>
 
 export class CommitOrder<S extends Ordered = Ordered> {
   readonly #state: Pick<LogState, "topicById">
@@ -57,7 +57,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
   /** Segments must be added in the order of their creation. */
   add(segment: S): void {
     this.#waiting.add(segment)
-    this.#waitingBatches += batchCountOf(segment)
+    this.#waitingBatches += weightOf(segment)
     for (const id of producersOf(segment))
       this.#byProducer.set(id, (this.#byProducer.get(id) ?? new Set<S>()).add(segment))
   }
@@ -86,13 +86,13 @@ export class CommitOrder<S extends Ordered = Ordered> {
     for (const segment of this.#waiting) {
       if (excessBatches <= 0 && !isOldEnough(segment, addedBeforeMs)) return
       yield segment
-      excessBatches -= batchCountOf(segment)
+      excessBatches -= weightOf(segment)
     }
   }
 
   remove(segment: S): void {
     this.#waiting.delete(segment)
-    this.#waitingBatches -= batchCountOf(segment)
+    this.#waitingBatches -= weightOf(segment)
     for (const id of producersOf(segment)) {
       const segments = this.#byProducer.get(id)!
       segments.delete(segment)
@@ -212,13 +212,13 @@ export class CommitOrder<S extends Ordered = Ordered> {
   }
 }
 
-const isOldEnough = ({ createdAtMs }: CommitSegment, addedBeforeMs: number): boolean =>
+const isOldEnough = ({ createdAtMs }: CommitBatches, addedBeforeMs: number): boolean =>
   createdAtMs + limits.commandResolveMs < addedBeforeMs
 
 export const nextSequenceOf = ({ baseSequence, offsetCount }: BatchSummary): number =>
   (baseSequence + offsetCount) % (SEQUENCE_MAX + 1)
 
-const producersOf = ({ runs }: CommitSegment): ReadonlySet<number> => {
+const producersOf = ({ runs }: CommitBatches): ReadonlySet<number> => {
   const ids = new Set<number>()
   for (const { batches } of runs) for (const { producerId } of batches) if (producerId >= 0) ids.add(producerId)
   return ids

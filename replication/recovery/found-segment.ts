@@ -7,7 +7,7 @@
  * batch has base offset 0, has records, and is not a control batch. A copied batch has the offset and the leader epoch of
  * its source. Only the first copied batch of a partition can look like a producer's batch.
  */
-import { type BatchSummary, type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
+import { batchCountOf, type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -15,9 +15,11 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { decodeFooter, encodeSegmentTail, type SegmentIndex } from "#core/segment/segment-format.ts"
 import { assert } from "#core/model/assert.ts"
 import { buildCopy, isPromotionMarker } from "../mirror/copied-batches.ts"
+import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
 
-export interface FoundSegment extends CommitSegment {
+export type FoundSegment = CommitBatches & {
+  /** For an inline commit, the key and the copies are those of its pack. */
   readonly stored: StoredSegment
   /**
    * `either` means that the author is ambiguous, because every run is one batch at offset 0 with a leader epoch. The
@@ -38,7 +40,7 @@ export interface FoundSegment extends CommitSegment {
 /** The fields of a batch summary that turn off the log's sequence check. */
 export const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
-export const foundSegmentOf = (command: CommitSegment, stored: StoredSegment, bytes: Buffer): FoundSegment => {
+export const foundSegmentOf = (command: CommitBatches, stored: StoredSegment, bytes: Buffer): FoundSegment => {
   let isCopy = false
   let isProduced = false
   const transactional = new Set<BatchSummary>()
@@ -101,15 +103,17 @@ export const copiedRunFrom = (segment: Buffer, run: RunSummary, expectedOffset: 
   return { ...run, ...place, batches: [summary], copied: copied! }
 }
 
-export const batchCountOf = ({ runs }: CommitSegment): number =>
-  runs.reduce((count, run) => count + run.batches.length, 0)
+/** Returns the number of batches, plus an equivalent for the bytes of an inline commit, which stay in memory. */
+export const weightOf = (command: CommitBatches): number =>
+  batchCountOf(command) +
+  (command.kind === "commit-inline" ? Math.floor(command.bytes.length / recoveryLimits.recoveryBytesPerBatch) : 0)
 
 /** Returns the offset after the last record of a copied run. */
 export const nextOffsetOf = ({ copied, batches }: RunSummary): number =>
   batches.reduce((offset, { offsetCount }) => offset + offsetCount, copied?.expectedOffset ?? 0)
 
 /** Returns whether the segment has mirrored batches that include the offset at the partition's high watermark. */
-export const continuesCopy = ({ runs }: CommitSegment, { topic, partition, highWatermark }: PartitionState): boolean =>
+export const continuesCopy = ({ runs }: CommitBatches, { topic, partition, highWatermark }: PartitionState): boolean =>
   runs.some(
     (run) =>
       run.topicId === topic.topicId &&

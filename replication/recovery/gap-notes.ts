@@ -60,7 +60,7 @@ export const readGaps = Effect.fnUntraced(function* (
 export const isInGap = (gaps: ReadonlyArray<TimeRange>, { createdAtMs }: SegmentAddress): boolean =>
   gaps.some(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
 
-export const noteSettled = (store: Store, { segmentId }: SegmentAddress): Effect.Effect<void, MetadataError> =>
+export const noteSettled = (store: Store, segmentId: Uuid): Effect.Effect<void, MetadataError> =>
   noteProgress(store, settledName(segmentId), 1)
 
 /**

@@ -7,11 +7,12 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type CommitOrder } from "./commit-order.ts"
-import { batchCountOf, type FoundSegment } from "./found-segment.ts"
+import { weightOf, type FoundSegment } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 import { mayHaveCopies } from "./mirror-copies.ts"
 import { noteAccepted, type SequenceParts } from "./sequence-check.ts"
@@ -43,7 +44,7 @@ const nextGroupOf = ({ state, order }: GroupParts, addedBeforeMs: number): Reado
   const group: Array<FoundSegment> = []
   let batches = 0
   for (const segment of order.due(addedBeforeMs)) {
-    batches += batchCountOf(segment)
+    batches += weightOf(segment)
     const isFull = group.length === logLimits.commandsPerEntry || batches > recoveryLimits.recoveryGroupBatches
     const spanMs = segment.createdAtMs - (group[0] ?? segment).createdAtMs
     if (isFull || spanMs > recoveryLimits.recoveryGroupMs || !isOrdinary(state, segment)) break
@@ -53,8 +54,9 @@ const nextGroupOf = ({ state, order }: GroupParts, addedBeforeMs: number): Reado
 }
 
 /** Returns whether producers wrote the segment outside of transactions, and the log knows its partitions and the next sequence of each of its producers. */
-const isOrdinary = (state: MutableLogState, { author, runs }: FoundSegment): boolean =>
+const isOrdinary = (state: MutableLogState, { kind, author, runs }: FoundSegment): boolean =>
   author !== "mirror" &&
+  (kind === "commit-segment" || state.formatLevel >= LEVEL_OF_TRANSACTIONS) &&
   runs.every(({ topicId, partition: index, batches }) => {
     const partition = state.topicById(topicId)?.partitions[index]
     if (partition === undefined || partition.topic.configs.has(MIRROR_CONFIG)) return false

@@ -2,7 +2,7 @@
  * Counts what a recovery does with each segment and batch, and formats the report [pure]. A dry run uses the same
  * ledger.
  */
-import { type BatchSummary, type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
+import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
 import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction } from "./ended-transactions.ts"
@@ -50,7 +50,7 @@ export class RecoveryLedger {
    * Counts a committed segment, given its verdicts by run and batch. Returns the report lines for the batches that are
    * neither restored nor duplicates.
    */
-  committed(key: string, { runs }: CommitSegment, verdicts: ReadonlyArray<ReadonlyArray<Verdict>>): string {
+  committed(key: string, { runs }: CommitBatches, verdicts: ReadonlyArray<ReadonlyArray<Verdict>>): string {
     const counts = new Map<Verdict, number>()
     for (const [run, { batches }] of runs.entries()) {
       for (const [batch, { offsetCount }] of batches.entries()) {
@@ -67,7 +67,7 @@ export class RecoveryLedger {
   }
 
   /** Counts a segment of which the log has accepted every batch. */
-  restoredCompletely({ runs }: CommitSegment): void {
+  restoredCompletely({ runs }: CommitBatches): void {
     this.#segments.restored += 1
     for (const { batches } of runs) for (const { offsetCount } of batches) this.#records += offsetCount
   }

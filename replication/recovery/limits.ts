@@ -11,6 +11,10 @@ export const recoveryLimits = {
    */
   recoveryGroupMs: 2_000,
   recoveryGroupBatches: 8_192,
+  /** For the limits on batches in this file, this many bytes of an inline commit count as one more batch. */
+  recoveryBytesPerBatch: 256,
+  /** This covers the inline commits that are read ahead, at the highest rate that the sequencer accepts. */
+  recoveryInlineIdsRemembered: 500_000,
   /** The maximum number of progress lines, and the minimum number of segments between two of them. */
   recoveryProgressLines: 200,
   recoveryProgressSegments: 100,

@@ -1,9 +1,6 @@
 /**
- * Reads the lost log's packs in the order of their creation, ahead of the other segments. The replay then knows where a
- * transaction ends before it reaches the producer's next batch.
- *
- * A pack is never committed again. The recovery writes new markers instead (transaction-replay.ts). It does not matter
- * whether the lost log accepted a pack, because a pack contains only markers of committed log entries.
+ * Reads the markers of the lost log's packs ahead of the other segments. The replay then knows where a transaction ends
+ * before it reaches the producer's next batch. The recovery writes new markers (transaction-replay.ts).
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -13,9 +10,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { noteProgress, readProgress } from "../copies/progress.ts"
 import { type EndedTransaction, transactionsInPack } from "./ended-transactions.ts"
-import { readValidCopy } from "./segment-loader.ts"
-import { groupLengthOf } from "./segment-queue.ts"
-import { committableRange, openListing, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
+import { openPacks, type StoredPack } from "./pack-reader.ts"
 
 export interface ReadPack {
   readonly key: string
@@ -26,36 +21,20 @@ export interface ReadPack {
 /** Returns the next pack, or undefined after the last one. */
 export type NextPack = Effect.Effect<ReadPack | undefined, ObjectStoreError>
 
-export const openPacks = Effect.fnUntraced(function* (
+export const openMarkers = (
   buckets: ReadonlyArray<Bucket>,
   state: MutableLogState
-): Effect.fn.Return<NextPack, ObjectStoreError> {
-  const listNext = yield* openListing(buckets, committableRange(state))
-  let unread: Array<StoredSegment> = []
-  let read: Array<ReadPack> = []
-  return Effect.gen(function* () {
-    while (read.length + unread.length === 0) {
-      const listed = yield* listNext
-      if (listed === undefined) return undefined
-      unread = listed.filter(({ address }) => segmentStatusOf(state, address) === "pack")
-    }
-    if (read.length === 0) {
-      const group = unread.splice(0, groupLengthOf(unread, PACK_BYTES_AT_ONCE))
-      read = yield* Effect.forEach(group, readPack, { concurrency: "unbounded" })
-    }
-    return read.shift()
-  })
+): Effect.Effect<NextPack, ObjectStoreError> =>
+  Effect.map(
+    openPacks(buckets, state),
+    Effect.map((pack) => pack && transactionsOf(pack))
+  )
+
+const transactionsOf = ({ stored, copy }: StoredPack): ReadPack => ({
+  key: stored.key,
+  transactions:
+    typeof copy === "string" ? copy : transactionsInPack(copy.bytes, copy.summary.runs, stored.address.createdAtMs)
 })
-
-/** A marker needs more memory after it is decoded, so fewer bytes are read at once than for other segments. */
-const PACK_BYTES_AT_ONCE = 4 * 1024 * 1024
-
-const readPack = (stored: StoredSegment): Effect.Effect<ReadPack, ObjectStoreError> =>
-  Effect.map(readValidCopy(stored), (copy) => ({
-    key: stored.key,
-    transactions:
-      typeof copy === "string" ? copy : transactionsInPack(copy.bytes, copy.summary.runs, stored.address.createdAtMs)
-  }))
 
 /**
  * Returns the first producer id that the backup had not allocated. It must be called before the recovery skips producer

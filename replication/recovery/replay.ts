@@ -10,6 +10,7 @@
  *   passed that segment, and no agent can start, so another invocation of the recovery can still commit the segment.
  * - With `--accept-gaps`, the gap is recorded before the log's time passes it, and every later invocation tries again
  *   to restore its segments (gap-notes.ts).
+ * - The records of packs are restored as their original inline commits, each like a segment (inline-commits.ts).
  * - A transaction is restored whole or is aborted (transaction-replay.ts).
  * - Memory does not grow with the number of segments. The listing is streamed, and runs move to index pages as they do
  *   in an agent.
@@ -33,8 +34,9 @@ import { isInGap, lateAddressOf, listLeftOut, noteGap, noteSettled, readGaps } f
 import { commitGroup } from "./group-commit.ts"
 import { makeIndexWalker, type PartsAt } from "./index-walk.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
+import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
-import { openPacks } from "./marker-reader.ts"
+import { openMarkers } from "./marker-reader.ts"
 import {
   abortOpenTransactions,
   type CopyParts,
@@ -100,13 +102,14 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   const retries = new Retries()
   const ledger = new RecoveryLedger(state)
   const ended = new EndedTransactions()
+  const inlineCommits = parts.hasPacks ? yield* openInlineCommits(buckets, state) : new InlineCommits(state)
   const replay: Replay = {
     ...parts,
     order: new CommitOrder<FoundSegment>(state, (segment) => batchesWantedBefore({ state, ended }, segment)),
     ended,
-    nextPack: parts.hasPacks ? yield* openPacks(buckets, state) : Effect.undefined,
+    nextPack: parts.hasPacks ? yield* openMarkers(buckets, state) : Effect.undefined,
     requireConsent: Effect.suspend(() => requireConsent(replay)),
-    queue: makeSegmentQueue(parts, yield* openListing(buckets, range), (found) => retries.add(found)),
+    queue: makeSegmentQueue(parts, yield* openListing(buckets, range), inlineCommits, (found) => retries.add(found)),
     retries,
     history: new ProducerHistory(),
     ledger,
@@ -199,7 +202,7 @@ const restoreLate = Effect.fnUntraced(function* (replay: Replay, stored: StoredS
     if (typeof found === "string") return yield* report(ledger.leftOut(stored.key, found))
     yield* commit(replay, found)
   }
-  if (!isDryRun) yield* noteSettled(store, stored.address)
+  if (!isDryRun) yield* noteSettled(store, stored.address.segmentId)
 })
 
 const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: number): Replaying {
@@ -232,7 +235,8 @@ const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment)
   // If the log refers to no part of this segment, mark it as settled. Otherwise a later recovery would mistake it for a
   // segment that still has to be restored.
   const isUnreferenced = verdicts.every((runVerdicts) => !runVerdicts.includes("restored"))
-  if (isUnreferenced && !isDryRun && segment.createdAtMs >= replay.gapFromMs) yield* noteSettled(store, segment)
+  if (isUnreferenced && !isDryRun && segment.createdAtMs >= replay.gapFromMs)
+    yield* noteSettled(store, segment.segmentId)
 })
 
 interface Prepared {
@@ -252,7 +256,7 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
   for (const run of found.runs.toReversed()) {
     if (partitionOf(replay, run) === undefined) yield* ensurePartition(replay, run, found.stored.key)
   }
-  const region = regionOfLocalSet(found.bucketSet)
+  const region = regionOfLocalSet(found.stored.address.bucketSet)
   if (region !== undefined) for (const { topicId } of found.runs) yield* ensurePinned(replay, topicId, region)
   const segment = yield* resolveAuthor(replay, found)
   // These runs are not in the source, so a mirror that continued after them would diverge from it.

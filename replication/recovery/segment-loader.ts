@@ -16,7 +16,8 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { isMemberOf } from "../quorum/placement.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
 import { type FoundSegment, foundSegmentOf, withAddress } from "./found-segment.ts"
-import { type StoredSegment } from "./unknown-segments.ts"
+import { recoveryLimits } from "./limits.ts"
+import { bytesOf, type StoredSegment } from "./unknown-segments.ts"
 
 export interface LoaderParts {
   readonly bucketSets: BucketSets
@@ -137,4 +138,15 @@ export const putOrReplace = (
   return withRetries(
     Effect.catchIf(store.put(key, chunks), ({ reason }) => reason === "AlreadyExists", replaceIfDamaged)
   )
+}
+
+/** Returns how many of the first segments are read concurrently. */
+export const groupLengthOf = (segments: ReadonlyArray<StoredSegment>, bytesMax: number): number => {
+  const lengthMax = Math.min(segments.length, recoveryLimits.recoverySegmentsAtOnce)
+  let bytes = bytesOf(segments[0]!)
+  for (let length = 1; length < lengthMax; length += 1) {
+    bytes += bytesOf(segments[length]!)
+    if (bytes > bytesMax) return length
+  }
+  return lengthMax
 }

@@ -1,5 +1,5 @@
 /**
- * Reads the segments that the log lacks, in the order of their creation. The queue normally holds one group of segments. It reads
+ * Reads the segments and inline commits that the log lacks, in the order of their creation. The queue normally holds one group of segments. It reads
  * further ahead on request, so that the recovery can look for the retry of a batch (retries.ts).
  */
 import { Effect } from "effect"
@@ -7,10 +7,11 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { batchCountOf, type FoundSegment } from "./found-segment.ts"
+import { type FoundSegment, weightOf } from "./found-segment.ts"
+import { type InlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
-import { type LoaderParts, loadSegment } from "./segment-loader.ts"
-import { bytesOf, type NextSegments, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
+import { groupLengthOf, type LoaderParts, loadSegment } from "./segment-loader.ts"
+import { type NextSegments, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
 
 export interface QueuedSegment {
   readonly stored: StoredSegment
@@ -36,34 +37,48 @@ type Reading<A> = Effect.Effect<A, ObjectStoreError | RecoveryFailed>
 export const makeSegmentQueue = (
   parts: LoaderParts & { readonly state: Pick<LogState, "segments"> },
   listNext: NextSegments,
+  inlineCommits: InlineCommits,
   onRead: (segment: FoundSegment) => void
 ): SegmentQueue => {
   const queue: Array<QueuedSegment> = []
   let unread: Array<StoredSegment> = []
+  /** The segments that have been read, and that wait for the inline commits before them. */
+  let loaded: ReadonlyArray<QueuedSegment> = []
   let batches = 0
 
-  const readGroup = Effect.fnUntraced(function* (untilMs: number) {
+  const loadSegments = Effect.fnUntraced(function* (untilMs: number) {
     while (unread.length === 0) {
       const listed = yield* listNext
-      if (listed === undefined) return false
+      if (listed === undefined) return
       unread = listed.filter(({ address }) => segmentStatusOf(parts.state, address) === "unknown")
     }
-    if (unread[0]!.address.createdAtMs > untilMs) return false
+    if (unread[0]!.address.createdAtMs > untilMs) return
     const group = unread.splice(0, groupLengthOf(unread, recoveryLimits.recoveryBytesAtOnce))
-    const loaded = yield* Effect.forEach(group, (stored) => loadSegment(parts, stored), { concurrency: "unbounded" })
-    for (const [index, found] of loaded.entries()) {
-      queue.push({ stored: group[index]!, found })
-      batches += weightOf(found)
-      if (typeof found !== "string") onRead(found)
+    const found = yield* Effect.forEach(group, (stored) => loadSegment(parts, stored), { concurrency: "unbounded" })
+    loaded = group.map((stored, index) => ({ stored, found: found[index]! }))
+  })
+
+  const readGroup = Effect.fnUntraced(function* (untilMs: number) {
+    if (loaded.length === 0) yield* loadSegments(untilMs)
+    const commits = yield* inlineCommits.take(loaded.length === 0 ? untilMs : createdAtMsOf(loaded.at(-1)!))
+    // More commits may follow, so the segments after the last commit must wait.
+    const beforeMs = commits.at(-1)?.createdAtMs ?? Infinity
+    const segments = loaded.filter((each) => createdAtMsOf(each) < beforeMs)
+    loaded = loaded.slice(segments.length)
+    const group = [...commits.map((found) => ({ stored: found.stored, found })), ...segments]
+    for (const each of group.sort((left, right) => createdAtMsOf(left) - createdAtMsOf(right))) {
+      queue.push(each)
+      batches += queuedWeightOf(each)
+      if (typeof each.found !== "string") onRead(each.found)
     }
-    return true
+    return group.length > 0
   })
 
   return {
     take: Effect.gen(function* () {
       if (queue.length === 0) yield* readGroup(Infinity)
       const first = queue.shift()
-      if (first !== undefined) batches -= weightOf(first.found)
+      if (first !== undefined) batches -= queuedWeightOf(first)
       return first
     }),
     has: (matches) => queue.some(({ found }) => typeof found !== "string" && matches(found)),
@@ -72,15 +87,6 @@ export const makeSegmentQueue = (
   }
 }
 
-/** Returns how many of the first segments are read concurrently. */
-export const groupLengthOf = (segments: ReadonlyArray<StoredSegment>, bytesMax: number): number => {
-  const lengthMax = Math.min(segments.length, recoveryLimits.recoverySegmentsAtOnce)
-  let bytes = bytesOf(segments[0]!)
-  for (let length = 1; length < lengthMax; length += 1) {
-    bytes += bytesOf(segments[length]!)
-    if (bytes > bytesMax) return length
-  }
-  return lengthMax
-}
+const queuedWeightOf = ({ found }: QueuedSegment): number => (typeof found === "string" ? 1 : weightOf(found))
 
-const weightOf = (found: QueuedSegment["found"]): number => (typeof found === "string" ? 1 : batchCountOf(found))
+const createdAtMsOf = ({ stored }: QueuedSegment): number => stored.address.createdAtMs

@@ -18,7 +18,7 @@
 import { Effect } from "effect"
 import {
   type BatchSummary,
-  type CommitSegment,
+  type CommitBatches,
   type CommitSegmentResult,
   type RunSummary
 } from "#core/log/format/command.ts"
@@ -70,7 +70,7 @@ export const amendSequences = Effect.fnUntraced(function* (
   parts: SequenceParts,
   segment: FoundSegment,
   result: CommitSegmentResult
-): Checking<CommitSegment> {
+): Checking<CommitBatches> {
   const { state, history, ledger, report } = parts
   const unsequenced = new Set<BatchSummary>()
   for (let number = 0; number < segment.runs.length; number += 1) {

@@ -14,7 +14,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { type CommitSegment } from "#core/log/format/command.ts"
+import { type CommitBatches } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type EndRecoveredTransaction } from "#core/log/format/transaction.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -54,7 +54,10 @@ export const readMarkers = Effect.fnUntraced(function* (parts: TransactionParts)
     if (pack === undefined) return
     if (typeof pack.transactions === "string") {
       yield* report(
-        ledger.leftOut(pack.key, `${pack.transactions}. It has transaction markers, so its transactions are aborted`)
+        ledger.leftOut(
+          pack.key,
+          `${pack.transactions}. It is a pack, so its inline records are lost and its transactions are aborted`
+        )
       )
       yield* Effect.andThen(parts.requireConsent, recovery.noteGaps)
       continue
@@ -66,7 +69,7 @@ export const readMarkers = Effect.fnUntraced(function* (parts: TransactionParts)
 /** Returns the transactions that must end before the segment is committed. Those of one producer are in order. */
 const endingBefore = (
   ended: EndedTransactions,
-  { runs, createdAtMs }: CommitSegment
+  { runs, createdAtMs }: CommitBatches
 ): ReadonlyArray<EndedTransaction> => {
   const found = new Set<EndedTransaction>()
   const untilMs = createdAtMs + recoveryLimits.recoveryClockSkewMs
@@ -82,7 +85,7 @@ const endingBefore = (
 /** Returns the next batches of the transactions that must end before the segment, so that they are committed first. */
 export const batchesWantedBefore = (
   { state, ended }: Pick<TransactionParts, "state" | "ended">,
-  segment: CommitSegment
+  segment: CommitBatches
 ): ReadonlyArray<WantedBatch> =>
   endingBefore(ended, segment).flatMap(({ producerId, parts }) =>
     [...parts.values()].flatMap((part) => {
@@ -91,7 +94,7 @@ export const batchesWantedBefore = (
     })
   )
 
-export const endTransactionsBefore = (parts: TransactionParts, segment: CommitSegment) =>
+export const endTransactionsBefore = (parts: TransactionParts, segment: CommitBatches) =>
   endAll(parts, endingBefore(parts.ended, segment))
 
 /** Ends the transactions that can get no more batches, given that all segments created before this time are committed. */

@@ -40,7 +40,7 @@ export const committableRange = ({ segments }: Pick<LogState, "segments">): Time
 
 /**
  * `rewritten` means an output of merging or compaction, which only repeats records of other segments. A `pack` has
- * transaction markers, which may or may not be in the log (marker-reader.ts).
+ * inline records and transaction markers, which may or may not be in the log (pack-reader.ts).
  */
 export const segmentStatusOf = (
   { segments }: Pick<LogState, "segments">,

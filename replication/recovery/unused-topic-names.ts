@@ -7,6 +7,7 @@ import { type FoundSegment } from "./found-segment.ts"
 import { listLeftOut } from "./gap-notes.ts"
 import { isPurged, type TopicNames } from "./recovered-topics.ts"
 import { type LoaderParts, loadSegment } from "./segment-loader.ts"
+import { openInlineCommits } from "./inline-commits.ts"
 import { makeSegmentQueue } from "./segment-queue.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 
@@ -35,7 +36,8 @@ export const findUnusedTopicNames = Effect.fnUntraced(function* (parts: SearchPa
   }
   const readLeftOut = (stored: StoredSegment) => Effect.map(loadSegment(reader, stored), note)
   yield* listLeftOut(parts, (some) => Effect.forEach(some, readLeftOut, { discard: true }))
-  const queue = makeSegmentQueue(reader, yield* openListing(buckets, committableRange(state)), note)
+  const listing = yield* openListing(buckets, committableRange(state))
+  const queue = makeSegmentQueue(reader, listing, yield* openInlineCommits(buckets, state), note)
   while (unused.size > 0 && (yield* queue.take) !== undefined);
   return unused
 })

@@ -26,6 +26,7 @@ import {
   logStatements,
   memberStatements,
   readConnections,
+  readStandbyNames,
   sessionStatements,
   type Statement
 } from "./statements.ts"
@@ -44,7 +45,9 @@ export const everyStatement = ({ dialect, database, placement }: CatalogOptions)
     ...bootstrapStatements,
     ...migrations,
     ...Object.values(migrationStatements),
-    ...(dialect === "cockroachdb" ? cockroachDbStatements(database, placement, migrations) : [readConnections]),
+    ...(dialect === "cockroachdb"
+      ? cockroachDbStatements(database, placement, migrations)
+      : [readConnections, readStandbyNames]),
     ...Object.values(sessionStatements),
     ...setUp,
     ...(timeline === undefined ? [] : [timeline]),

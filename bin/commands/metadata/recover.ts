@@ -18,6 +18,7 @@ import { type Bucket } from "#core/ports/object-store.ts"
 import { isoTime } from "#regions/status/words.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { readGaps } from "#replication/recovery/gap-notes.ts"
+import { countInlineCommits } from "#replication/recovery/inline-commits.ts"
 import { relistLiveGarbage } from "#replication/recovery/live-garbage.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { deleteLostLists } from "#replication/recovery/lost-lists.ts"
@@ -102,8 +103,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
       `the buckets were in use with a later database, at least until ${until}: this database is a backup or a copy\n`
     )
   }
-  const counts = yield* countSegments(buckets, state)
-  yield* report(segmentsText(counts, state))
+  const counts = yield* countLacking(buckets, state, report)
   const collectedUntilMs = nowMs - parts.freeDelayMs
   const surveyed = yield* survey({ ...parts, bucketSets: visibleSets, state, collectedUntilMs, report })
   yield* report(lossesText(surveyed, state))
@@ -113,6 +113,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     isLost ||
     later !== undefined ||
     mayLackMarkers ||
+    counts.mayLackRecords ||
     counts.unknown + surveyed.known.length + surveyed.added.length > 0
   if (!isBehind && (yield* readGaps(store, SHARD)).length === 0) {
     return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
@@ -128,7 +129,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     acceptsGaps,
     blindSpots,
     collectedUntilMs,
-    total: counts.unknown,
+    total: counts.unknown + counts.inlineCommits,
     hasPacks: counts.pack > 0,
     report
   }
@@ -164,6 +165,17 @@ const witnessesOf = (
     localBlindSpots: sets.flatMap(({ set, blindSpot }) => (isUsed(set) ? (blindSpot ?? []) : []))
   }
 }
+
+/** Counts and reports the segments and the inline commits that the log lacks. */
+const countLacking = Effect.fnUntraced(function* (buckets: ReadonlyArray<Bucket>, state: LogState, report: Report) {
+  const counts = yield* countSegments(buckets, state)
+  yield* report(segmentsText(counts, state))
+  const { count, mayBeMore } =
+    counts.pack === 0 ? { count: 0, mayBeMore: false } : yield* countInlineCommits(buckets, state)
+  if (count > 0)
+    yield* report(`the packs hold ${count} inline commits that the log does not know; each counts as a segment below\n`)
+  return { ...counts, inlineCommits: count, mayLackRecords: count > 0 || mayBeMore }
+})
 
 interface Replay extends Omit<ReplayParts, "recovery" | "isDryRun" | "firstLostProducerId"> {
   /** Garbage collection may have deleted segments that were created at or before this time. */
@@ -282,7 +294,7 @@ const segmentsText = (counts: SegmentCounts, state: LogState): string => {
   const { committed, rewritten, pack, unknown, unknownBytes, firstMs, lastMs } = counts
   const listed =
     `${committed + rewritten + pack + unknown} segments were created since ${isoTime(committableRange(state).fromMs)}: ` +
-    `${committed} are in the log, ${pack === 0 ? "" : `${pack} have transaction markers, `}and ${rewritten} are merged or compacted copies of other segments\n`
+    `${committed} are in the log, ${pack === 0 ? "" : `${pack} are packs, `}and ${rewritten} are merged or compacted copies of other segments\n`
   if (unknown === 0) return `${listed}the buckets hold no segment that the log does not know\n`
   return (
     `${listed}the buckets hold ${unknown} segments (${unknownBytes} bytes) that the log does not know, created from ` +

@@ -223,7 +223,7 @@ const commitInline: FieldsOf<"commit-inline"> = {
     const segmentId = reader.uuid("inline commit's id")
     const createdAtMs = reader.varint("creation time")
     const previousId = reader.isSet("previous commit") ? reader.uuid("previous commit's id") : undefined
-    const bytes = reader.bytesOf("inline bytes")
+    const bytes = Buffer.from(reader.bytesOf("inline bytes").buffer)
     return { segmentId, createdAtMs, previousId, bytes, runs: readRuns(reader, createdAtMs) }
   }
 }

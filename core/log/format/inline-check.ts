@@ -9,16 +9,15 @@ import { inlineIdOf } from "./inline-id.ts"
 import { type CommitInline } from "./inline.ts"
 
 export const assertInline = (command: CommitInline): void => {
-  const { segmentId, createdAtMs, previousId, runs } = command
+  const { segmentId, createdAtMs, previousId, bytes, runs } = command
   assertCount(createdAtMs, "createdAtMs")
   assert(isUuid(segmentId) && segmentId === inlineIdOf(segmentId, createdAtMs), "segmentId must be an inline id")
   assert(previousId === undefined || isUuid(previousId), "previousId must be a UUID")
   assert(runs.length > 0, "an inline commit must have runs")
   assert(
-    command.bytes.length <= logLimits.inlineCommitBytesMax && batchCountOf(command) <= logLimits.inlineCommitBatchesMax,
+    bytes.length <= logLimits.inlineCommitBytesMax && batchCountOf(command) <= logLimits.inlineCommitBatchesMax,
     "an inline commit is too large"
   )
-  const bytes = Buffer.from(command.bytes.buffer, command.bytes.byteOffset, command.bytes.length)
   let end = 0
   for (const run of runs) {
     assert(run.byteOffset === end && run.copied === undefined, "inline runs must be contiguous, and not mirrored")

@@ -27,7 +27,7 @@ export interface CommitInline extends InlineIdentity {
   /** The sender's previous inline commit, if the sender does not know its result yet. */
   readonly previousId: Uuid | undefined
   /** The runs cover these bytes, which must not be a lease of the buffer pool. */
-  readonly bytes: Uint8Array
+  readonly bytes: Buffer
   readonly runs: ReadonlyArray<RunSummary>
 }
 

@@ -84,7 +84,7 @@ const storeAccepted = (
   decided: ReadonlyArray<CommittedRun>,
   appendTimeMs: number
 ): Pick<InlineCommitted, "bytes" | "runs"> => {
-  const source = Buffer.from(command.bytes.buffer, command.bytes.byteOffset, command.bytes.length)
+  const source = command.bytes
   const bytes = Buffer.alloc(source.length)
   let end = 0
   const runs = decided.map((run) => {

@@ -26,7 +26,7 @@ import {
   type BatchSummary,
   type ResultOf,
   type Command,
-  type CommitSegment,
+  type CommitBatches,
   type CommitSegmentResult,
   type Configure,
   type CreatePartitions,
@@ -68,7 +68,7 @@ type TopicCommand = CreateTopic | RestoreTopic | CreatePartitions | Configure | 
  * A callback that receives the result that a segment commit would have, and returns the command to commit instead. To
  * accept the result, the callback returns the original command object.
  */
-type Amend<E> = (result: CommitSegmentResult) => Effect.Effect<CommitSegment, E>
+type Amend<E> = (result: CommitSegmentResult) => Effect.Effect<CommitBatches, E>
 
 interface CommitOptions<E> {
   readonly amend?: Amend<E>
@@ -100,14 +100,14 @@ export interface LogRecovery {
   readonly isDropped: (partition: PartitionState, offset: number) => boolean
   /** Commits a segment. If there are too many runs in memory, it first moves them to index pages. */
   readonly commit: <E = never>(
-    command: CommitSegment,
+    command: CommitBatches,
     options?: CommitOptions<E>
   ) => Effect.Effect<CommitSegmentResult, E | RecoveryFailed>
   /**
    * Commits segments in one entry, stopping before the first segment that has a rejected batch. Returns how many it
    * committed.
    */
-  readonly commitAccepted: (commands: ReadonlyArray<CommitSegment>) => Effect.Effect<number, RecoveryFailed>
+  readonly commitAccepted: (commands: ReadonlyArray<CommitBatches>) => Effect.Effect<number, RecoveryFailed>
   /** Ends transactions in as few entries as possible. Each transaction ends in one entry. */
   readonly endTransactions: (commands: ReadonlyArray<EndRecoveredTransaction>) => Effect.Effect<void, RecoveryFailed>
   readonly expireTransactionalIds: (transactionalIds: ReadonlyArray<string>) => Effect.Effect<void, RecoveryFailed>
@@ -277,14 +277,17 @@ const begin = Effect.fnUntraced(function* (parts: RecoveryParts) {
 
 const commit = Effect.fnUntraced(function* <E>(
   parts: RecoveryParts,
-  command: CommitSegment,
+  command: CommitBatches,
   { amend, omitted = new Set(), after = [] }: CommitOptions<E>
 ) {
   const { state } = parts.tail
   // A mirrored run requires format level 3, so the log must have reached that level in the lost rows.
   if (command.runs[0]!.copied !== undefined) yield* submit(parts, { kind: "raise-format", level: LEVEL_OF_COPIES })
-  // Likewise, a producer can have written a transactional batch only at level 5.
-  if (command.runs.some(({ batches }) => batches.some(({ transaction }) => transaction !== undefined))) {
+  // Likewise, a producer can have written a transactional or an inline batch only at level 5.
+  const isTransactional = command.runs.some(({ batches }) =>
+    batches.some(({ transaction }) => transaction !== undefined)
+  )
+  if (isTransactional || command.kind === "commit-inline") {
     yield* submit(parts, { kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
   }
   // Decide the command at the segment's creation time, so that it is not rejected as too late.
@@ -296,9 +299,9 @@ const commit = Effect.fnUntraced(function* <E>(
   return results[0] as CommitSegmentResult
 })
 
-const commitAccepted = Effect.fnUntraced(function* (parts: RecoveryParts, commands: ReadonlyArray<CommitSegment>) {
+const commitAccepted = Effect.fnUntraced(function* (parts: RecoveryParts, commands: ReadonlyArray<CommitBatches>) {
   const { state } = parts.tail
-  const decideAll = (some: ReadonlyArray<CommitSegment>) =>
+  const decideAll = (some: ReadonlyArray<CommitBatches>) =>
     decide(state, some, { nowMs: Math.max(some.at(-1)!.createdAtMs, state.timeMs), isRecovery: true })
   const all = decideAll(commands)
   const rejected = (all.results as ReadonlyArray<CommitSegmentResult>).findIndex(({ runs }) =>

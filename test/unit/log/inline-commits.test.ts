@@ -225,7 +225,7 @@ describe("the bytes of an inline commit", () => {
     )
     assert.deepEqual(encodeEntry(decodeEntry(written[0])), written[0])
     for (const [index, command] of [MIXED, declined].entries()) {
-      assert.deepEqual(decodeCommand(written[index + 1]), { ...command, bytes: new Uint8Array(command.bytes) })
+      assert.deepEqual(decodeCommand(written[index + 1]), command)
       assert.deepEqual(decodeResult(command, encodeResult(command, results[index])), results[index])
     }
   })

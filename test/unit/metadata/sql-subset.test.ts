@@ -32,6 +32,7 @@ describe("the statements of the PostgreSQL adapter", () => {
         "unlock-table",
         "placement",
         "set-up-durability",
+        "standby-names",
         "timeline"
       ].toSorted()
     )

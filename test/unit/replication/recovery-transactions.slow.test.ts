@@ -131,7 +131,7 @@ describe.each([1, 2] as const)("a recovery of transactions in protocol %i", (pro
     for (const { store } of w.buckets) yield* store.replace(key, [Buffer.from("damaged")])
     yield* w.write([w.batch("b1", 1, 0)])
     yield* Effect.andThen(w.end("committed"), w.pack())
-    assert.match(yield* w.recover(ACCEPT), /left out: .* transaction markers[^]*FAILED.*--accept-gaps/)
+    assert.match(yield* w.recover(ACCEPT), /left out: .* its transactions are aborted[^]*FAILED.*--accept-gaps/)
     yield* w.recover({ ...ACCEPT, acceptGaps: true })
     assert.deepEqual([yield* w.readCommitted(), yield* w.committedOffset], [["", "b1"], undefined])
   })

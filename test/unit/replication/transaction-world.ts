@@ -7,6 +7,8 @@ import { Effect } from "effect"
 import { abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { decodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
 import { type Command } from "#core/log/format/command.ts"
+import { sealInline } from "#core/log/format/inline-command.ts"
+import { inlineIdOf } from "#core/log/format/inline-id.ts"
 import { packIdOf } from "#core/log/format/inline.ts"
 import { type TransactionOutcome } from "#core/log/format/transaction.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
@@ -53,12 +55,26 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
       yield* submit({ kind: "extend-transaction", ...request(), partitions: BOTH, groupIds: [groupId] })
     const builder = new SegmentBuilder()
     const transaction = { kind: "records", seenSeq: log().seq, addsPartition: protocol === 2 } as const
-    for (const each of batches) builder.add({ ...each, summary: { ...each.summary, transaction } })
+    for (const each of batches)
+      builder.add(each.summary.producerId < 0 ? each : { ...each, summary: { ...each.summary, transaction } })
     const address = nextAddress(skewMs)
     const { chunks, ...sealed } = builder.seal(address)
     yield* putObject(segmentKey(address), chunks)
     if (!isLost) yield* submit({ kind: "commit-segment", ...address, ...sealed, ackedBuckets: ["b1", "b2"] })
     return segmentKey(address)
+  })
+
+  /** Commits batches inline. */
+  const writeInline = Effect.fnUntraced(function* (batches: ReadonlyArray<SegmentBatch>) {
+    const builder = new SegmentBuilder()
+    const transaction = { kind: "records", seenSeq: log().seq, addsPartition: true } as const
+    for (const each of batches) {
+      builder.add(
+        batchHeader.isTransactional(each.batch, 0) ? { ...each, summary: { ...each.summary, transaction } } : each
+      )
+    }
+    const { createdAtMs } = nextAddress()
+    yield* submit(sealInline(builder, { segmentId: inlineIdOf(TOPIC, createdAtMs), createdAtMs }).command)
   })
 
   /** Writes a pack, commits it unless `isLost`, and returns its key. */
@@ -74,6 +90,7 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
   return {
     ...world,
     write,
+    writeInline,
     pack,
     submit,
     /** Starts the producer, and fences its predecessor. */
