@@ -47,7 +47,8 @@ export const run = Effect.fnUntraced(function* ({
   yield* print(`${(hasClients ? doneText : bucketsDoneText)(action, region)}\n`)
   if (response.pinnedTopics !== undefined) yield* print(`${pinnedText(region, response.pinnedTopics)}\n`)
   if (response.writes !== undefined) yield* print(`${writesText(response.writes)}\n`)
-  if (hasClients) yield* follow(target, action, region)
+  // The connections of a region with pinned topics never fall to zero.
+  if (hasClients && response.pinnedTopics === undefined) yield* follow(target, action, region)
   if (action === "evacuate") yield* followCopies(send, region)
 }, quietly)
 
