@@ -137,21 +137,7 @@ export const make = Effect.fnUntraced(function* (
     },
     ...departureOf(store, state, options.ttlMs)
   })
-  const directory = PeerDirectory.of({
-    self,
-    addresses,
-    pinnedOnly: () => state.pinnedOnly,
-    isPinnedOnly: () => isPinnedOnly(state),
-    members: () => state.members,
-    allMembers: () => state.agents,
-    askedAtMs: () => state.askedAtMs,
-    memberUntilMs: () => state.memberUntilMs,
-    ...meetingsOf(state),
-    readMembers: Effect.asVoid(Effect.timeoutOption(refresh(store, state, options.ttlMs), regionLimits.meetingMs)),
-    isFenced: () => isAway(state),
-    fenced: () => fencedOf(state),
-    silentRegions: () => state.silentRegions
-  })
+  const directory = directoryOf(store, state, { addresses, ttlMs: options.ttlMs })
   return Context.add(Context.make(Membership, membership), PeerDirectory, directory)
 })
 
@@ -210,6 +196,27 @@ const fencedOf = ({ fenced, stage }: State): Fenced => {
   if (stage === "member" || fenced === "region") return fenced
   return stage === "leaving" && fenced === "agent" ? fenced : stage
 }
+
+const directoryOf = (
+  store: Store,
+  state: State,
+  { addresses, ttlMs }: Pick<PeerDirectory["Service"], "addresses"> & { readonly ttlMs: number }
+): PeerDirectory["Service"] =>
+  PeerDirectory.of({
+    self: state.self,
+    addresses,
+    pinnedOnly: () => state.pinnedOnly,
+    isPinnedOnly: () => isPinnedOnly(state),
+    members: () => state.members,
+    allMembers: () => state.agents,
+    askedAtMs: () => state.askedAtMs,
+    memberUntilMs: () => state.memberUntilMs,
+    ...meetingsOf(state),
+    readMembers: Effect.asVoid(Effect.timeoutOption(refresh(store, state, ttlMs), regionLimits.meetingMs)),
+    isFenced: () => isAway(state),
+    fenced: () => fencedOf(state),
+    silentRegions: () => state.silentRegions
+  })
 
 const departureOf = (
   store: Store,

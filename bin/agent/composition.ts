@@ -31,7 +31,6 @@ import * as Membership from "#regions/membership.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { type ClientListener, registeredAddresses } from "#regions/topology/listeners.ts"
-import { watchLocalSets } from "#replication/buckets/local-needs.ts"
 import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
 import * as RegionCommand from "#replication/buckets/region-command.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
@@ -254,9 +253,7 @@ const kafkaListeners = ({
 const attachTopologyChanges = ({ topology, stores, changes }: Parts) =>
   Layer.effectDiscard(
     Effect.gen(function* () {
-      const { store, tail } = yield* FollowedLog.FollowedLog
-      const localSets = yield* watchLocalSets({ store, state: tail.state, shard: SHARD }, stores.bucketSets)
-      yield* changes.knownBuckets.attach(topology, (yield* MoveStatus).completeBuckets, localSets)
+      yield* changes.knownBuckets.attach(topology, (yield* MoveStatus).completeBuckets, stores.bucketSets)
       yield* changes.peerRollout.attach(topology.security.peers)
       yield* changes.restartTurns.attach((yield* AgentStatus.AgentStatus).notReady)
     })

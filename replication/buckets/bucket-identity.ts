@@ -21,7 +21,7 @@
  *   and nothing is written, so that every agent reaches the same conclusion.
  */
 import { Effect } from "effect"
-import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { assert } from "#core/model/assert.ts"
 import { isObject, parseJson } from "#core/model/json.ts"
@@ -124,7 +124,7 @@ export const clusterOf = Effect.fnUntraced(function* (
         ? parseSegmentKey(inspection.segment)
         : undefined
     if (address === undefined || firstMs.has(address.bucketSet)) continue
-    firstMs.set(address.bucketSet, yield* readOldestSegmentMs({ store, state, shard: state.shard }, address.bucketSet))
+    firstMs.set(address.bucketSet, yield* readOldestSegmentMs({ store, state }, address.bucketSet))
   }
   return {
     clusterId,
@@ -138,25 +138,19 @@ export const clusterOf = Effect.fnUntraced(function* (
   }
 })
 
-export interface LogSource {
-  readonly store: MetadataStore["Service"]
-  readonly state: LogState
-  readonly shard: number
-}
-
 /**
  * Returns the creation time of the oldest segment of the bucket set that the metadata log lists. The function reads the
  * log state before the segment lists, because segments move from the log state to the lists.
  */
-export const readOldestSegmentMs = Effect.fnUntraced(function* (
-  { store, state, shard }: LogSource,
+const readOldestSegmentMs = Effect.fnUntraced(function* (
+  { store, state }: { readonly store: MetadataStore["Service"]; readonly state: MutableLogState },
   bucketSet: string
 ): Effect.fn.Return<number, MetadataError> {
   let oldestMs = Infinity
   for (const segment of (yield* listResidentSegments(state)).segments.values()) {
     if (segment.bucketSet === bucketSet) oldestMs = Math.min(oldestMs, segment.createdAtMs)
   }
-  const query = { shard, bucketSet, fromMs: 0, beforeMs: Number.MAX_SAFE_INTEGER, limit: 1 }
+  const query = { shard: state.shard, bucketSet, fromMs: 0, beforeMs: Number.MAX_SAFE_INTEGER, limit: 1 }
   const [list] = yield* store.segmentLists(query)
   return Math.min(oldestMs, list?.periodMs ?? Infinity)
 })

@@ -6,7 +6,7 @@
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { localSetOf } from "#core/model/topic-placement.ts"
+import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import {
   type BucketMembers,
@@ -17,11 +17,11 @@ import {
   withBucketMembers
 } from "#regions/bucket-members.ts"
 import { REGIONS_RESOURCE } from "#regions/drained-regions.ts"
-import { type Topology } from "#regions/topology/topology.ts"
+import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { movesRefusal, movesWarnings } from "#replication/tiering/moves-change.ts"
 import { type MoveStatus } from "#replication/tiering/tiering.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { candidateRegionsOf, localNeedOf, type LocalSets, lostRegionProblem, type NeededRegion } from "./local-needs.ts"
+import { localLossOf, localNeedOf, type LocalRegion } from "./local-needs.ts"
 
 type Declared = Pick<Topology, "regions" | "buckets" | "bucketSets">
 
@@ -30,16 +30,15 @@ interface Needed {
   readonly topology: Declared
   /** For each bucket set, the buckets that have all segments that tiering has moved. */
   readonly complete: ReadonlyMap<string, ReadonlyArray<string>>
-  readonly regions: ReadonlyArray<NeededRegion>
+  /** The regions that `local` topics need. */
+  readonly regions: ReadonlyArray<LocalRegion & { readonly why: string }>
 }
-
-const NO_LOCAL_SETS: LocalSets = { get: () => undefined, hasSegments: () => false }
 
 interface Run {
   readonly log: CommitLog["Service"]
   readonly topology: Declared
   readonly completeBuckets: MoveStatus["Service"]["completeBuckets"]
-  readonly localSets: LocalSets
+  readonly bucketSets: BucketSets
 }
 
 export class KnownBuckets {
@@ -55,14 +54,14 @@ export class KnownBuckets {
     this: KnownBuckets,
     topology: Declared,
     completeBuckets: Run["completeBuckets"] = () => [],
-    localSets: LocalSets = NO_LOCAL_SETS
+    bucketSets: BucketSets = topology.bucketSets
   ) {
     const log = yield* CommitLog
     for (const why of movesWarnings(this.#last?.topology ?? topology, topology)) {
       yield* logEvent("topology.durability_reduced", { why })
     }
     yield* Effect.acquireRelease(
-      Effect.sync(() => (this.#run = { log, topology, completeBuckets, localSets })),
+      Effect.sync(() => (this.#run = { log, topology, completeBuckets, bucketSets })),
       () =>
         Effect.sync(() => {
           this.#last = this.#needed()
@@ -79,12 +78,14 @@ export class KnownBuckets {
    */
   readonly lackedBy = (declared: Declared): string | undefined => {
     const { buckets } = declared
-    const needed = this.#needed()
+    const needed = this.#needed((local) => localLossOf(local, declared) !== undefined)
     if (needed === undefined) return undefined
     const isMissing = (name: string): boolean => !buckets.some((bucket) => bucket.name === name)
-    const refusal =
-      needed.regions.map((region) => lostRegionProblem(region, declared)).find((problem) => problem !== undefined) ??
-      movesRefusal(needed.topology, declared, (set) => needed.complete.get(set) ?? [])
+    for (const local of needed.regions) {
+      const loss = localLossOf(local, declared)
+      if (loss !== undefined) return `${loss}, but ${local.why}`
+    }
+    const refusal = movesRefusal(needed.topology, declared, (set) => needed.complete.get(set) ?? [])
     if (refusal !== undefined) return refusal
     const lacked = [...needed.members].find(([name, { state }]) => state !== "left" && isMissing(name))
     if (lacked === undefined) return takenProblem(needed.members, declared)
@@ -99,18 +100,20 @@ export class KnownBuckets {
   readonly lackedByOwn = (): string | undefined =>
     this.#run === undefined ? undefined : this.lackedBy(this.#run.topology)
 
-  #needed(): Needed | undefined {
+  /** `isWanted` selects the regions to check, because that check is expensive. */
+  #needed(isWanted: (local: LocalRegion) => boolean = () => true): Needed | undefined {
     if (this.#run === undefined) return this.#last
-    const { log, topology, completeBuckets, localSets } = this.#run
+    const { log, topology, completeBuckets, bucketSets } = this.#run
+    const used = Array.from(log.state.usedLocalSets, (set) => regionOfLocalSet(set)!)
     const noted = bucketMembersOf(log.state)
     return {
       members: noted.size === 0 ? declaredMembers(topology) : noted,
       topology,
       complete: new Map([...topology.bucketSets.keys()].map((set) => [set, completeBuckets(set)])),
-      regions: [...candidateRegionsOf(log.state, topology)].flatMap((region) => {
-        const set = localSetOf(region)
-        const why = localNeedOf(log.state, region, localSets.hasSegments(set))
-        return why === undefined ? [] : [{ region, why, set: localSets.get(set) }]
+      regions: [...new Set([...used, ...topology.regions.map(({ name }) => name)])].flatMap((region) => {
+        const local = { region, set: bucketSets.get(localSetOf(region)) }
+        const why = isWanted(local) ? localNeedOf(log.state, region) : undefined
+        return why === undefined ? [] : [{ ...local, why }]
       })
     }
   }

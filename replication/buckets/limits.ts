@@ -7,8 +7,6 @@ export const bucketLimits = {
   bucketReopenMsMax: 10_000,
   /** How often one agent checks whether a bucket can join the quorum or is evacuated. */
   bucketUpkeepMs: 5_000,
-  /** How often each agent checks whether the local sets without pinned topics still have segments. */
-  localSetCheckMs: 30_000,
   /**
    * How long after its start an agent waits before it writes a new cluster's first list of quorum members to the log.
    */

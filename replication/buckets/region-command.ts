@@ -14,7 +14,7 @@ import { Context, Effect, Layer } from "effect"
 import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { ClusterView } from "#core/ports/cluster-view.ts"
@@ -44,7 +44,7 @@ import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
 import { type EvacuationProgress, readEvacuationProgress } from "./evacuation.ts"
 import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { hasLiveSegments, localNeedOf } from "./local-needs.ts"
+import { localNeedOf } from "./local-needs.ts"
 
 const ACTIONS = ["drain", "evacuate", "restore"] as const
 export type RegionAction = (typeof ACTIONS)[number]
@@ -73,7 +73,6 @@ export interface RegionParts {
   readonly topology: Pick<Topology, "regions" | "buckets" | "bucketSets">
   readonly bucketSets: ActiveBucketSets
   readonly incarnationOf: IncarnationOf
-  readonly shard: number
 }
 
 type Change = (action: RegionRequest, region: string) => Effect.Effect<RegionResponse, CommandRefused>
@@ -188,14 +187,10 @@ const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }:
     yield* refused("invalid", `${older.join(", ")}: these agents run an older version: upgrade them first`)
 })
 
-const refuseWithLocalTopics = Effect.fnUntraced(function* ({ log: { state }, store, shard }: Cluster, region: string) {
-  const hasSegments = yield* Effect.mapError(
-    hasLiveSegments({ store, state, shard }, localSetOf(region)),
-    ({ message }) => unavailable(message)
-  )
-  const why = localNeedOf(state, region, hasSegments)
-  if (why !== undefined) yield* refused("invalid", `${region} cannot be evacuated, because ${why}`)
-})
+const refuseWithLocalTopics = ({ log }: Cluster, region: string): Effect.Effect<void, CommandRefused> => {
+  const why = localNeedOf(log.state, region)
+  return why === undefined ? Effect.void : refused("invalid", `${region} cannot be evacuated, because ${why}`)
+}
 
 interface Request {
   readonly action: RegionAction

@@ -18,6 +18,7 @@ import {
 } from "#core/model/mirror-config.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
+import { PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { followedSettings } from "./followed-settings.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -178,6 +179,9 @@ const create = Effect.fnUntraced(function* (
   settings: ReadonlyMap<string, string>
 ) {
   const { document, log, entropy } = mirror
+  // The placement's region may have left the topology since the document was applied.
+  const problem = mirror.checkPlacement(placementOf(settings))
+  if (problem !== undefined) return yield* new MirrorError({ message: `${PLACEMENT_CONFIG}: ${problem}` })
   const { partitions } = source
   const places = placesOf(source.name, partitions)
   const found = yield* listOffsetsAt(mirror.source, places, document.start ?? "earliest", mirrorLimits.mirrorQueryMs)

@@ -8,7 +8,6 @@ export const STORAGE_EVENTS = {
   "bucket.resumed": info("bucket is no longer suspended: it takes part in writes again"),
   "bucket.added_to_quorum": info("bucket added to the write quorum: existing segments are copied to it"),
   "bucket.evacuated": info("bucket evacuated: the other buckets hold all of its segments"),
-  "bucket.local_set_check_failed": warning("could not check whether a region still has segments of local topics"),
   "bucket.quorum_check_failed": warning("could not check or update which buckets are members of the write quorum"),
   "bucket.rejected": error(
     "bucket failed the check that it belongs to this cluster: the agent does not use the bucket"

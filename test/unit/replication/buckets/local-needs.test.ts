@@ -1,17 +1,20 @@
 /** Goal: a topology cannot take the agents or buckets away from a region that has the only copy of a topic. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { TestClock } from "effect/testing"
-import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { encodeSegmentList } from "#core/log/format/segment-list.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
-import { bucketLimits } from "#replication/buckets/limits.ts"
-import { watchLocalSets } from "#replication/buckets/local-needs.ts"
-import { deleteLists } from "#replication/garbage-collection/garbage-lists.ts"
-import { applyEffects, idOf, NOW_MS, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
+import {
+  applyEffects,
+  batchOf,
+  commitOf,
+  NOW_MS,
+  runOf,
+  settle,
+  stateWithTopic,
+  TOPIC
+} from "../../log/log-builders.ts"
 import { topologyOf, withChange } from "../../regions/topology-document.ts"
 
 const WEST = "us-west-2"
@@ -30,14 +33,13 @@ const USED = topologyWith(() => {})
 const NO_AGENTS = topologyWith(({ regions }) => (regions[1].agents = false))
 
 const started = Effect.gen(function* () {
-  const [state, store, known] = [stateWithTopic(), yield* memoryMetadata.make, new KnownBuckets()]
+  const [state, known] = [stateWithTopic(), new KnownBuckets()]
   applyEffects(state, [{ kind: "format-raised", level: 5 }])
-  const localSets = yield* watchLocalSets({ store, state, shard: 0 }, new ActiveBucketSets(USED))
-  yield* Effect.provideService(known.attach(USED, undefined, localSets), CommitLog, { state })
+  yield* Effect.provideService(known.attach(USED, undefined, new ActiveBucketSets(USED)), CommitLog, { state })
   const configure = (resource, name: string, value: string) =>
     applyEffects(state, [{ kind: "configured", resource, configs: [[name, value]] }])
   const place = (placement: string) => configure({ type: "topic", name: TOPIC }, "meridian.placement", placement)
-  return { state, store, known, configure, place }
+  return { state, known, configure, place }
 })
 
 it.effect("a region with a pinned topic keeps its place in the topology, its agents and its buckets", () =>
@@ -72,18 +74,15 @@ it.effect("a deleted topic that can be restored, and the default placement, need
   })
 )
 
-it.effect("a region is needed until its local set has no live segments", () =>
+it.effect("a region is needed until its local set has no readable records", () =>
   Effect.gen(function* () {
-    const { store, known, place } = yield* started
-    const segments = [{ segmentId: idOf("segment", 1), createdAtMs: 0, segmentBytes: 100 }]
-    const list = encodeSegmentList({ shard: 0, bucketSet: `local=${WEST}`, periodMs: 0, throughSeq: 1 }, segments)
-    yield* store.writeSegmentLists([list])
+    const { state, known, place } = yield* started
     place(`local:${WEST}`)
+    settle(state, [commitOf(1, [runOf([batchOf()])], { bucketSet: `local=${WEST}`, ackedBuckets: ["west"] })])
     place("quorum")
-    yield* TestClock.adjust(bucketLimits.localSetCheckMs)
-    assert.match(known.lackedBy(NO_AGENTS), /has the only copies of segments/)
-    yield* deleteLists(store, [list])
-    yield* TestClock.adjust(bucketLimits.localSetCheckMs)
+    assert.match(known.lackedBy(NO_AGENTS), /has the only copy of some records of these topics: orders/)
+    const { highWatermark: offset, sizeBytes: position } = state.topicById(TOPIC).partitions[0]
+    settle(state, [{ kind: "delete-records", starts: [{ topicId: TOPIC, partition: 0, offset, position }] }])
     assert.isUndefined(known.lackedBy(NO_AGENTS))
   })
 )

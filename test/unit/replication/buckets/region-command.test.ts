@@ -81,7 +81,7 @@ const change = Effect.fnUntraced(function* (
     putMs: 10 * (index + 1)
   }))
   const { run } = yield* Effect.service(RegionCommand.RegionCommand).pipe(
-    Effect.provide(RegionCommand.layer({ topology, bucketSets, shard: 0, incarnationOf: () => incarnation })),
+    Effect.provide(RegionCommand.layer({ topology, bucketSets, incarnationOf: () => incarnation })),
     Effect.provideService(ClusterView, asked.view),
     Effect.provideService(CommitLog, log as never),
     Effect.provideService(MetadataStore, yield* memoryMetadata.make),
