@@ -22,21 +22,41 @@ import { type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { isoTime } from "#regions/status/words.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { LIST_PRICES, priceKindOf } from "#replication/cost/prices.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/merge/transfer-allowance.ts"
-import { type SetStorage, type StorageReport, buildStorageReport } from "./storage-report.ts"
+import { type MoveProgress, movesOf, topicsStoredIn } from "#replication/move/move-progress.ts"
+import { type SetStorage, type StorageReport, type TopicStorage, buildStorageReport } from "./storage-report.ts"
 
 export interface StorageStatus extends StorageReport {
-  /** `dollarsPerGib` is the monthly cost of all copies together, at list prices. */
-  readonly sets: ReadonlyArray<SetStorage & { readonly copies: number; readonly dollarsPerGib: number }>
+  readonly sets: ReadonlyArray<PricedSet>
+  readonly placements: ReadonlyArray<PlacementStorage>
+  readonly moves: ReadonlyArray<MoveProgress>
   readonly freeing: "on" | "off" | "waits for the format level"
   readonly delayMs: number
   /** This field is present while `merge.transfer.percent` excludes topics from merging. */
   readonly mergeLimit?: MergeLimit
+}
+
+interface PricedSet extends SetStorage {
+  readonly copies: number
+  /** The monthly cost of all copies together, at list prices. */
+  readonly dollarsPerGib: number
+  /** Only a local set has this field. It lists the topics whose only copies of some records are in the set. */
+  readonly liveTopics?: ReadonlyArray<string>
+}
+
+/** The topics that have one placement, including the deleted topics that are still kept. */
+export interface PlacementStorage {
+  readonly placement: string
+  readonly topics: number
+  readonly bytes: number
+  /** The part of `bytes` that a move has yet to bring to this placement. */
+  readonly remainingBytes: number
 }
 
 export interface MergeLimit {
@@ -97,17 +117,43 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     const dollarsPerGib = topology.buckets
       .filter(({ name }) => names.includes(name))
       .reduce((sum, { location }) => sum + LIST_PRICES[priceKindOf(location)].storage, 0)
-    return { ...report.sets[index]!, copies: names.length, dollarsPerGib }
+    const priced = { ...report.sets[index]!, copies: names.length, dollarsPerGib }
+    if (regionOfLocalSet(set.name) === undefined) return priced
+    return {
+      ...priced,
+      liveTopics: topicsStoredIn(log.state, set.name)
+        .map(({ name }) => name)
+        .sort()
+    }
   })
+  const moves = movesOf(log.state)
   const whenEnabled = log.state.formatLevel < LEVEL_OF_STORAGE ? "waits for the format level" : "on"
   return {
     ...report,
     sets,
+    placements: placementsOf(report.topics, moves),
+    moves,
     freeing: freeEnabled ? whenEnabled : "off",
     delayMs,
     ...mergeLimitOf(cluster)
   } satisfies StorageStatus
 }, Effect.mapError(unavailable))
+
+const placementsOf = (
+  topics: ReadonlyArray<TopicStorage>,
+  moves: ReadonlyArray<MoveProgress>
+): ReadonlyArray<PlacementStorage> => {
+  const remaining = new Map(moves.map(({ topicId, remainingBytes }) => [topicId, remainingBytes]))
+  return Array.from(
+    Map.groupBy(topics, ({ placement }) => placement),
+    ([placement, own]) => ({
+      placement,
+      topics: own.length,
+      bytes: own.reduce((sum, { bytes }) => sum + bytes, 0),
+      remainingBytes: own.reduce((sum, { topicId }) => sum + (remaining.get(topicId) ?? 0), 0)
+    })
+  ).sort((left, right) => right.bytes - left.bytes)
+}
 
 const mergeLimitOf = ({ topology, bucketSets, log, directory }: Cluster): Pick<StorageStatus, "mergeLimit"> => {
   const { settings } = topology

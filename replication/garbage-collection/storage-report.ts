@@ -11,6 +11,7 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { cleanBytesOf } from "#replication/compaction/progress.ts"
@@ -42,6 +43,8 @@ export interface SetStorage {
 export interface TopicStorage {
   readonly name: string
   readonly topicId: Uuid
+  /** The value of `meridian.placement`, such as `quorum` or `local:eu-west-1`. */
+  readonly placement: string
   readonly bytes: number
   /** The part of `bytes` that is neither merged nor compacted. */
   readonly unmergedBytes: number
@@ -129,6 +132,7 @@ const topicStorageOf = ({ state }: Pick<CommitLog["Service"], "state">): Readonl
 const storageOf = (topic: TopicState): ByLogState => ({
   name: topic.name,
   topicId: topic.topicId,
+  placement: placementText(placementOf(topic.configs)),
   bytes: sizeOfTopic(topic),
   unmergedBytes: topic.partitions.reduce((bytes, partition) => bytes + unrewrittenBytesOf(partition), 0)
 })

@@ -6,7 +6,7 @@ const load = () => import("./storage.ts")
 
 const status = command(
   "status",
-  "Shows the bytes of each topic, the deleted topics that can be restored, the garbage, and the cost",
+  "Shows the bytes of each topic and placement, the progress of moves, the deleted topics that can be restored, the garbage, and the cost",
   { ...clusterFlags, json: toggle("json", "Print JSON") },
   (flags) => lazily(async () => (await load()).status(flags))
 )

@@ -1,21 +1,31 @@
 /** Formats the output of `meridian storage status` [pure]. */
 import { GiB } from "#core/model/byte-units.ts"
+import { topicsText } from "#regions/pinned-topics.ts"
 import { bytesText, countText, durationText, isoSeconds, plural } from "#regions/status/words.ts"
-import { type MergeLimit, type StorageStatus } from "#replication/garbage-collection/storage-command.ts"
+import {
+  type MergeLimit,
+  type PlacementStorage,
+  type StorageStatus
+} from "#replication/garbage-collection/storage-command.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
+import { type MoveProgress } from "#replication/move/move-progress.ts"
 import { linesText, textTable } from "../shared/output.ts"
 
 export const storageText = (status: StorageStatus): string => {
   const topics = status.topics.toSorted((left, right) => right.bytes - left.bytes)
   const skipped = new Set(status.mergeLimit?.skippedTopics)
+  // Agents of older versions report no placements.
+  const { placements = [], moves = [] } = status as Partial<StorageStatus>
+  const isPlaced = placements.some(({ placement }) => placement !== "quorum")
   const live = topics
     .filter(({ untilMs }) => untilMs === undefined)
-    .map(({ name, bytes, unmergedBytes, dirtyBytes, deletedBytes }) => [
+    .map(({ name, placement, bytes, unmergedBytes, dirtyBytes, deletedBytes }) => [
       name,
       bytesText(bytes),
       `${bytesText(unmergedBytes)}${skipped.has(name) ? " (skipped)" : ""}`,
       dirtyBytes === undefined ? "-" : bytesText(dirtyBytes),
-      `${status.areTopicsWhole ? "" : ">= "}${bytesText(deletedBytes)}`
+      `${status.areTopicsWhole ? "" : ">= "}${bytesText(deletedBytes)}`,
+      ...(isPlaced ? [placement] : [])
     ])
   const kept = topics.flatMap(({ name, bytes, topicId, deletedAtMs = 0, untilMs }) => {
     if (untilMs === undefined) return []
@@ -30,12 +40,49 @@ export const storageText = (status: StorageStatus): string => {
       ...[stored, small, garbage, due].map((amount) => `${isWhole ? "" : ">= "}${amountText(amount)}`)
     ])
   return linesText(
-    table(["topic", "live", "not merged", "not compacted", "deleted, still stored"], live),
+    table(
+      ["topic", "live", "not merged", "not compacted", "deleted, still stored", ...(isPlaced ? ["placement"] : [])],
+      live
+    ),
     table(["deleted topic", "kept", "deleted at", "can be undeleted until", "id"], kept),
+    table(["placement", "topics", "live", "not in place yet"], isPlaced ? placements.map(placementRow) : []),
+    table(["moving topic", "to", "from bucket set", "copied", "since", "state"], moves.map(moveRow)),
     table(["bucket set", "copies", "stored", "small segments", "garbage", "due for deletion"], sets),
+    status.sets.flatMap(localSetLines),
     summaryOf(status),
     status.mergeLimit === undefined ? [] : mergeLimitLines(status.mergeLimit)
   )
+}
+
+const placementRow = ({ placement, topics, bytes, remainingBytes }: PlacementStorage): ReadonlyArray<string> => [
+  placement,
+  countText(topics),
+  bytesText(bytes),
+  remainingBytes === 0 ? "-" : bytesText(remainingBytes)
+]
+
+const PHASE_TEXTS: Readonly<Record<MoveProgress["phase"], string>> = {
+  copying: "copying",
+  paused: "paused while the topic is deleted",
+  cleaning: "copied; old copies remain until garbage collection deletes them"
+}
+
+const moveRow = (move: MoveProgress): ReadonlyArray<string> => [
+  move.topic,
+  move.placement,
+  move.fromSets.join(", "),
+  `${bytesText(move.totalBytes - move.remainingBytes)} of ${bytesText(move.totalBytes)}`,
+  isoSeconds(move.startedAtMs),
+  PHASE_TEXTS[move.phase]
+]
+
+const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string> => {
+  const { bucketSet, liveTopics, stored, isWhole } = set
+  if (liveTopics === undefined) return []
+  if (liveTopics.length > 0) return [`${bucketSet} has the only copies of records of ${topicsText(liveTopics)}`]
+  return stored.segments > 0 || !isWhole
+    ? [`${bucketSet} has no live records, but garbage collection has not checked all of its segments yet`]
+    : [`${bucketSet} has no live segments`]
 }
 
 const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): ReadonlyArray<string> => {

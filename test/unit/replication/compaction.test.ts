@@ -15,6 +15,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker } from "#core/records/transaction-marker.ts"
 import { CODEC_GZIP, CODEC_NONE } from "#core/records/codec-id.ts"
 import { type Compaction, makeCompaction } from "#replication/compaction/compaction.ts"
+import { nextStepOf } from "#replication/move/move-step.ts"
 import { leaseTarget } from "#replication/rewrite/rewrite-jobs.ts"
 import { type OutputDraft, type RewriteTools } from "#replication/rewrite/rewrite-kind.ts"
 import { buildBatch } from "../../build-batch.ts"
@@ -168,6 +169,63 @@ const compact = Effect.fnUntraced(function* (agent: Compaction, log: Partition) 
     if (draft === undefined) return plans
     swap(log, draft, yield* outputsOf(agent, log, draft))
   }
+})
+
+/** Rewrites the whole partition as a move does, one run in each plan. */
+const move = (log: Partition): void => {
+  for (const { baseOffset, nextOffset, bytes } of log.runs) {
+    const misplaced = [{ baseOffset, nextOffset, basePosition: 0, nextPosition: 0, bucketSets: ["old"] }]
+    const { generation, parameters } = nextStepOf(log as never, misplaced, undefined)!
+    swap(log, { parameters, slices: [[{ baseOffset, nextOffset, generation } as never]] }, [bytes])
+  }
+}
+
+describe("compaction of a partition that is moved", () => {
+  it.effect("waits for the move, and afterwards does not clean the same records again", () =>
+    Effect.gen(function* () {
+      const log = new Partition({})
+      const agent = agentOf(log)
+      for (const key of "aba") log.write([[key, "1"]])
+      log.nowMs += 1
+      log.isMoving = true
+      assert.strictEqual(yield* compact(agent, log), 0)
+      log.isMoving = false
+      assert.strictEqual(yield* compact(agent, log), 1)
+      move(log)
+      assert.strictEqual(yield* compact(agent, log), 0)
+      log.write([["b", "2"]])
+      log.nowMs += 1
+      yield* compact(agent, log)
+      assert.deepStrictEqual(log.offsets(), [2, 3])
+    })
+  )
+
+  it.effect("repeats a pass that the move has interrupted", () =>
+    Effect.gen(function* () {
+      yield* withLimits({ planRuns: 1 })
+      const log = new Partition({})
+      const agent = agentOf(log)
+      for (const key of "abab") log.write([[key, "1"]])
+      log.nowMs += 1
+      const first = (yield* propose(agent))!
+      swap(log, first, yield* outputsOf(agent, log, first))
+      move(log)
+      assert.deepStrictEqual(log.offsets(), [1, 2, 3])
+      log.nowMs += HOUR_MS
+      yield* compact(agent, log)
+      assert.deepStrictEqual(log.offsets(), [2, 3])
+    })
+  )
+
+  it.effect("is planned only by the planner of its topic's bucket set, because planning reads the keys", () =>
+    Effect.gen(function* () {
+      const log = new Partition({ "meridian.placement": "local:west" })
+      log.write([["a", "1"]])
+      log.nowMs += 1
+      assert.deepStrictEqual([yield* agentOf(log).propose(ONLY_LEADER), log.pageReads], [[], 0])
+      assert.lengthOf(yield* agentOf(log).propose({ ...ONLY_LEADER, bucketSet: "local=west" }), 1)
+    })
+  )
 })
 
 describe("compaction of a partition", () => {

@@ -77,6 +77,7 @@ const buildInputs = () => {
 
 export class PlannedRewrite {
   readonly inputs = buildInputs()
+  readonly topicConfigs = new Map<string, string>()
   readonly bucket = Memory.make({ bucket: "east" })
   /** The steps that the worker has submitted to the log. */
   readonly steps: Array<RewriteStep> = []
@@ -102,7 +103,7 @@ export class PlannedRewrite {
     wrapGet: (get: ObjectStore["get"]) => ObjectStore["get"]
   ) {
     const { runs } = this.inputs
-    const topic = { topicId: TOPIC, name: "t", configs: new Map(), partitions: [] as Array<never> }
+    const topic = { topicId: TOPIC, name: "t", configs: this.topicConfigs, partitions: [] as Array<never> }
     topic.partitions = runs.map(
       (_, partition) => ({ topic, partition, logStartOffset: 0, rewrittenRanges: [] }) as never
     )

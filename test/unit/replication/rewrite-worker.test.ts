@@ -168,3 +168,18 @@ it.effect("finishes a compaction plan whose key map leaves the cache meanwhile",
     assert.deepEqual([rewrite.digest, jobsAfterDrop.at(-1), counts.statefulJobs], [RELEASED_DIGESTS.compact, 1, 0])
   })
 )
+
+it.effect("writes and reports nothing once a topic of the plan is pinned to another region", () =>
+  Effect.gen(function* () {
+    const wrapGet =
+      (get: ObjectStore["get"]): ObjectStore["get"] =>
+      (...request) =>
+        Effect.suspend(() => {
+          rewrite.topicConfigs.set("meridian.placement", "local:west")
+          return get(...request)
+        })
+    const rewrite: PlannedRewrite = yield* PlannedRewrite.start("merge", { wrapGet })
+    yield* rewrite.work
+    assert.deepEqual([rewrite.puts, rewrite.steps], [[], []])
+  })
+)

@@ -46,3 +46,32 @@ it("marks totals that are incomplete, and shows what garbage collection has left
   assert.match(text, /^garbage collection has yet to check the segments of 290 d.*due for 12 min$/m)
   assert.notMatch(textWith({ rangesMs: 0, lateMs: 0 }), /yet to check/)
 })
+
+it("shows the placements, the progress of moves, and what the local sets still hold", () => {
+  const none = { segments: 0, bytes: 0 }
+  const set = { copies: 1, stored: none, small: none, garbage: none, due: none, isWhole: true }
+  const move = { placement: "local:west", fromSets: ["quorum"], startedAtMs: 0, totalBytes: 4_096 }
+  const text = storageText({
+    topics: [{ name: "logs", placement: "local:west", bytes: 4_096, unmergedBytes: 0, deletedBytes: 0 }],
+    placements: [{ placement: "local:west", topics: 1, bytes: 4_096, remainingBytes: 1_024 }],
+    moves: [
+      { ...move, topic: "logs", phase: "copying", remainingBytes: 1_024 },
+      { ...move, topic: "users", phase: "cleaning", remainingBytes: 0 }
+    ],
+    sets: [
+      { ...set, bucketSet: "local=west", liveTopics: ["logs", "users"] },
+      { ...set, bucketSet: "local=east", liveTopics: [], stored: { segments: 1, bytes: 1 } },
+      { ...set, bucketSet: "local=north", liveTopics: [] }
+    ],
+    areTopicsWhole: true,
+    freeing: "off"
+  } as never)
+  assert.match(text, /^topic .* placement\nlogs .* local:west$/m)
+  assert.match(text, /^local:west +1 +4(\.0)? KiB +1(\.0)? KiB$/m)
+  assert.match(text, /^logs +local:west +quorum +3(\.0)? KiB of 4(\.0)? KiB .* copying$/m)
+  assert.match(text, /^users .* old copies remain/m)
+  assert.match(
+    text,
+    /^local=west .* logs, users\nlocal=east has no live records, but .*\nlocal=north has no live segments$/m
+  )
+})

@@ -1,0 +1,168 @@
+/**
+ * Checks that a move changes nothing that a client sees, sends each byte between regions once for each copy, and ends
+ * only when the old copies are gone. Three agents run in one process, and the tests search the buckets for the records.
+ */
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { LEVEL_OF_MOVES } from "#core/log/format/format-level.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { SEGMENTS_PREFIX } from "#core/segment/segment-key.ts"
+import { deriveLocalSets } from "#regions/local-sets.ts"
+import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
+import { movesOf } from "#replication/move/move-progress.ts"
+import { endCleanMoves } from "#replication/move/old-copies.ts"
+import { buildBatch } from "../build-batch.ts"
+import { withLimits } from "../limits.ts"
+import { LogCollector } from "../log-collector.ts"
+import { untilEffect } from "../until.ts"
+import { REGIONS, startCluster } from "./cluster.ts"
+import { connected, recordsOf } from "./promised-client.ts"
+import { flushAll, readyToRewrite } from "./rewritten-cluster.ts"
+
+const [EAST, WEST, EUROPE] = REGIONS
+const VALUE_BYTES = 10_000
+/** Each record's value is this text, followed by its key. */
+const VALUE = "moved ".padEnd(VALUE_BYTES, "record ")
+
+const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, string>> = {}) {
+  yield* withLimits({ formatNewLogDelayMs: 1, rewriteCheckMs: 10, hiddenPagesKeptMs: 0, gcGroups: 1 })
+  const logs = new LogCollector()
+  const options = { isRewriting: true, settings: { "merge.delay.ms": 0 } }
+  const cluster = yield* Effect.provide(startCluster(options), logs.layer)
+  yield* readyToRewrite(cluster)
+  const { log } = cluster.agents[0]!
+  yield* untilEffect("the log allows moves", () => log.state.formatLevel >= LEVEL_OF_MOVES)
+  const clients = yield* Effect.forEach(cluster.agents, ({ port }) => connected(port))
+  const clientIn = (region: string) => clients[REGIONS.indexOf(region as never)]!
+  yield* Effect.promise(() => clients[0]!.createTopic("t", { configs }))
+  const topic = log.state.topicByName("t")!
+  const catchUp = Effect.forEach(cluster.agents, (agent) => agent.log.barrier)
+  const place = (placement: string) =>
+    Effect.andThen(
+      changeConfigs({ log }, { type: "topic", name: topic.topicId }, (all) =>
+        new Map(all).set(PLACEMENT_CONFIG, placement)
+      ),
+      catchUp
+    )
+  const untilCopied = Effect.gen(function* () {
+    yield* flushAll(cluster)
+    yield* untilEffect("the records are copied", () => movesOf(log.state)[0]?.phase === "cleaning")
+    yield* catchUp
+  })
+  const produce = (region: string, keys: string) =>
+    Effect.promise(async () => {
+      for (const key of keys) {
+        const records = [{ key: Buffer.from(key), value: Buffer.from(VALUE + key) }]
+        const { errorCode } = await clientIn(region).produce("t", buildBatch({ records, timestampMs: Date.now() - 10 }))
+        assert.equal(errorCode, errorCodes.NONE)
+      }
+    })
+  /** Returns the offset and the key of each record, such as `0a 1b`. */
+  const consume = (region: string) =>
+    Effect.promise(async () => {
+      const seen: Array<string> = []
+      for (let offset = 0; offset < topic.partitions[0]!.highWatermark;) {
+        const records = recordsOf((await clientIn(region).fetch("t", { offset })).records)
+        seen.push(...records.map((record) => record.offset + record.value.replace(VALUE, "")))
+        offset = records.at(-1)!.offset + 1
+      }
+      return seen.join(" ")
+    })
+  return { cluster, log, logs, topic, place, untilCopied, produce, consume }
+})
+
+type Started = Effect.Success<ReturnType<typeof start>>
+
+/** Returns how many records' worth of bytes the agents have read from, or written to, the buckets of other regions. */
+const recordsTransferred = ({ cluster }: Started): number => {
+  const remote = REGIONS.flatMap((from) => REGIONS.filter((to) => to !== from).map((to) => cluster.asked(from, to)))
+  return Math.floor(remote.reduce((bytes, { get, put }) => bytes + get.bytes + put.bytes, 0) / VALUE_BYTES)
+}
+
+const regionsWithRecords = ({ cluster }: Started) =>
+  Effect.filter(cluster.stores, ({ store }) =>
+    Effect.gen(function* () {
+      const objects = yield* store.list({ prefix: SEGMENTS_PREFIX, limit: 1_000 })
+      const bodies = yield* Effect.forEach(objects, ({ key }) => store.get(key))
+      return bodies.some(({ bytes }) => bytes.includes(VALUE))
+    })
+  ).pipe(Effect.map((buckets) => buckets.map(({ region }) => region)))
+
+it.live("a move between all placements keeps every record, and transfers it once for each copy in another region", () =>
+  Effect.gen(function* () {
+    const started = yield* start()
+    const { place, untilCopied, produce, consume } = started
+    const transferOfMove = Effect.fnUntraced(function* (placement: string) {
+      const before = recordsTransferred(started)
+      yield* place(placement)
+      yield* untilCopied
+      return recordsTransferred(started) - before
+    })
+    yield* produce(EAST, "abc")
+    assert.equal(yield* transferOfMove(`local:${WEST}`), 0)
+    yield* produce(WEST, "d")
+    assert.equal(yield* transferOfMove(`local:${EUROPE}`), 4)
+    assert.equal(yield* consume(EUROPE), "0a 1b 2c 3d")
+    assert.equal(yield* transferOfMove("quorum"), 8)
+    assert.equal(yield* consume(EAST), "0a 1b 2c 3d")
+  })
+)
+
+it.live("a compacted topic is compacted only in its new region after a move", () =>
+  Effect.gen(function* () {
+    const started = yield* start({ "cleanup.policy": "compact", "max.compaction.lag.ms": "1" })
+    const { cluster, topic, place, untilCopied, produce, consume } = started
+    const untilCompacted = (records: number) =>
+      Effect.andThen(
+        flushAll(cluster),
+        untilEffect("the topic is compacted", () => topic.partitions[0]!.sizeBytes < (records + 1) * VALUE_BYTES)
+      )
+    yield* produce(EAST, "abab")
+    yield* untilCompacted(2)
+    yield* place(`local:${WEST}`)
+    yield* untilCopied
+    const before = recordsTransferred(started)
+    yield* produce(WEST, "ac")
+    yield* untilCompacted(3)
+    yield* cluster.agents[1]!.log.barrier
+    assert.deepEqual([yield* consume(WEST), recordsTransferred(started)], ["3b 4a 5c", before])
+  })
+)
+
+it.live("a move ends when garbage collection has deleted the old copies, although the old set has other segments", () =>
+  Effect.gen(function* () {
+    const started = yield* start()
+    const { cluster, log, logs, place, untilCopied, produce } = started
+    const { metadata: store, stores } = cluster
+    const quorum = { name: "quorum", buckets: REGIONS, writes: 2, failureDomain: "region" } as const
+    const bucketSets = new Map([["quorum", quorum], ...deriveLocalSets(stores, [quorum])])
+    const self = { session: "1".repeat(32), name: "checker", region: EAST }
+    const buckets = new Map(stores.map((bucket) => [bucket.name, bucket]))
+    const context = { log, store, buckets, bucketSets, namePrefixes: [], directory: { self, members: () => [self] } }
+    const phaseAfterCheck = Effect.map(endCleanMoves(context as never), () => movesOf(log.state)[0]?.phase)
+    const parts = { store, log, bucketSets, buckets: stores, shard: 0, intervalMs: 1, owns: () => true }
+    const collect = (delayMs: number) => {
+      const collector = new Collector({ ...parts, delayMs, isOurs: () => Effect.succeed(true) })
+      return Effect.andThen(collectOnce(collector), collectOnce(collector))
+    }
+
+    const client = yield* connected(cluster.agents[0]!.port)
+    yield* Effect.promise(() => client.createTopic("other"))
+    yield* Effect.promise(() => client.produce("other", buildBatch({ records: [{ key: null, value: null }] })))
+    yield* produce(EAST, "ab")
+    yield* place(`local:${WEST}`)
+    yield* untilCopied
+    assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in segment lists")
+    yield* collect(3_600_000)
+    assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in garbage lists")
+    assert.deepEqual(yield* regionsWithRecords(started), [...REGIONS])
+    yield* collect(0)
+    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[WEST], undefined])
+
+    const moveEvents = () => logs.events().filter((event) => event.startsWith("move."))
+    yield* untilEffect("the end is logged", () => moveEvents().includes("move.completed"))
+    assert.deepEqual(moveEvents(), ["move.started", "move.copied", "move.completed"])
+  })
+)
