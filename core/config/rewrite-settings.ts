@@ -33,7 +33,7 @@ export const REWRITE_SETTINGS = {
     defaultValue: configLimits.rewriteBytesPerSecond,
     min: 1 * MiB,
     max: 4_096 * MiB,
-    doc: "The maximum rate at which one agent reads data for merging and compaction."
+    doc: "The maximum rate at which one agent reads data for merging, compaction and moves."
   }),
   rewriteMemoryBytes: integer({
     name: "rewrite.memory.bytes",
@@ -41,7 +41,7 @@ export const REWRITE_SETTINGS = {
     defaultValue: configLimits.rewriteMemoryBytes,
     min: 16 * MiB,
     max: 1 * GiB,
-    doc: "The memory for the input data that one agent holds while it merges and compacts."
+    doc: "The memory for the input data that one agent holds while it merges and compacts. A move takes a quarter more."
   }),
   rewriteAgents: text({
     name: "rewrite.agents",

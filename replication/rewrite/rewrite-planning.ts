@@ -6,7 +6,6 @@
  * log state. Each set has its own planners, pauses and open plans, so a set that is unavailable never delays another.
  */
 import { Effect } from "effect"
-import { LEVEL_OF_MOVES } from "#core/log/format/format-level.ts"
 import {
   outputIdOf,
   REWRITE_KINDS,
@@ -134,10 +133,10 @@ const roomOf = (planning: Planning, workers: number): number => {
 
 /**
  * Returns the planner's share of the log state's places for open plans. The set `quorum` has half of them, the local
- * sets divide the other half, and the kinds divide a set's places. Moves and local sets require format level 5.
+ * sets divide the other half, and the kinds divide a set's places. Without local sets, there are no moves either.
  */
 const placesShareOf = ({ log: { state }, bucketSet }: Planning): number => {
-  if (state.formatLevel < LEVEL_OF_MOVES) return 1 / 2
+  if (state.usedLocalSets.size === 0) return 1 / 2
   return 1 / (2 * REWRITE_KINDS.length * (bucketSet === QUORUM_SET ? 1 : state.usedLocalSets.size))
 }
 

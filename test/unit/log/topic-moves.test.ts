@@ -1,0 +1,103 @@
+/** Checks which entries start a move, that its records leave memory early, and that its stored bytes never change. */
+import { readFileSync } from "node:fs"
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { TestClock } from "effect/testing"
+import { make as makeMemoryMetadata } from "#backends/metadata/memory.ts"
+import { type Command } from "#core/log/format/command.ts"
+import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
+import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { bodyOf } from "./checkpoint-builders.ts"
+import { addMarkers, stateWithProducer } from "./inline-builders.ts"
+import { batchOf, commitOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "./log-builders.ts"
+
+const place = (state: MutableLogState, placement: string): void => {
+  const resource = { type: "topic", name: TOPIC } as const
+  const before = sortedConfigs(state.configsOf(resource))
+  settle(state, [{ kind: "configure", resource, before, after: [[PLACEMENT_CONFIG, placement]] }])
+}
+
+const stateWithRecords = (): MutableLogState => {
+  const state = stateWithTopic()
+  settle(state, [{ kind: "raise-format", level: FORMAT_LEVEL }, commitOf(1, [runOf([batchOf({ offsetCount: 5 })])])])
+  return state
+}
+
+const goldenOf = (name: string): string =>
+  readFileSync(new URL(`../../goldens/log/${name}.hex`, import.meta.url), "utf8").trim()
+
+it("a change between quorum and async starts no move", () => {
+  const state = stateWithRecords()
+  place(state, "async")
+  assert.isUndefined(state.moves.get(TOPIC))
+})
+
+it("the transaction markers of a pinned topic are not misplaced", () => {
+  const state = stateWithProducer()
+  place(state, "local:west")
+  addMarkers(state)
+  assert.isAbove(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 0)
+  assert.isUndefined(state.moves.get(TOPIC))
+})
+
+it("records that are deleted need no move, but their old copies are still awaited", () => {
+  const state = stateWithRecords()
+  place(state, "local:west")
+  settle(state, [{ kind: "delete-records", starts: [{ topicId: TOPIC, partition: 0, offset: 5, position: 0 }] }])
+  const { misplaced, sources } = state.moves.get(TOPIC)!
+  assert.deepEqual([misplaced.size, sources], [0, ["quorum"]])
+})
+
+it.effect("misplaced runs move to index pages much earlier than other runs", () =>
+  Effect.gen(function* () {
+    const state = stateWithRecords()
+    const submit = (command: Command) => Effect.sync(() => settle(state, [command])[0] as never)
+    const store = yield* makeMemoryMetadata
+    const flusher = makeIndexFlusher({ store, state: () => state, submit, shard: 0, options: { homeRegion: "east" } })
+    const runsAfterTwoWindows = Effect.gen(function* () {
+      for (let step = 0; step < 4; step++) {
+        yield* flusher.runOnce
+        yield* TestClock.adjust(logLimits.indexFlushKeepMs)
+      }
+      return state.residentRuns
+    })
+    assert.equal(yield* runsAfterTwoWindows, 1)
+    place(state, "local:west")
+    assert.equal(yield* runsAfterTwoWindows, 0)
+  })
+)
+
+it("the bytes of moves in entries and checkpoints never change", () => {
+  const piece = {
+    topicId: TOPIC,
+    partition: 1,
+    generation: 3,
+    baseOffset: 0,
+    nextOffset: 5,
+    inputBytes: 9,
+    position: 9
+  }
+  const outputs = [{ segmentId: TOPIC, pieces: [piece] }]
+  const plan = { kind: "move", createdAtMs: NOW_MS, bucketSet: "local=west", parameters: [], outputs } as const
+  const effects = [
+    { kind: "rewrite-stepped", step: { name: "planned", planId: TOPIC, plan } },
+    { kind: "move-ended", topicId: TOPIC, changedSeq: 300 }
+  ] as const
+  const state = stateWithRecords()
+  place(state, "local:west")
+  assert.equal(encodeEntry(effects).toString("hex"), goldenOf("entry-v1-moves"))
+  assert.deepEqual(decodeEntry(encodeEntry(effects)), effects)
+  assert.include(bodyOf(state).toString("hex"), goldenOf("checkpoint-sections-moves"))
+})
+
+it("the command that ends a move, and its result, survive the way to the sequencer and back", () => {
+  const command = { kind: "end-move", topicId: TOPIC, changedSeq: 300 } as const
+  assert.deepEqual(decodeCommand(encodeCommand(command)), command)
+  assert.deepEqual(decodeResult(command, encodeResult(command, { result: "outdated" })), { result: "outdated" })
+})
