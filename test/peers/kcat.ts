@@ -54,9 +54,12 @@ export async function kcatConsume(options: {
   readonly deadlineMs: number
   readonly partition?: number
   readonly isolation?: "read_committed" | "read_uncommitted"
+  /** Stops after this many records. kcat may never see the end of a partition that is being written. */
+  readonly count?: number
 }): Promise<ConsumedRecord[]> {
   const args = ["-C", "-q", "-e", "-b", options.bootstrap, "-t", options.topic, "-o", "beginning"]
   if (options.partition !== undefined) args.push("-p", String(options.partition))
+  if (options.count !== undefined) args.push("-c", String(options.count))
   args.push("-X", `isolation.level=${options.isolation ?? "read_committed"}`)
   args.push("-X", "check.crcs=true", "-f", "%p %o %K %S\\n%k%s\\n")
   const { stdout } = await run("kcat", args, { deadlineMs: options.deadlineMs })

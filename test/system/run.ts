@@ -73,6 +73,7 @@ import { securityMatrix, securityTools } from "./security-answers.ts"
 import { segmentInspection } from "./segment-inspection.ts"
 import { oldSources, secureSource } from "./source-client.ts"
 import { sourceOutage } from "./source-outage.ts"
+import { sparkSnapshot } from "./spark-snapshot.ts"
 import { sqlGrammar } from "./sql-grammar.ts"
 import { statusPage } from "./status-page.ts"
 import { statusPageStates } from "./status-page-states.ts"
@@ -173,6 +174,7 @@ const tests: readonly SystemTest[] = [
   briefExactlyOnce,
   ...exactlyOnceThroughFaults,
   streamsMigration,
+  sparkSnapshot,
   rollingRestart,
   topologyChange,
   users,

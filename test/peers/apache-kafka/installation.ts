@@ -70,6 +70,18 @@ export async function installProgram(program: JavaProgram): Promise<string> {
   return `${classes}:${jars}/*`
 }
 
+/** Installs the jars that a pom lists, and compiles a program against them. Returns the program's class path. */
+export async function installWithPom(name: string, pom: string, source: string): Promise<string> {
+  const jars = await cached(`${name}-${hash([pom])}`, async (target) => {
+    const args = ["-q", "-B", "-f", pom, copyDependencies, "-DincludeScope=runtime", `-DoutputDirectory=${target}`]
+    await run("mvn", args, { deadlineMs: installDeadlineMs })
+  })
+  const classes = await cached(`${basename(source, ".java")}-${hash([pom, source])}`, async (target) => {
+    await run("javac", ["-proc:none", "-cp", `${jars}/*`, "-d", target, source], { deadlineMs: installDeadlineMs })
+  })
+  return `${classes}:${jars}/*`
+}
+
 /**
  * How a program is compiled: `quick` takes half the time until it has done something, and is what tests want; `fast` is
  * for what is measured.

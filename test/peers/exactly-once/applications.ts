@@ -10,12 +10,12 @@
  * An application runs until it is killed. It exits by itself only if its client reports a fatal error.
  */
 import { mkdtempSync, writeFileSync } from "node:fs"
-import { delimiter, join } from "node:path"
+import { join } from "node:path"
 import { freePort } from "../../free-ports.ts"
 import { until } from "../../until.ts"
-import { cached, copyDependencies, hash, installProgram, javaArguments } from "../apache-kafka/installation.ts"
+import { installProgram, installWithPom, javaArguments } from "../apache-kafka/installation.ts"
 import { installMirrorMaker } from "../apache-kafka/mirror-maker.ts"
-import { run, type Running, start } from "../child-process.ts"
+import { type Running, start } from "../child-process.ts"
 import { systemPython } from "../confluent-kafka/confluent-kafka.ts"
 import { installNewestConfluent } from "../confluent-kafka/newest.ts"
 import { installFranzGo } from "../franz-go/franz-go.ts"
@@ -123,7 +123,7 @@ const flink = (naming: "INCREMENTING" | "POOLING"): Application => {
     name,
     kind: "counter",
     install: async () => {
-      const java = javaArguments(await installFlinkJob(), 512)
+      const java = javaArguments(await installWithPom("flink", join(folder, "flink-pom.xml"), join(folder, "FlinkJob.java")), 512)
       return async (assignment) => {
         const { bootstrap, input, output, partitions, dir } = assignment
         const args = [bootstrap, input, output, name, String(partitions), join(dir, "checkpoints"), naming]
@@ -138,19 +138,6 @@ const flink = (naming: "INCREMENTING" | "POOLING"): Application => {
 
 export const flinkIncrementing = flink("INCREMENTING")
 export const flinkPooling = flink("POOLING")
-
-/** Returns the job's class path. */
-async function installFlinkJob(): Promise<string> {
-  const [pom, source] = [join(folder, "flink-pom.xml"), join(folder, "FlinkJob.java")]
-  const jars = await cached(`flink-${hash([pom])}`, async (target) => {
-    const args = ["-q", "-B", "-f", pom, copyDependencies, "-DincludeScope=runtime", `-DoutputDirectory=${target}`]
-    await run("mvn", args, { deadlineMs })
-  })
-  const classes = await cached(`FlinkJob-${hash([pom, source])}`, async (target) => {
-    await run("javac", ["-proc:none", "-cp", join(jars, "*"), "-d", target, source], { deadlineMs })
-  })
-  return [classes, join(jars, "*")].join(delimiter)
-}
 
 const connectOffsetsTopic = "connect-offsets"
 
