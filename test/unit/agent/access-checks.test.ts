@@ -20,7 +20,7 @@ const context = { apiVersion: 10, principal: "User:ann", peer: "10.0.0.1:1", cli
 
 /** Each part of the agent carries out whatever it is asked. */
 const done = () => Effect.succeed("done")
-const commands = clusterCommandsOf(() => ({ mirror: done, region: done, storage: done, status: done }))
+const commands = clusterCommandsOf(() => ({ mirror: done, region: done, snapshot: done, storage: done, status: done }))
 
 /** It knows every name of a topic and no id, and has no coordinator. */
 const behind = (line: string): AgentServices => {
@@ -60,6 +60,10 @@ describe("a cluster command", () => {
     ["mirror", "apply", "Alter"],
     ["mirror", "verify", "Alter"],
     ["mirror", undefined, "Alter"],
+    ["snapshot", "list", "Describe,Alter"],
+    ["snapshot", "show", "Describe,Alter"],
+    ["snapshot", "create", "Alter"],
+    ["snapshot", "delete", "Alter"],
     ["region", "watch", "Describe,Alter"],
     ["region", "drain", "Alter"]
   ] as const)("%s %s is carried out with %s", ([command, action, expected]) =>

@@ -6,15 +6,17 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { decorated } from "#backends/metadata/store-calls.ts"
-import { type DeleteRecords, type RunSummary } from "#core/log/format/command.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { type Command, type DeleteRecords, type RunSummary } from "#core/log/format/command.ts"
 import { type MutableLogState, type RunRef } from "#core/log/state/log-state.ts"
-import { makeRetention, type Retention } from "#core/log/upkeep/retention.ts"
+import { findRetainedStarts, makeRetention, type Retention } from "#core/log/upkeep/retention.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { withLimits } from "../../limits.ts"
 import { LogCollector } from "../../log-collector.ts"
 import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, randomOf, runOf, TOPIC } from "./log-builders.ts"
 import { memoryStore } from "./log-harness.ts"
+import { requestOf } from "./snapshot-builders.ts"
 import { appendEffects, appendDecided, sequencerOf } from "./index-flusher-harness.ts"
 
 interface Clock {
@@ -128,6 +130,44 @@ describe("retention", () => {
       })
     )
   }
+
+  it.effect.each([{ "retention.ms": "2500" }, { "retention.bytes": "300" }])(
+    "with %o stops at each snapshot, and a later snapshot leaves out what only an earlier one keeps",
+    (configs) =>
+      Effect.gen(function* () {
+        const world = yield* setUp(configs)
+        const { agent, clock, counts, retention } = world
+        const { store, state } = agent
+        const submit = (command: Command) => appendDecided(store, state, [command], clock.nowMs)
+        const write = Effect.fnUntraced(function* (count: number) {
+          for (let written = 0; written < count; written += 1) {
+            yield* append(world, { offsetCount: 1, byteLength: 100, maxTimestampMs: (clock.nowMs += 1_000) })
+          }
+        })
+        const take = Effect.fnUntraced(function* (name: string) {
+          const parts = { store, state: () => state, steadyMs: () => clock.nowMs }
+          const startOffsets = yield* findRetainedStarts(parts, state.topicById(TOPIC)!)
+          yield* submit(requestOf(name, { topics: [{ topicId: TOPIC, startOffsets }] }))
+          yield* submit({ kind: "settle-snapshot" })
+        })
+        const startAfterDeleting = Effect.fnUntraced(function* (name: string) {
+          yield* submit({ kind: "delete-snapshot", snapshotId: state.snapshots.named(name)!.snapshotId })
+          yield* retention.runOnce
+          return partitionOf(state).logStartOffset
+        })
+        yield* submit({ kind: "raise-format", level: FORMAT_LEVEL })
+        yield* write(2)
+        yield* take("first")
+        yield* write(6)
+        yield* take("second")
+        yield* write(6)
+        yield* retention.runOnce
+        assert.deepEqual([partitionOf(state).logStartOffset, counts], [0, { reads: 0, commands: 0 }])
+        assert.equal(yield* startAfterDeleting("first"), 5)
+        assert.equal(partitionOf(state).sizeBytes, 900)
+        assert.equal(yield* startAfterDeleting("second"), 11)
+      })
+  )
 
   it.effect("leaves compacted topics and those without bounds as they are, whatever they hold", () =>
     Effect.gen(function* () {
