@@ -103,7 +103,7 @@ export const makePlan = (seed: number, name: ScenarioName): Plan => {
 
 const withTransactions = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
   const knobs = { ...plan.knobs, ...transactionKnobsOf(random) }
-  const transactions = transactionsPlanOf(random, scenario.pace ?? 1)
+  const transactions = transactionsPlanOf(random, scenario)
   if (scenario.transactions !== "only") return { ...plan, knobs, transactions }
   const small = (topic: NewTopic): NewTopic => ({ ...topic, partitions: Math.min(topic.partitions, 2) })
   return {

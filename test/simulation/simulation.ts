@@ -55,6 +55,7 @@ import { produce } from "./workload/producer.ts"
 import { ensureTopics } from "./workload/topics.ts"
 import { undeleteTopics } from "./workload/undeleter.ts"
 import { TransactionHistory } from "./transactions/history.ts"
+import { SnapshotHistory } from "./transactions/snapshots.ts"
 import { INPUT_TOPIC } from "./transactions/plan.ts"
 import { awaitFormatLevel, startTransactions, transactionCounts } from "./transactions/workload.ts"
 
@@ -137,6 +138,7 @@ class Simulation {
     partitionOf: ({ topicId, partition }) => this.#partitionOf(topicId, partition),
     nowMs: () => this.world.nowMs
   })
+  readonly snapshots = new SnapshotHistory(this)
   readonly kept = new KeptOffsets()
   readonly freed = new Freed(this)
   readonly rewritten = new Rewritten(this)
@@ -203,6 +205,7 @@ class Simulation {
       copied: (partition, change) => this.mirroring!.copied.changed(partition, change),
       applied: (effect, seq) => {
         this.history.applied(effect, seq)
+        this.snapshots.applied(effect, seq)
         this.kept.applied(effect, seq)
         this.ages.applied(effect, seq)
         this.evacuated.applied(effect)
@@ -442,7 +445,7 @@ class Simulation {
     }
     for (const options of deleters) {
       const actor = this.actor("deleter", options.region)
-      work.push({ actor, fiber: this.start(actor, deleteRecords(actor, { ...options, topics })) })
+      work.push({ actor, fiber: this.start(actor, deleteRecords(actor, { ...options, topics }, this.snapshots)) })
     }
     for (const { region } of passers) {
       const actor = this.actor("passer", region)

@@ -123,7 +123,10 @@ const flink = (naming: "INCREMENTING" | "POOLING"): Application => {
     name,
     kind: "counter",
     install: async () => {
-      const java = javaArguments(await installWithPom("flink", join(folder, "flink-pom.xml"), join(folder, "FlinkJob.java")), 512)
+      const java = javaArguments(
+        await installWithPom("flink", join(folder, "flink-pom.xml"), join(folder, "FlinkJob.java")),
+        512
+      )
       return async (assignment) => {
         const { bootstrap, input, output, partitions, dir } = assignment
         const args = [bootstrap, input, output, name, String(partitions), join(dir, "checkpoints"), naming]

@@ -75,6 +75,9 @@ export const CHECKS = {
   "zombie-fenced": "a producer that has been fenced neither writes nor commits",
   "offsets-in-step": "a group's offsets change if and only if the transaction with the matching output commits",
   "transactions-end": "every transaction ends after the faults have stopped, even if its producer is dead",
+  "snapshot-whole": "a snapshot has the offsets of one point of the log, at which no transaction has records open",
+  "snapshot-kept": "the records of a snapshot are neither deleted nor compacted while it exists",
+  "snapshot-hold": "a pending snapshot holds back only transactions of its topics, and only until its wait is over",
   packed: "every inline run is packed within a bounded time, and before it moves to an index page",
   simulator: "the simulation itself went on"
 } as const

@@ -63,6 +63,8 @@ export interface Scenario {
   readonly hasMirror?: boolean
   /** Transactional applications run (see transactions/), either as the only workload or next to the general one. */
   readonly transactions?: "only" | "also"
+  /** Operators create and delete snapshots of the transactions' topics. */
+  readonly takesSnapshots?: boolean
   /** How long the workload runs after a recovery. The default is 4 to 10 seconds. */
   readonly afterRestoreMs?: readonly [min: number, max: number]
   /** The agents have random roles (see checkers/roles.ts). */
@@ -468,6 +470,11 @@ export const SCENARIOS = {
     transactions: "only"
   },
   "transactions-storage": TRANSACTIONS_STORAGE,
+  snapshots: {
+    ...TRANSACTIONS_STORAGE,
+    doc: "snapshots are taken of topics that transactions write to, and that are compacted, truncated and deleted",
+    takesSnapshots: true
+  },
   "transactions-restore": {
     ...TRANSACTIONS_STORAGE,
     doc: "the database is rolled back during transactions, and is then recovered",

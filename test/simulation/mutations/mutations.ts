@@ -17,6 +17,7 @@ import { REPAIR_MUTATIONS } from "./repair-mutations.ts"
 import { ROLE_MUTATIONS } from "./role-mutations.ts"
 import { SCRUB_MUTATIONS } from "./scrub-mutations.ts"
 import { SEQUENCE_MUTATIONS } from "./sequence-mutations.ts"
+import { SNAPSHOT_MUTATIONS } from "./snapshot-mutations.ts"
 import { TRANSACTION_MUTATIONS } from "./transaction-mutations.ts"
 import { FAILOVER_MUTATIONS } from "./failover-mutations.ts"
 
@@ -431,5 +432,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   ...REWRITE_MUTATIONS,
   ...MOVE_MUTATIONS,
   ...MIRROR_MUTATIONS,
+  ...SNAPSHOT_MUTATIONS,
   ...TRANSACTION_MUTATIONS
 ]

@@ -2,6 +2,7 @@
 import { logLimits } from "#core/log/limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Prng } from "../engine/prng.ts"
+import { type Scenario } from "../faults/scenarios.ts"
 import { type Knobs } from "../knobs.ts"
 import { type NewTopic } from "../workload/topics.ts"
 
@@ -35,6 +36,8 @@ export interface TransactionsPlan {
   readonly consumerRegion: string
   /** See `Scenario.pace`. */
   readonly pace: number
+  /** The regions of the operators who take snapshots. */
+  readonly snapshotRegions: ReadonlyArray<string>
 }
 
 /** Writers produce to this topic and processors read it. Its records are never deleted. */
@@ -42,7 +45,7 @@ export const INPUT_TOPIC: NewTopic = { name: "input", partitions: 1 }
 
 const KINDS: ReadonlyArray<ClientKind> = ["protocol-2", "protocol-2", "bumping", "same-epoch", "same-epoch"]
 
-export const transactionsPlanOf = (random: Prng, pace: number): TransactionsPlan => ({
+export const transactionsPlanOf = (random: Prng, { pace = 1, takesSnapshots }: Scenario): TransactionsPlan => ({
   applications: Array.from({ length: random.whole(2, 3) }, (_, index) => ({
     name: `application-${index}`,
     kind: random.pick(KINDS),
@@ -55,7 +58,8 @@ export const transactionsPlanOf = (random: Prng, pace: number): TransactionsPlan
     copyChance: random.pick([0.1, 0.5])
   })),
   consumerRegion: random.pick(REGIONS),
-  pace
+  pace,
+  snapshotRegions: takesSnapshots === true ? random.sample(REGIONS, random.whole(1, 2)) : []
 })
 
 export const transactionKnobsOf = (random: Prng): Knobs => ({

@@ -14,6 +14,7 @@ import { runApplication, TEMPORARY_PREFIX } from "./application.ts"
 import { consumeCommitted } from "./consumer.ts"
 import { type ApplicationOptions, INPUT_TOPIC } from "./plan.ts"
 import { backOff } from "./requests.ts"
+import { takeSnapshots } from "./snapshot-taker.ts"
 
 const COPY_TIMEOUT_MS = 5_000
 const UPGRADE_MS_MAX = 20_000
@@ -35,6 +36,10 @@ export const startTransactions = (simulation: Simulation): ReadonlyArray<Work> =
   const work = applications.map((options) => startApplication(simulation, options))
   const consumer = simulation.actor("consumer", consumerRegion)
   work.push({ actor: consumer, fiber: simulation.start(consumer, consumeCommitted(consumer, history, pace)) })
+  for (const region of plan.transactions.snapshotRegions) {
+    const actor = simulation.actor("admin", region)
+    work.push({ actor, fiber: simulation.start(actor, takeSnapshots(actor, simulation.snapshots)) })
+  }
   if (plan.frees) {
     const admin = simulation.actor("admin", REGIONS[0])
     work.push({ actor: admin, fiber: simulation.start(admin, createAndDeleteTopics(admin)) })

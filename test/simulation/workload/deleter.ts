@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
+import { type SnapshotHistory } from "../transactions/snapshots.ts"
 import { type Actor, RETRY_MS_MAX, RETRY_MS_MIN } from "./actor.ts"
 import { type NewTopic } from "./topics.ts"
 
@@ -14,7 +15,8 @@ const TO_THE_END = -1
 
 export const deleteRecords = Effect.fnUntraced(function* (
   actor: Actor,
-  { pauseMs, topics }: DeleterOptions & { readonly topics: ReadonlyArray<NewTopic> }
+  { pauseMs, topics }: DeleterOptions & { readonly topics: ReadonlyArray<NewTopic> },
+  snapshots: SnapshotHistory
 ) {
   const { client, random, truth } = actor
   while (!actor.isOver()) {
@@ -41,6 +43,8 @@ export const deleteRecords = Effect.fnUntraced(function* (
       if (lowWatermark < offset || lowWatermark > partition.logStartOffset) {
         throw new CheckFailed("log-start", "a deletion is answered with a log start that the log does not have", facts)
       }
+    } else if (errorCode === errorCodes.POLICY_VIOLATION && snapshots.hasEverIncluded(partition)) {
+      continue
     } else if (!RETRIABLE.has(errorCode)) {
       throw new CheckFailed("log-start", `a deletion is told ${errorName(errorCode)}`, facts)
     }

@@ -25,7 +25,8 @@ const start = Effect.fnUntraced(function* (formatUpgradeDelayMs = 0) {
   const options = { formatUpgradeDelayMs, profile: profileWith() }
   const sequencer = yield* inTime(agentOf(world, options))
   const { log } = yield* inTime(agentOf(world, options))
-  for (const [index, name] of ["orders", "payments"].entries()) yield* inTime(log.submit(createTopicOf(name, index + 1)))
+  for (const [index, name] of ["orders", "payments"].entries())
+    yield* inTime(log.submit(createTopicOf(name, index + 1)))
   yield* inTime(log.submit(commitOf(2_000_000, [runOf([batchOf({ offsetCount: 5 })])])))
   if (formatUpgradeDelayMs === 0) yield* advanceUntil("the format level is raised", () => log.state.formatLevel >= 5)
   const send = (args: CommandArguments) =>
@@ -62,7 +63,8 @@ describe("the cluster command snapshot", () => {
       assert.deepEqual<unknown>(yield* inTime(create()), { outcome: "existed", snapshot: shown })
       assert.include(yield* inTime(create({ topics: ["orders", "payments"] })), "already exists with other topics")
       assert.nestedInclude(yield* run({ action: "list" }), { "snapshots[0].partitionCount": 2 })
-      for (const existed of [true, false]) assert.deepEqual(yield* run({ action: "delete", name: "daily" }), { existed })
+      for (const existed of [true, false])
+        assert.deepEqual(yield* run({ action: "delete", name: "daily" }), { existed })
       assert.include(yield* run({ action: "show", name: "daily" }), 'invalid: there is no snapshot "daily"')
     })
   )
@@ -104,7 +106,10 @@ describe("the cluster command snapshot", () => {
       yield* inTime(log.submit(producer.commands.end("committed")))
       for (const created of yield* inTime(Fiber.join(callers))) assert.include(created, { outcome: "taken" })
       const ends = log.state.snapshots.taken.map(({ name, topics }) => `${name} ${topics[0]!.endOffsets[0]}`)
-      assert.deepEqual(ends, [`daily ${log.state.topicByName("orders")!.partitions[0]!.highWatermark}`, ends[0]!.replace("daily", "other")])
+      assert.deepEqual(ends, [
+        `daily ${log.state.topicByName("orders")!.partitions[0]!.highWatermark}`,
+        ends[0]!.replace("daily", "other")
+      ])
     })
   )
 
@@ -112,7 +117,10 @@ describe("the cluster command snapshot", () => {
     Effect.gen(function* () {
       const { log, create, stall } = yield* start()
       yield* stall
-      assert.deepInclude(yield* inTime(create({ waitMs: 300 })), { outcome: "timed-out", transactionalIds: ["stalled"] })
+      assert.deepInclude(yield* inTime(create({ waitMs: 300 })), {
+        outcome: "timed-out",
+        transactionalIds: ["stalled"]
+      })
       assert.isUndefined(log.state.snapshots.pending)
     })
   )

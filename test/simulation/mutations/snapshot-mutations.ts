@@ -1,0 +1,49 @@
+/** Mutations that each remove one guard of snapshots. */
+import { type Mutation } from "./mutation.ts"
+
+const RULES = "core/log/sequencer/snapshot-rules.ts"
+const STATE = "core/log/state/snapshots.ts"
+
+export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
+  {
+    name: "snapshot-without-waiting",
+    doc: "a snapshot is taken while transactions have records open in its topics",
+    edits: [{ file: RULES, find: "if (obstaclesOf(state) === undefined) emit", replace: "if (true) emit" }],
+    scenario: "snapshots",
+    caughtBy: ["snapshot-whole"]
+  },
+  {
+    name: "snapshot-holds-forever",
+    doc: "a pending snapshot holds back transactions after its wait is over",
+    edits: [{ file: STATE, find: "waitMs - Math.abs(databaseMs - requestedAtMs)", replace: "waitMs" }],
+    scenario: "snapshots",
+    caughtBy: ["snapshot-hold"]
+  },
+  {
+    name: "snapshot-records-deleted",
+    doc: "the sequencer accepts a log start above the start of a snapshot",
+    edits: [
+      {
+        file: "core/log/sequencer/decide.ts",
+        find: "offset > overlay.snapshots.logStartMaxOf(topicId, index)",
+        replace: "false"
+      }
+    ],
+    scenario: "snapshots",
+    caughtBy: ["snapshot-kept"]
+  },
+  {
+    name: "snapshot-compacted",
+    doc: "a compaction plan that was made before a snapshot is sealed after it",
+    edits: [
+      {
+        file: "core/log/state/rewrites.ts",
+        find: '  if (compactsSnapshot(state, rewrite.plan)) return "refused"\n',
+        replace: ""
+      }
+    ],
+    scenario: "snapshots",
+    firstSeed: 19,
+    caughtBy: ["snapshot-kept"]
+  }
+]
