@@ -10,7 +10,7 @@ import { Context, Effect, Layer } from "effect"
 import { type ClusterCommands, CommandRefused, reading } from "#core/agent/cluster-commands.ts"
 import { encodeReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
-import { RegionCommand } from "#replication/buckets/region-command.ts"
+import { RegionCommand, regionTimeoutMs } from "#replication/buckets/region-command.ts"
 import { SnapshotCommand, snapshotTimeoutMs } from "#replication/snapshots/snapshot-command.ts"
 import { StorageCommand } from "#replication/garbage-collection/storage-command.ts"
 import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
@@ -41,7 +41,7 @@ export const clusterCommandsOf = (handlers: () => Handlers | undefined): Cluster
       auditedArguments: auditedMirrorArguments,
       timeoutMs: mirrorTimeoutMs
     }),
-    region: reading(gated("region"), ["watch"]),
+    region: Object.assign(reading(gated("region"), ["watch", "abandon-preview"]), { timeoutMs: regionTimeoutMs }),
     snapshot: Object.assign(reading(gated("snapshot"), ["list", "show"]), { timeoutMs: snapshotTimeoutMs }),
     storage: reading(gated("storage"), ["status"]),
     status: reading(gated("status"))

@@ -6,6 +6,8 @@
  * a tight loop, and librdkafka never commits it. Both clients advance past a control record without delivering it, so
  * the agent adds a control record to the response at that offset. This "end marker" belongs to no producer or
  * transaction, and is not stored.
+ *
+ * A response that ends in a gap of lost offsets (gap-runs.ts) gets the marker for the same reason, wherever the gap is.
  */
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"

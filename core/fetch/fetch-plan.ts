@@ -30,6 +30,8 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mayFit } from "./batch-sizes.ts"
 import { isLongRun } from "./blocks.ts"
 import { type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
+import { gapRunOf } from "./gap-runs.ts"
+import { type Abandoned } from "#core/log/state/segment-risks.ts"
 
 /** Runs in offset order, either from a partition's in-memory state or from an index page. */
 export type Runs = Pick<PartitionState, "runCount" | "run" | "runIndexOf">
@@ -42,6 +44,8 @@ export interface WantedPartition {
   readonly endOffset?: number
   /** The partition's aborted transactions at the time `endOffset` was read. */
   readonly aborts?: AbortIndex | undefined
+  /** Present if the partition has lost offsets. The runs of abandoned segments are served as gaps (gap-runs.ts). */
+  readonly abandoned?: Abandoned
 }
 
 /**
@@ -296,8 +300,10 @@ const choosePartition = (choice: Choice, wanted: WantedPartition): PlannedPartit
     }
     for (let index = known.runIndexOf(nextOffset); index < known.runCount; index++) {
       if (isFull()) break choosing
-      const run = known.run(index)
-      if (run.baseOffset >= endOffset) break choosing
+      index = lastOfGap(known, index, wanted)
+      const stored = known.run(index)
+      if (stored.baseOffset >= endOffset) break choosing
+      const run = wanted.abandoned?.has(stored.segment) === true ? gapRunOf(stored, endOffset) : stored
       // Runs overlap if a rewrite replaced the runs between the reads of two index pages. Stop, to avoid serving
       // records twice.
       if (runs.length > 0 && run.baseOffset < nextOffset) break choosing
@@ -314,6 +320,16 @@ const choosePartition = (choice: Choice, wanted: WantedPartition): PlannedPartit
   }
   choice.bytesEstimated += Math.min(bytes, Math.max(wanted.bytesMax, 1))
   return { wanted, highWatermark, logStartOffset, runs, nextOffset, blocks, errorCode }
+}
+
+/** Skips to the last of consecutive abandoned runs, because one empty batch moves a consumer past all of them. */
+const lastOfGap = (runs: Runs, index: number, { abandoned, endOffset = Infinity }: WantedPartition): number => {
+  if (abandoned === undefined) return index
+  const isGap = (at: number): boolean =>
+    at < runs.runCount && runs.run(at).baseOffset < endOffset && abandoned.has(runs.run(at).segment)
+  let last = index
+  while (isGap(last) && isGap(last + 1)) last++
+  return last
 }
 
 /**

@@ -4,6 +4,9 @@ import { KiB, MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 
 export const fetchLimits = {
+  /** A block is stalled if its load fails after this long (stalled-blocks.ts). This many such blocks are remembered. */
+  stalledLoadMs: 1_000,
+  stalledBlocksMax: 16_384,
   /** The memory that a decoded page of 256 runs takes. */
   fullIndexPageBytes: 80 * KiB,
   /** The most concurrent calls that read pages by offset. They leave one connection of their lane free for barriers. */

@@ -25,6 +25,7 @@ import { type ReadCache } from "./read-cache.ts"
 import { type ReadCounters } from "./read-counters.ts"
 import { type ReadPolicy } from "./read-policy.ts"
 import { SharedLoad, withHold } from "./shared-load.ts"
+import { StalledBlocks } from "./stalled-blocks.ts"
 
 export interface RunLoadsParts {
   readonly buckets: BucketReads
@@ -32,6 +33,8 @@ export interface RunLoadsParts {
   readonly cache: ReadCache
   readonly policy: ReadPolicy
   readonly counters: ReadCounters
+  /** A monotonic clock. */
+  readonly nowMs: () => number
   readonly scope: Scope.Scope
 }
 
@@ -57,6 +60,7 @@ export class RunLoads {
   readonly #parts: RunLoadsParts
   /** The latest load of each block, by cache key. */
   readonly #latest = new Map<string, Load>()
+  readonly #stalled = new StalledBlocks()
 
   constructor(parts: RunLoadsParts) {
     this.#parts = parts
@@ -81,6 +85,8 @@ export class RunLoads {
         // Another reader's load may have ended since then.
         const cached = this.findCached(run)
         if (cached !== undefined) return Effect.succeed(use(cached))
+        const stall = this.#stalled.errorOf(run)
+        if (stall !== undefined) return Effect.andThen(this.#retryStalled(run), Effect.fail(stall))
         const latest = this.#latestOf(run)
         const known = loadWith(run, latest) ?? ifCollecting(latest)
         if (known !== undefined) this.#parts.counters.blockReadsShared++
@@ -104,9 +110,19 @@ export class RunLoads {
     return Effect.forEach(added, ({ start }) => start, { discard: true })
   }
 
-  /** Returns whether the run can be read without a load, or is being loaded. */
+  #retryStalled(wanted: RunRef): Effect.Effect<void> {
+    const run = this.#stalled.nextRetry(wanted)
+    if (run === undefined) return Effect.void
+    const latest = this.#latestOf(run)
+    const { load, start } = this.#add(run, loadWith(run, latest) ?? ifCollecting(latest))
+    load.onEnd.push(() => this.#stalled.endRetry())
+    return start
+  }
+
+  /** Returns whether the run can be read without a load, is being loaded, or must not be prefetched. */
   isOnHand(run: RunRef): boolean {
     const { cache, buckets } = this.#parts
+    if (this.#stalled.errorOf(run) !== undefined) return true
     if (cache.has(runKeyOf(run)) || loadWith(run, this.#latestOf(run)) !== undefined) return true
     const key = blockKeyOf(blockOf(run))
     return buckets.has(key) && cache.peekBlock(key)?.needsIndexFor(run) !== true
@@ -152,13 +168,28 @@ export class RunLoads {
     first: RunRef,
     hold: Hold
   ): Effect.fn.Return<Outcomes> {
-    const { buckets, owners } = this.#parts
     const { block } = load
     if (load.previous !== undefined) yield* load.previous.shared.ended
     load.previous = undefined
     // If the first run fills the block, there is no other run to collect.
     if (first.byteLength < block.byteLength) yield* Effect.yieldNow
     load.isCollecting = false
+    const startedMs = this.#parts.nowMs()
+    const outcomes = yield* this.#loadRuns(load, first, hold)
+    const errors = [...outcomes.values()].filter((outcome) => isUnreadable(outcome))
+    const error = errors.length === outcomes.size ? errors[0] : undefined
+    this.#stalled.noteLoad(blockKeyOf(block), error, this.#parts.nowMs() - startedMs)
+    return outcomes
+  })
+
+  readonly #loadRuns = Effect.fnUntraced(function* (
+    this: RunLoads,
+    load: Load,
+    first: RunRef,
+    hold: Hold
+  ): Effect.fn.Return<Outcomes> {
+    const { buckets, owners } = this.#parts
+    const { block } = load
     const runs = [...load.runs.values()]
     const owner = this.ownerOf(first)
     const received = owner === undefined ? undefined : yield* owners.load(owner, block, runs, hold)

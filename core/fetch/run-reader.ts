@@ -110,7 +110,7 @@ const make = Effect.fnUntraced(function* ({
     scope
   })
   const owners = new OwnerReads({ peers, cache, limiter: peerLimiter, counters })
-  const loads = new RunLoads({ buckets, owners, cache, policy, counters, scope })
+  const loads = new RunLoads({ buckets, owners, cache, policy, counters, nowMs, scope })
   const ahead = new ReadAhead({ loads, owners, cache, policy, bucketLimiter, peerLimiter, counters })
   const sequential = new SequentialReads()
 

@@ -110,7 +110,7 @@ const searchSince = Effect.fnUntraced(function* (
   const walk: Walk = { state, timestampMs: indexedMs, nextOffset: state.logStartOffset, pagesLeft }
   if (walk.nextOffset < state.residentOffset) yield* skipPages(services, walk)
   for (let runsRead = 0, bytesRead = 0; ; runsRead++) {
-    const run = yield* nextRun(services, walk)
+    const run = yield* nextIntactRun(services, walk)
     if (run === undefined) return undefined
     if (runsRead >= fetchLimits.searchRunsMax || bytesRead >= fetchLimits.searchBytesMax) {
       return yield* tooFar(walk, `${runsRead} runs of ${bytesRead} bytes`)
@@ -161,6 +161,21 @@ const readPageAt = (
   const cached = pages.cached(state, offset)
   return cached === undefined ? pages.load(state, offset) : Effect.succeed(cached)
 }
+
+/** Like `nextRun`, but passes the runs of abandoned segments, whose timestamps are still in the index. */
+const nextIntactRun = Effect.fnUntraced(function* (
+  services: SearchServices,
+  walk: Walk
+): Effect.fn.Return<RunRef | undefined, SearchError> {
+  const { state } = walk
+  while (true) {
+    const run = yield* nextRun(services, walk)
+    const { abandoned } = services.log.state
+    if (run === undefined || !abandoned.has(run.segment)) return run
+    walk.nextOffset = abandoned.gapAt(state, run.nextOffset - 1)?.nextOffset ?? run.nextOffset
+    if (walk.nextOffset < state.residentOffset) yield* skipPages(services, walk)
+  }
+})
 
 /** Returns the next run whose max timestamp is at least the target. */
 const nextRun = Effect.fnUntraced(function* (
@@ -217,6 +232,8 @@ export const withLargestTimestamp = Effect.fnUntraced(function* (
   const fromOffset = state.logStartOffset
   if (fromOffset === state.highWatermark) return NOT_FOUND
   const { cut, whole } = yield* latestRuns(services, state, fromOffset)
+  const lost = [whole, cut].find((run) => run !== undefined && services.log.state.abandoned.has(run.segment))
+  if (lost !== undefined) return yield* largestAroundGap(services, state, lost)
   const wholeMs = whole?.maxTimestampMs ?? Number.NEGATIVE_INFINITY
   if (wholeMs >= limits.timestampMsMax) {
     // The index caps timestamps at `timestampMsMax`, so it cannot tell which run at the cap has the largest one. Read
@@ -235,6 +252,29 @@ export const withLargestTimestamp = Effect.fnUntraced(function* (
   if (whole === undefined) return NOT_FOUND
   const search: Search = (batch, at) => latestRecord(batch, at, fromOffset)
   return (yield* searchRun(services.runs, whole, whole.maxTimestampMs, search)) ?? NOT_FOUND
+})
+
+/**
+ * Finds the largest timestamp although the index points at a lost run. It reads the runs that are at least as late as
+ * the last intact run before the gap, and as the partition's last run. Timestamps mostly ascend, so these are few.
+ */
+const largestAroundGap = Effect.fnUntraced(function* (
+  services: SearchServices,
+  state: PartitionState,
+  lost: RunRef
+): Effect.fn.Return<TimestampedOffset, SearchError> {
+  const { abandoned } = services.log.state
+  const { logStartOffset } = state
+  const gap = abandoned.gapAt(state, lost.nextOffset - 1) ?? lost
+  let sinceMs = 0
+  for (const offset of [gap.baseOffset - 1, state.highWatermark - 1].filter((each) => each >= logStartOffset)) {
+    const runs = offset >= state.residentOffset ? state : (yield* readPageAt(services, state, offset)).runs
+    const { segment, baseOffset, maxTimestampMs } = runs.run(runs.runIndexOf(offset))
+    if (baseOffset >= logStartOffset && !abandoned.has(segment)) sinceMs = Math.max(sinceMs, maxTimestampMs)
+  }
+  const latest = new LatestRecord(logStartOffset)
+  yield* searchSince(services, state, sinceMs, latest.search)
+  return latest.found ?? NOT_FOUND
 })
 
 /**

@@ -14,6 +14,9 @@ const OUTCOMES = ["aborted", "committed"] as const
 const KEY_BYTES = 4
 const VALUE_BYTES = 6
 
+/** The size of a marker that `buildMarker` returns. */
+export const MARKER_BYTES = 78
+
 type Outcome = (typeof OUTCOMES)[number]
 
 export interface NewMarker {

@@ -1,5 +1,12 @@
 /** Limits of opening buckets, of checking their identities, and of quorum membership. */
 export const bucketLimits = {
+  /** The timeout of `meridian region abandon`, which reads all index pages. */
+  abandonCommandMs: 900_000,
+  /** How often that command starts again because its list of offsets became outdated, and the pause before it does. */
+  abandonAttemptsMax: 4,
+  abandonRetryMs: 1_000,
+  /** The number of lost offset ranges above which only one range is recorded for each partition. */
+  lostRangesMax: 100_000,
   /** How long a starting agent waits for its buckets. It opens the remaining ones in the background. */
   bucketOpenWaitMs: 2_000,
   /** The first and the longest pause between attempts to open or identify a bucket. */

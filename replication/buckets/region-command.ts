@@ -6,12 +6,17 @@
  * - `evacuate` also removes the region's buckets from the quorum, so that the region can be switched off once they are
  *   in the state `left`. evacuation.ts describes the whole process.
  * - `restore` undoes a drain or an evacuation, at any time.
+ * - `abandon` gives up what only a lost region had, and `abandon-preview` is its dry run (abandon-command.ts).
  *
  * The change is stored in the log (regions/drained-regions.ts, regions/bucket-members.ts), where every agent sees it.
  * The command is idempotent, and a repeated request returns the progress.
  */
 import { Context, Effect, Layer } from "effect"
 import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
+import { agentLimits } from "#core/agent/limits.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { risksByRegion } from "#core/log/state/segment-risks.ts"
+import { plural } from "#regions/status/words.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -44,6 +49,9 @@ import { WALK_REQUESTED } from "#replication/scrub/background-scrub.ts"
 import { type EvacuationProgress, readEvacuationProgress } from "./evacuation.ts"
 import { fetchOtherTopologies } from "#regions/status/other-topologies.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { type AbandonResponse, abandonRegion } from "./abandon-command.ts"
+import { bucketLimits } from "./limits.ts"
+import { type BucketAccess } from "./remaining-copies.ts"
 import { localNeedOf } from "./local-needs.ts"
 
 const ACTIONS = ["drain", "evacuate", "restore"] as const
@@ -79,14 +87,19 @@ type Change = (action: RegionRequest, region: string) => Effect.Effect<RegionRes
 
 export class RegionCommand extends Context.Service<
   RegionCommand,
-  { readonly run: (args: CommandArguments) => Effect.Effect<RegionResponse, CommandRefused> }
+  { readonly run: (args: CommandArguments) => Effect.Effect<RegionResponse | AbandonResponse, CommandRefused> }
 >()("meridian/replication/buckets/RegionCommand") {}
 
-export const layer = (parts: RegionParts) =>
+const isAbandon = (action: unknown): boolean => action === "abandon" || action === "abandon-preview"
+
+export const regionTimeoutMs = ({ action }: CommandArguments): number =>
+  isAbandon(action) ? bucketLimits.abandonCommandMs : agentLimits.clusterCommandMs
+
+export const layer = (parts: RegionParts & BucketAccess) =>
   Layer.effect(
     RegionCommand,
     Effect.gen(function* () {
-      const change = makeChange({
+      const cluster = {
         ...parts,
         log: yield* CommitLog,
         cluster: yield* ClusterView,
@@ -94,13 +107,17 @@ export const layer = (parts: RegionParts) =>
         quorum: yield* QuorumStatus,
         directory: yield* PeerDirectory,
         links: yield* PeerLinks
-      })
+      }
+      const change = makeChange(cluster)
       return RegionCommand.of({
         run: ({ action, region }) => {
           const known = action === "watch" ? action : ACTIONS.find((each) => each === action)
-          if (known === undefined) return refused("invalid", `action: must be one of ${ACTIONS.join(", ")}`)
+          if (known === undefined && !isAbandon(action)) {
+            return refused("invalid", `action: must be one of ${ACTIONS.join(", ")}, abandon`)
+          }
           if (typeof region !== "string") return refused("invalid", "region: must be the name of a region")
-          return change(known, region)
+          if (known !== undefined) return change(known, region)
+          return abandonRegion(cluster, { region, isDryRun: action !== "abandon" })
         }
       })
     })
@@ -133,7 +150,7 @@ const makeChange = (cluster: Cluster): Change =>
     if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
     // Another agent may have made a change a moment ago.
     yield* Effect.mapError(log.barrier, ({ message }) => unavailable(message))
-    if (action === "evacuate") yield* refuseWithLocalTopics(cluster, region)
+    if (action === "evacuate") yield* refuseWithOnlyCopies(cluster, region)
     const before = bucketMembersOf(log.state)
     const nowMs = Math.max(1, log.nowMs())
     // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
@@ -187,9 +204,20 @@ const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }:
     yield* refused("invalid", `${older.join(", ")}: these agents run an older version: upgrade them first`)
 })
 
-const refuseWithLocalTopics = ({ log }: Cluster, region: string): Effect.Effect<void, CommandRefused> => {
-  const why = localNeedOf(log.state, region)
-  return why === undefined ? Effect.void : refused("invalid", `${region} cannot be evacuated, because ${why}`)
+const refuseWithOnlyCopies = ({ log: { state } }: Cluster, region: string): Effect.Effect<void, CommandRefused> => {
+  const why = atRiskNeedOf(state, region) ?? localNeedOf(state, region)
+  if (why === undefined) return Effect.void
+  const ifLost = `If the region is lost for good, run \`meridian region abandon ${region}\` first`
+  return refused("invalid", `${region} cannot be evacuated, because ${why}. ${ifLost}`)
+}
+
+const atRiskNeedOf = (state: LogState, region: string): string | undefined => {
+  const risk = risksByRegion(state, 0).find((each) => each.region === region)
+  if (risk === undefined) return undefined
+  return (
+    `it has the only known copy of ${plural(risk.segments, "segment")} of async topics. Run \`meridian region drain ` +
+    `${region}\` and try again in a few seconds`
+  )
 }
 
 interface Request {

@@ -8,6 +8,7 @@ import { Effect } from "effect"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { offsetAt } from "#core/client/topics.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
+import { gapRunOf } from "#core/fetch/gap-runs.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -109,8 +110,13 @@ export const readMirrorPartition = Effect.fnUntraced(function* (
 })
 
 /** Returns the run of the mirror partition that contains the offset. */
-export const loadRunAt = Effect.fnUntraced(function* ({ pages }: OpenMirror, state: PartitionState, offset: number) {
+export const loadRunAt = Effect.fnUntraced(function* (
+  { pages, log }: OpenMirror,
+  state: PartitionState,
+  offset: number
+) {
   const isResident = offset >= state.residentOffset
   const table = isResident ? state : (pages.cached(state, offset) ?? (yield* pages.load(state, offset))).runs
-  return table.run(table.runIndexOf(offset))
+  const run = table.run(table.runIndexOf(offset))
+  return log.state.abandoned.has(run.segment) ? gapRunOf(run) : run
 })

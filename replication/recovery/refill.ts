@@ -24,7 +24,7 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildEmptyBatch } from "#core/records/build-batch.ts"
+import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { markLive } from "#replication/garbage-collection/mark.ts"
@@ -220,6 +220,7 @@ const sweep = Effect.fnUntraced(function* (
 const readPartBatches = Effect.fnUntraced(function* (refiller: Refiller, part: IndexPart): Refilling<Buffer> {
   const { buckets, loss, isCompacted } = refiller
   const { partition, unreadable, later } = loss
+  if (part.run !== undefined && refiller.state.abandoned.has(part.run.segment)) return gapBatchOf(part)
   const isUnreadable = unreadable.some((range) => overlap(range, part))
   const own = part.run === undefined || isUnreadable ? undefined : yield* readRunBatches(buckets, part.run)
   if (own !== undefined && !isCompacted) return own
@@ -240,7 +241,7 @@ const readPartBatches = Effect.fnUntraced(function* (refiller: Refiller, part: I
   }
   const last = found.at(-1)
   const isWhole = last !== undefined && nextOffsetOf(last) === part.nextOffset
-  return Buffer.concat(isWhole ? found : [...found, buildEmptyBatch({ baseOffset: part.nextOffset - 1 })])
+  return Buffer.concat(isWhole ? found : [...found, gapBatchOf(part)])
 })
 
 const readLaterBatches = Effect.fnUntraced(function* ({ buckets, read }: Refiller, run: LaterRun) {

@@ -111,11 +111,20 @@ export const survey = Effect.fnUntraced(function* (
       { partition, ranges: [], later: [], mergedOffset: 0 }
     ])
   )
+  // An abandoned segment is a gap already, so its absence loses nothing more.
+  const unlessAbandoned =
+    (isGone: IsGone): IsGone =>
+    (address) =>
+      isGone(address) && !state.abandoned.has(address)
   const outputs = yield* scanStoredSegments({ sets: parts.bucketSets.values(), buckets }, (isGone) =>
-    Effect.forEach(findings.values(), (finding) => addUnreadable({ store, partsAt, isGone }, finding), {
-      ...atOnce,
-      discard: true
-    })
+    Effect.forEach(
+      findings.values(),
+      (finding) => addUnreadable({ store, partsAt, isGone: unlessAbandoned(isGone) }, finding),
+      {
+        ...atOnce,
+        discard: true
+      }
+    )
   )
   const search: OutputSearch = { buckets, report, read: new Map() }
   // An output belongs to the lost log only if it was created after `forgottenMs`, because older rewrite plans could no

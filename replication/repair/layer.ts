@@ -9,7 +9,9 @@ import { startAtRiskRepair } from "./at-risk-repair.ts"
 import { checkOrphan } from "./orphans.ts"
 import { make, type RepairOptions, RepairStatus } from "./repairer.ts"
 
-export const layer = (options: Omit<RepairOptions, "isOrphan" | "source" | "stayIn"> & { readonly shard: number }) =>
+export const layer = (
+  options: Omit<RepairOptions, "isOrphan" | "isAbandoned" | "source" | "stayIn"> & { readonly shard: number }
+) =>
   Layer.effect(
     RepairStatus,
     Effect.gen(function* () {
@@ -18,6 +20,12 @@ export const layer = (options: Omit<RepairOptions, "isOrphan" | "source" | "stay
       const store = yield* MetadataStore
       const source = { store, shard: options.shard, residents: listResidentSegments(log.state), nowMs: log.nowMs }
       yield* startAtRiskRepair(log, options)
-      return yield* make({ ...options, stayIn, source, isOrphan: (address) => checkOrphan(log, source, address) })
+      return yield* make({
+        ...options,
+        stayIn,
+        source,
+        isAbandoned: (address) => log.state.abandoned.has(address),
+        isOrphan: (address) => checkOrphan(log, source, address)
+      })
     }).pipe(inBackground)
   )

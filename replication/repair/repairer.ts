@@ -48,6 +48,8 @@ export interface RepairOptions extends CopyPlace, CopyBudget {
    * cannot prove that, and undefined if the log could not be queried.
    */
   readonly isOrphan: (address: SegmentAddress) => Effect.Effect<boolean | undefined>
+  /** Returns whether an operator has given the segment up. */
+  readonly isAbandoned: (address: SegmentAddress) => boolean
   /** Provides the expected size of a damaged copy. */
   readonly source: ScrubSource
   /** Returns whether the bucket currently has this cluster's identity. Copies are replaced only in such a bucket. */
@@ -217,8 +219,9 @@ const repairRow = Effect.fnUntraced(function* (
   const { target, rowPauses } = worker
   const rowKey = rowKeyOf(row)
   const nowMs = monotonicMsOf(engine.clock)
-  if (!acceptsCopies(engine, target) || rowPauses.isPaused(rowKey, nowMs)) return false
   const address = addressOf(row)
+  if (address !== undefined && repairer.isAbandoned(address)) return true
+  if (!acceptsCopies(engine, target) || rowPauses.isPaused(rowKey, nowMs)) return false
   if (address === undefined) {
     rowPauses.failed(rowKey, nowMs)
     yield* logLost(engine, row, "repair.invalid_key")

@@ -9,11 +9,14 @@
  *   this region's bucket are not hedged, because no client waits for them.
  * - Only a move reads the local bucket set of another region. It reads no byte between its runs there, because those
  *   bytes may belong to topics that are still pinned.
+ * - A segment at risk is not read, so compaction never removes a durable record in favour of one that may be lost. The
+ *   run of an abandoned segment is read as a gap (core/fetch/gap-runs.ts).
  * - Clients have priority. Jobs are short, and requests wait while producers' writes are queueing.
  */
 import { Effect } from "effect"
 import { isRunValid } from "#core/fetch/run-bytes.ts"
 import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { Budget } from "#core/model/budget.ts"
@@ -30,7 +33,7 @@ import { makeYielder } from "#core/runtime/yielder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { getLeased } from "../quorum/leased-get.ts"
 import { bucketsOf } from "../quorum/placement.ts"
-import { type SummarizedBatches, SUMMARY_FIELDS } from "./batch-summary.ts"
+import { type SummarizedBatches, SUMMARY_FIELDS, summarizeBatches } from "./batch-summary.ts"
 import { copyRunsJob, describeRuns, type PlacedRun } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
@@ -64,26 +67,34 @@ export const readInputs = Effect.fnUntraced(function* (
   if (kind !== "move" && groups.some((runs) => runs.some(({ segment }) => isForeign(segment)))) {
     return yield* unfit("an input is pinned to another region")
   }
+  const { atRisk, abandoned } = source.log.state
   const places = new Map<RunRef, PlacedRun>()
+  const copies = new Map<RunRef, SummarizedBatches>()
   const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   for (const runs of groups) {
     const target = yield* leaseTarget(runs.reduce((sum, run) => sum + run.byteLength, 0))
     let targetAt = 0
     for (const run of runs) {
-      places.set(run, { run, target, targetAt })
+      const { segmentId } = run.segment
+      // The plan is dropped instead of retried, so that its other partitions do not wait for a lost region.
+      if (atRisk.has(segmentId)) return yield* unfit(`segment ${segmentId} has no quorum yet`)
+      if (abandoned.has(run.segment)) copies.set(run, summarized(gapBatchOf(run)))
+      else places.set(run, { run, target, targetAt })
       targetAt += run.byteLength
     }
     yield* yieldAfter(runs.length)
   }
-  const reading: Reading = { source, takeTurn: makeTurns(), places, copies: new Map() }
+  const reading: Reading = { source, takeTurn: makeTurns(), places, copies }
   const memory = new Budget(source.memoryBytes * rewriteLimits.rewriteReadingShare)
   yield* Effect.forEach(
     rangesOf([...places.keys()], isForeign),
     (range) => withReserved(memory, range.length, readRange(reading, range)),
     { concurrency: concurrencyOf(source.memoryBytes).readsInFlight, discard: true }
   )
-  return reading.copies
+  return copies
 })
+
+const summarized = (batches: Buffer): SummarizedBatches => ({ batches, summary: summarizeBatches(batches) })
 
 /**
  * Waits while producers keep the bucket busy. The wait is limited, so that a cluster that is always busy still merges.

@@ -49,7 +49,9 @@ const canBeSealed = ({ quorum, bucketSets }: InputSource, bucketSet: string): bo
   return quorum.isWritable(bucketSet) && !isTargetDown
 }
 
-const canBeRead = ({ quorum, bucketSets }: InputSource, bucketSet: string): boolean => {
+const canBeRead = ({ quorum, bucketSets, log }: InputSource, bucketSet: string): boolean => {
+  // The runs of an abandoned set are read as gaps, which needs no bucket.
+  if (log.state.abandoned.throughMsOf(bucketSet) >= 0) return true
   const set = bucketSets.get(bucketSet)
   const holders = set === undefined ? [] : allBucketsOf(set)
   return quorum.buckets().some(({ name, reads }) => reads === "healthy" && holders.includes(name))

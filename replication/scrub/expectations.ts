@@ -37,7 +37,7 @@ export interface ScrubSource {
 export interface Expectations {
   readonly timeRange: TimeRange
   readonly expected: ReadonlyArray<ExpectedSegment>
-  /** The segments that garbage collection will delete. They are neither expected nor orphans. */
+  /** The segments that garbage collection will delete, including the abandoned ones. They are neither expected nor orphans. */
   readonly garbage: ReadonlySet<Uuid>
   /**
    * `expected` contains every committed segment that was created up to this time, and this has been true for at least
@@ -78,7 +78,11 @@ export const readExpectations = Effect.fnUntraced(function* (
     const { bucketSet, createdAtMs } = segment
     if (bucketSet === timeRange.bucketSet && isWithin(timeRange, createdAtMs)) listed.push(segment)
   }
-  const expected = expectedSegments(from.bucketSet, listed)
+  const expected: Array<ExpectedSegment> = []
+  for (const segment of expectedSegments(from.bucketSet, listed)) {
+    if (residents.abandoned.has(segment.address)) garbage.add(segment.address.segmentId)
+    else expected.push(segment)
+  }
   return { timeRange, expected, garbage, closedThroughMs, isListed, orphansToMs: isListed ? closedThroughMs : -1 }
 })
 

@@ -219,6 +219,10 @@ const copyOne = Effect.fnUntraced(function* (
   if (!acceptsCopies(engine, target)) return false
   const { segmentId, createdAtMs, segmentBytes } = listed
   const address = { segmentId, createdAtMs, bucketSet: set.name }
+  if (tiering.isAbandoned(address)) {
+    copier.stuck.moved(segmentId)
+    return true
+  }
   const segment = { address, objectKey: segmentKey(address), segmentBytes }
   const copied = yield* copySegment(engine, address, target)
   const result = copied.kind === "found" ? yield* verifyFound(copier, segment) : copied

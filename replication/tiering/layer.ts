@@ -11,14 +11,22 @@ import { type ReferencedSegments } from "./copier.ts"
 import { make, type MoveOptions, MoveStatus } from "./tiering.ts"
 
 export const layer = (
-  options: Omit<MoveOptions, "referenced" | "nowMs" | "isTopologyShared"> & { readonly topologyDigest?: string }
+  options: Omit<MoveOptions, "referenced" | "isAbandoned" | "nowMs" | "isTopologyShared"> & {
+    readonly topologyDigest?: string
+  }
 ) =>
   Layer.effect(
     MoveStatus,
     Effect.gen(function* () {
       const { state, nowMs } = yield* CommitLog
       const isTopologyShared = topologyAgreement(yield* PeerDirectory, yield* PeerLinks, options.topologyDigest)
-      return yield* make({ ...options, nowMs, isTopologyShared, referenced: referencedBy(state) })
+      return yield* make({
+        ...options,
+        nowMs,
+        isTopologyShared,
+        isAbandoned: (address) => state.abandoned.has(address),
+        referenced: referencedBy(state)
+      })
     }).pipe(inBackground)
   )
 

@@ -36,6 +36,8 @@ export interface MoveOptions extends CopyPlace {
   readonly getTimeoutMs: number
   /** Reads the referenced segments from this agent's log state. */
   readonly referenced: Effect.Effect<ReferencedSegments>
+  /** Returns whether an operator has given the segment up. Tiering does not wait for such a segment. */
+  readonly isAbandoned: (address: SegmentAddress) => boolean
   /** Returns the log's time. */
   readonly nowMs: () => number
   /**

@@ -65,7 +65,9 @@ export const verifyTimeRange = Effect.fnUntraced(function* (
   const lists = yield* readLists(tiering.engine.store, tiering.shard, wanted)
   const beforeMs = lists.beforeMs ?? timeRange.beforeMs
   const resident = residents.filter(({ createdAtMs }) => createdAtMs >= fromMs && createdAtMs < beforeMs)
-  const expected = expectedSegments(set.name, [...lists.listed, ...resident])
+  const expected = expectedSegments(set.name, [...lists.listed, ...resident]).filter(
+    ({ address }) => !tiering.isAbandoned(address)
+  )
   const lacking = new Set<Uuid>()
   const rows: Array<MissingCopy> = []
   for (const target of targetsOf(tiering, set)) {
@@ -180,7 +182,10 @@ export const findReferenced = Effect.fnUntraced(function* (
   if (wanted.size === 0) return new Set()
   const found = new Set<Uuid>()
   const keep = (referred: ReadonlyArray<ListedSegment>): void => {
-    for (const { segmentId } of referred) if (wanted.has(segmentId)) found.add(segmentId)
+    for (const { segmentId } of referred) {
+      const address = wanted.get(segmentId)
+      if (address !== undefined && !tiering.isAbandoned(address)) found.add(segmentId)
+    }
   }
   keep(yield* listResidentSegments(tiering, set, Infinity))
   for (const fromMs of new Set([...wanted.values()].map(({ createdAtMs }) => periodOf(createdAtMs)))) {

@@ -14,6 +14,8 @@ export interface LatencyCase {
   readonly configsIn: (region: RegionName) => Readonly<Record<string, string>>
   /** If true, another client writes to a `quorum` topic through the same agent. */
   readonly isBusy?: true
+  /** If true, the case also measures how long only one region has a segment, with a busy producer in each region. */
+  readonly measuresCopyLag?: true
   /** The highest acceptable median in each region. */
   readonly targetMs?: Readonly<Record<RegionName, number>>
   /** The highest acceptable ratio of the p99 to the median's target. */
@@ -37,7 +39,13 @@ const INLINE = {
 export const CASES: ReadonlyArray<LatencyCase> = [
   { name: "quorum-direct", doc: "`quorum` without forwarded PUTs", setup: DIRECT, ...QUORUM },
   { name: "quorum-forwarded", doc: "`quorum`", setup: IDLE, ...QUORUM, targetMs: { home: 145, west: 155, eu: 175 } },
-  { name: "async", doc: "`async`", setup: IDLE, configsIn: () => ({ "meridian.placement": "async" }) },
+  {
+    name: "async",
+    doc: "`async`, and the lag of its copies",
+    setup: IDLE,
+    configsIn: () => ({ "meridian.placement": "async" }),
+    measuresCopyLag: true
+  },
   {
     name: "local",
     doc: "`local` in the producer's region",

@@ -7,6 +7,7 @@
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
+import { COPY_LAG as COPY_LAG_HISTOGRAM } from "#core/telemetry/risk-metrics.ts"
 import { delay } from "../peers/child-process.ts"
 import {
   DISTANT_REGIONS,
@@ -28,12 +29,15 @@ const WARM_UP_MS = 3_000
 /** A busy agent gets 1 MB/s. */
 const BULK = { topic: "bulk", records: 20, pauseMs: 20 }
 
+/** The p99 is known only up to a boundary of the histogram. */
+const COPY_LAG = { metric: "meridian_async_copy_lag_ms", loadMs: 8_000, targetMs: 2_000 }
+
 const topicOf = ({ name }: LatencyCase, region: RegionName): string => `${name}-${region}`
 
 /** Writes batches of the given number of records without waiting for responses, until the returned function is called. */
-async function startBulkLoad(bootstrap: string, records: number): Promise<() => Promise<void>> {
+async function startBulkLoad(bootstrap: string, records: number, topic = BULK.topic): Promise<() => Promise<void>> {
   const connection = await RawConnection.open(bootstrap)
-  const frame = produceFrame(BULK.topic, [{ partition: 0, batch: randomBatch(records) }])
+  const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(records) }])
   const responses: Array<Promise<void>> = []
   const timer = setInterval(() => responses.push(connection.request(frame).then(checkProduced)), BULK.pauseMs)
   return async () => {
@@ -77,6 +81,28 @@ async function measure(regions: DistantRegions, each: LatencyCase, region: Regio
   }
 }
 
+async function measureCopyLag(regions: DistantRegions, each: LatencyCase): Promise<Figures> {
+  const loads = await Promise.all(
+    DISTANT_REGIONS.map((region) => startBulkLoad(regions.bootstrap[region], BULK.records, topicOf(each, region)))
+  )
+  await delay(COPY_LAG.loadMs)
+  await Promise.all(loads.map((stop) => stop()))
+  const rows = [["copy lag at 1 MB/s", "segments", "mean ms", "p99 at most ms", "p99 met"]]
+  const figures: Record<string, Figures> = {}
+  for (const region of DISTANT_REGIONS) {
+    const metrics = (await regions.agents[region].metrics())!
+    const segments = metrics.sum(`${COPY_LAG.metric}_count`)
+    const meanMs = rounded(metrics.sum(`${COPY_LAG.metric}_sum`) / segments, 0)
+    const isAboveP99 = (ms: number): boolean =>
+      metrics.sum(`${COPY_LAG.metric}_bucket`, `le="${ms}"`) >= 0.99 * segments
+    const p99Ms = COPY_LAG_HISTOGRAM.boundaries.find(isAboveP99) ?? Infinity
+    rows.push([region, segments, meanMs, p99Ms, isMet(p99Ms, COPY_LAG.targetMs)].map(String))
+    figures[region] = { meanMs, p99Ms }
+  }
+  printTable(rows)
+  return figures
+}
+
 async function startCluster(cases: ReadonlyArray<LatencyCase>, options: ProgramOptions): Promise<DistantRegions> {
   const { name, setup } = cases[0]!
   const dir = join(options.dir, name)
@@ -116,6 +142,7 @@ async function main(options: ProgramOptions): Promise<Figures> {
         rows.push([each.name, region, p50Ms, p99Ms, ...verdicts, forwardedPuts, inlineBatches].map(String))
         figures[topicOf(each, region)] = measured
       }
+      if (each.measuresCopyLag === true) figures["copy-lag"] = await measureCopyLag(regions, each)
     }
     await regions.stop()
   }

@@ -25,6 +25,7 @@ import { agentWaits } from "./database-agents.ts"
 import { cockroachdbContainer, cockroachdbStore, postgresOperations, postgresStore } from "./database-store.ts"
 import { compatibility, differential, generatedReplay } from "./compatibility.ts"
 import { cutSequencer, killedDatabase, resetConnections } from "./database-outage.ts"
+import { abandonedRegion } from "./abandoned-region.ts"
 import { compactedChangelog, compactionAsKafka } from "./compaction.ts"
 import { compactionCases } from "./compaction-cases.ts"
 import { releasedDataRewritten } from "./compaction-of-released.ts"
@@ -120,6 +121,7 @@ const tests: readonly SystemTest[] = [
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
+  abandonedRegion,
   compactionAsKafka,
   compactionCases,
   compactedTransactions,

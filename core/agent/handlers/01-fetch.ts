@@ -9,7 +9,7 @@
  * - v7+ has fetch sessions (KIP-227, fetch-sessions.ts).
  * - v11+ has the preferred read replica (KIP-392). If a consumer's `client.rack` is another zone or region with an
  *   agent that this listener's clients can reach, the consumer is sent to that agent and gets no records.
- * - v11+ ends a compacted partition with a control record if its last offset has no record (end-marker.ts).
+ * - v11+ ends a compacted partition, or a gap of lost offsets, with a control record (end-marker.ts).
  * - v12+ has lastFetchedEpoch. The epoch is always 0, so logs never diverge.
  * - v13+ uses topic ids. v15+ and v18 add fields for replicas.
  *
@@ -116,7 +116,9 @@ const resolve = (
   if (fetchOffset < state.logStartOffset || fetchOffset > state.highWatermark) {
     return certainty === "unconfirmed" ? TRY_ELSEWHERE : errorCodes.OFFSET_OUT_OF_RANGE
   }
-  return wantedOf(state, { offset: fetchOffset, bytesMax, isCommittedOnly: session.isCommittedOnly })
+  const wanted = wantedOf(state, { offset: fetchOffset, bytesMax, isCommittedOnly: session.isCommittedOnly })
+  const { abandoned } = services.log.state
+  return abandoned.affects(state) ? { ...wanted, abandoned } : wanted
 }
 
 const resolveDue = (fetching: Fetching, certainty: Certainty): ReadonlyArray<Resolved> => {
@@ -198,8 +200,10 @@ const buildPartitionResponse = (
     return refused(partitionIndex, partitionRead.errorCode)
   const { highWatermark, logStartOffset } = partitionRead ?? state
   const { records = [], nextOffset = -1, aborted = [] } = partitionRead ?? {}
+  const mayEndInGap = each.wanted.abandoned !== undefined && records.length > 0
   const mayNeedEndMarker =
-    context.apiVersion >= END_MARKER_SINCE_VERSION && endsCompacted(services.log.state, state, nextOffset)
+    context.apiVersion >= END_MARKER_SINCE_VERSION &&
+    (mayEndInGap || endsCompacted(services.log.state, state, nextOffset))
   return {
     partitionIndex,
     errorCode: partitionRead?.errorCode ?? errorCodes.NONE,

@@ -10,6 +10,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogState, type SegmentRef } from "./log-state.ts"
 import { segmentsOfRewrites } from "./rewrites.ts"
+import { type Abandoned } from "./segment-risks.ts"
 
 export interface ResidentSegments {
   /** The log state's seq when the scan started. */
@@ -23,6 +24,8 @@ export interface ResidentSegments {
   readonly segments: ReadonlyMap<Uuid, SegmentRef>
   /** True if no runs have left memory yet, so that `segments` contains all the live segments. */
   readonly isAll: boolean
+  /** Runs and segment lists may still refer to an abandoned segment, but no bucket is expected to have it. */
+  readonly abandoned: Abandoned
 }
 
 /**
@@ -53,5 +56,5 @@ export function* residentSegments(state: LogState): Generator<void, ResidentSegm
     }
   }
   assert(closedThroughMs <= state.segments.forgottenMs, "the orphan horizon must not move back")
-  return { seq, closedThroughMs, segments, isAll: state.indexedSeq === 0 }
+  return { seq, closedThroughMs, segments, isAll: state.indexedSeq === 0, abandoned: state.abandoned }
 }

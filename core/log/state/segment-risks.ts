@@ -39,7 +39,12 @@ export class Abandoned {
   /** Returns whether the segment's runs are gaps. No bucket is read for them, even if one has the segment again. */
   has({ segmentId, bucketSet, createdAtMs }: SegmentAddress): boolean {
     if (this.all.length === 0) return false
-    return this.#segmentIds.has(segmentId) || createdAtMs <= (this.#throughMs.get(bucketSet) ?? -1)
+    return this.#segmentIds.has(segmentId) || createdAtMs <= this.throughMsOf(bucketSet)
+  }
+
+  /** Returns the creation time up to which all segments of the set are abandoned, or -1. */
+  throughMsOf(bucketSet: string): number {
+    return this.#throughMs.get(bucketSet) ?? -1
   }
 
   /** Returns whether the partition has lost offsets. It stays true after their runs have been rewritten. */

@@ -10,7 +10,6 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs, type SecurityTableName } from "#core/log/format/command.ts"
 import { type Pack } from "#core/log/format/inline.ts"
 import { type LogEffect, type CommitEffect, type TopicRestored } from "#core/log/format/effect.ts"
-import { atOnce } from "#core/model/at-once.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type MutableLogState } from "./log-state.ts"
@@ -22,7 +21,6 @@ import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
 import { isHeldBack, type Snapshots } from "./snapshots.ts"
 import { TransactionTable } from "./transaction-table.ts"
 import { keyOfResource, sortedConfigs } from "./resource-configs.ts"
-import { residentSegments } from "./resident-segments.ts"
 import { outputsOf, RewritesOverlay } from "./rewrites.ts"
 import { RisksOverlay } from "./segment-risks.ts"
 import { SecurityTableOverlay } from "./security-tables.ts"
@@ -280,14 +278,19 @@ export class StateOverlay {
 
   /**
    * Returns false if no matching segment has been committed after this seq, or is about to be swapped in. It visits all
-   * runs in memory, so it is only for rare commands.
+   * partitions, so it is only for rare commands.
    */
   mayHaveAddedSince(seq: number, isMatch: (segment: SegmentAddress) => boolean): boolean {
     if (this.indexedSeq > seq) return true
     const committed = this.committed.values().filter((effect) => effect.kind === "segment-committed")
     if ([...committed, ...this.rewrites.open.flatMap(outputsOf)].some(isMatch)) return true
-    const { segments } = atOnce(residentSegments(this.state))
-    return segments.values().some((segment) => segment.seq > seq && isMatch(segment))
+    if (this.state.rewrites.unlisted.some((segment) => segment.seq > seq && isMatch(segment))) return true
+    for (const partition of this.state.storedTopics().flatMap(({ partitions }) => partitions)) {
+      for (let index = partition.countThrough(seq); index < partition.runCount; index++) {
+        if (isMatch(partition.run(index).segment)) return true
+      }
+    }
+    return false
   }
 
   hasSegment(segmentId: Uuid): boolean {

@@ -48,6 +48,9 @@ export const AGENT_EVENTS = {
     "the agent is stopping, and disconnects the clients that did not leave in time"
   ),
   "region.fenced": warning("no agent in this region can serve requests: clients are redirected to other regions"),
+  "region.abandoned": warning(
+    "an operator gave up the records that only a lost region had: consumers skip their offsets"
+  ),
   "region.drained": warning("this region is drained: clients are redirected to other regions"),
   "region.undrained": info("this region is back in service: its clients are no longer redirected"),
   "role.missing": warning("no agent has a role that this region or the cluster needs: other agents do that work"),

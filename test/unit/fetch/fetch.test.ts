@@ -5,6 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
 import { Budget } from "#core/model/budget.ts"
 import { TopicTraffic } from "#core/agent/topic-traffic.ts"
@@ -55,7 +56,11 @@ const makeTopic = () => {
   let isThere = true
   const log = {
     barrier: Effect.void,
-    state: { topicById: () => (isThere ? topic : undefined), topicByName: () => (isThere ? topic : undefined) },
+    state: {
+      abandoned: NOTHING_ABANDONED,
+      topicById: () => (isThere ? topic : undefined),
+      topicByName: () => (isThere ? topic : undefined)
+    },
     onApplied: (listener: (applied: AppliedEntry) => void) => {
       listeners.add(listener)
       return () => listeners.delete(listener)

@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Exit, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { FetchResponseBudget, type ResponseShare } from "#core/fetch/response-budget.ts"
 import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
 import { IndexPageCacheBytes, IndexPages, type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
@@ -135,7 +136,11 @@ const setUp = (options: { readonly isGone?: boolean } = {}) =>
     let barriers = 0
     let onBarrier = (): void => {}
     const log = {
-      state: { formatLevel: 1, topicById: () => (options.isGone === true ? undefined : {}) } as unknown as LogState,
+      state: {
+        formatLevel: 1,
+        abandoned: NOTHING_ABANDONED,
+        topicById: () => (options.isGone === true ? undefined : {})
+      } as unknown as LogState,
       barrier: Effect.sync(() => {
         barriers += 1
         onBarrier()

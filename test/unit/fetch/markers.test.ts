@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
 import { readPlan } from "#core/fetch/fetch-read.ts"
 import { firstAtOrAfter } from "#core/fetch/timestamp-search.ts"
@@ -85,8 +86,9 @@ describe("a timestamp search", () => {
     const { store, pack, partition } = alternating()
     if (isPacked) pack()
     return withReader(store, (runs) =>
-      Effect.map(firstAtOrAfter({ runs } as never, partition, NOW_MS), (found) =>
-        assert.deepEqual(found, { offset: 1, timestampMs: NOW_MS })
+      Effect.map(
+        firstAtOrAfter({ runs, log: { state: { abandoned: NOTHING_ABANDONED } } } as never, partition, NOW_MS),
+        (found) => assert.deepEqual(found, { offset: 1, timestampMs: NOW_MS })
       )
     )
   })

@@ -6,6 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { firstAtOrAfter, type SearchServices, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
 import { stampRun } from "#core/fetch/run-bytes.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
@@ -144,7 +145,14 @@ const searchable = (
           )
       )
   }
-  return { state, services: { runs: lending(read), pages: service, log: {} } as unknown as SearchServices }
+  return {
+    state,
+    services: {
+      runs: lending(read),
+      pages: service,
+      log: { state: { abandoned: NOTHING_ABANDONED } }
+    } as unknown as SearchServices
+  }
 }
 
 const NOWHERE: TimedRecord = { offset: -1, timestampMs: -1 }

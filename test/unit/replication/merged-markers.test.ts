@@ -37,6 +37,7 @@ const indexedTransactions = () => {
   settle(state, [{ kind: "indexed", throughSeq: state.seq }])
   const reads: Array<string> = []
   const source = {
+    log: { state },
     bucketSets: new Map(),
     directory: { self: { region: "east" } },
     counters: { readBytes: { own: 0, any: 0 } },

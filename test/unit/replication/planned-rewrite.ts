@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto"
 import { Effect } from "effect"
 import * as Memory from "#backends/object/memory.ts"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { parametersOf, passOf } from "#core/compaction/pass.ts"
 import { type RewritePlan, type RewriteStep } from "#core/log/format/rewrite.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
@@ -120,7 +121,13 @@ export class PlannedRewrite {
     const store = { ...this.bucket, put, get: wrapGet(this.bucket.get) }
     const shared = {
       log: {
-        state: { rewrites: { open }, topicById: () => topic, storedTopicById: () => topic },
+        state: {
+          atRisk: new Map(),
+          abandoned: NOTHING_ABANDONED,
+          rewrites: { open },
+          topicById: () => topic,
+          storedTopicById: () => topic
+        },
         submit,
         nowMs: () => NOW_MS
       },

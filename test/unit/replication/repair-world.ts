@@ -1,6 +1,7 @@
 /** Runs repair on in-memory buckets and an in-memory database, with a clock that the test advances. */
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
+import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"
@@ -56,6 +57,7 @@ interface Options extends WorldOptions {
   readonly others?: ReadonlyArray<AgentRecord>
   readonly peers?: PeerDirectory["Service"]
   readonly isOrphan?: boolean
+  readonly isAbandoned?: boolean
   readonly stay?: Stay
   /** What the log refers to. */
   readonly referred?: ReadonlyArray<{ readonly address: SegmentAddress; readonly bytes: Buffer }>
@@ -70,7 +72,13 @@ const sourceOf = (world: World, { referred = [] }: Options): ScrubSource => ({
       address.segmentId,
       { ...address, seq: 1, ackedBuckets: [], segmentBytes: bytes.length, blockOffsets: [0, bytes.length] }
     ])
-    return { seq: 1, closedThroughMs: -1, segments: new Map(segments as never), isAll: true }
+    return {
+      seq: 1,
+      closedThroughMs: -1,
+      segments: new Map(segments as never),
+      isAll: true,
+      abandoned: NOTHING_ABANDONED
+    }
   }),
   nowMs: () => 1_000_000
 })
@@ -95,6 +103,7 @@ export const start = Effect.fnUntraced(function* (options: Options = {}) {
     zone: "r3",
     readPreference: ["r1", "r2"],
     getTimeoutMs: limits.getTimeoutMs,
+    isAbandoned: () => options.isAbandoned ?? false,
     isOrphan: () => Effect.succeed(options.isOrphan ?? false),
     source: sourceOf(world, options),
     isOurs: () => Effect.succeed(options.isOurs ?? true),

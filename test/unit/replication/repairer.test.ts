@@ -322,6 +322,17 @@ describe("a segment that no bucket has", () => {
     })
   )
 
+  it.effect("loses its rows once it is abandoned, although the lost bucket never responds", () =>
+    Effect.gen(function* () {
+      const { world, begin } = yield* start({ isAbandoned: true })
+      const { address } = yield* lay(world, { present: ["b1"], missing: ["b1", "b3"] })
+      bucketOf(world, "b1").plan.add({ fault: { kind: "bucket-vanished" } })
+      yield* begin
+      yield* pass(1_000)
+      assert.deepStrictEqual(yield* missingBuckets(world, address.segmentId), [])
+    })
+  )
+
   it.effect("may be in a bucket that does not answer: that is no absence", () =>
     Effect.gen(function* () {
       const { world, begin } = yield* start({ isOrphan: true })

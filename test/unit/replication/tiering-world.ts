@@ -43,6 +43,7 @@ export interface Bench {
   resident: Array<ListedSegment & { readonly bucketSet: string }>
   readonly logs: LogCollector
   isTopologyShared: boolean
+  readonly abandoned: Set<string>
   /** Of buckets that were replaced. */
   readonly incarnations: Map<string, Incarnation>
 }
@@ -64,7 +65,8 @@ export const startBench = Effect.fnUntraced(function* (
     resident: [],
     logs: new LogCollector(),
     incarnations: new Map(),
-    isTopologyShared: true
+    isTopologyShared: true,
+    abandoned: new Set()
   }
   return bench
 })
@@ -98,6 +100,7 @@ export const begin = Effect.fnUntraced(function* (
     incarnationOf: (bucket) => bench.incarnations.get(bucket) ?? { id: "", emptySinceMs: 0 },
     getTimeoutMs: limits.getTimeoutMs,
     referenced: Effect.sync(() => ({ throughMs: bench.throughMs, segments: [...bench.resident] })),
+    isAbandoned: ({ segmentId }) => bench.abandoned.has(segmentId),
     isTopologyShared: Effect.sync(() => bench.isTopologyShared),
     nowMs: () => clock.currentTimeMillisUnsafe()
   }).pipe(

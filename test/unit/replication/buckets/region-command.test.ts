@@ -56,7 +56,7 @@ const linksThat = (report: Buffer | "older") =>
 const makeLog = () => {
   let configs = new Map<string, string>()
   return {
-    state: { configsOf: () => configs, usedLocalSets: new Set() },
+    state: { configsOf: () => configs, usedLocalSets: new Set(), atRisk: new Map() },
     nowMs: () => 1_000,
     barrier: Effect.void,
     submit: ({ after }: { readonly after: Iterable<readonly [string, string]> }) =>
@@ -107,6 +107,18 @@ describe("a region with one other that listens for its clients", () => {
       yield* TestClock.adjust(2_000)
       const refused = yield* drain(third, "r1")
       assert.match(refused._tag === "Failure" ? refused.failure.message : "", /would have nowhere to go/)
+    })
+  )
+})
+
+describe("a region with segments at risk", () => {
+  it.effect("cannot be evacuated, and the message names both fixes", () =>
+    Effect.gen(function* () {
+      const asked = yield* startAgent(yield* memoryMetadata.make, { name: "b", region: "r2", guests: ["r1"] })
+      const log = makeLog()
+      log.state.atRisk.set("id", { region: "r1", segmentBytes: 1, createdAtMs: 0 })
+      const refused = yield* change(asked, "evacuate", "r1", { log })
+      assert.match(refused.failure.message, /only known copy of 1 segment.*region drain r1.*region abandon r1/)
     })
   )
 })

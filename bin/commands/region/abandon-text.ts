@@ -1,0 +1,48 @@
+/** Formats the output of `meridian region abandon` [pure]. */
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type AbandonResponse, type ReportedLoss } from "#replication/buckets/abandon-command.ts"
+import { isoSeconds, plural } from "#regions/status/words.ts"
+import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
+
+/** Returns whether the loss was found by a dry run, and has not been given up yet. */
+export const isPending = ({ abandonedAtMs }: ReportedLoss): boolean => abandonedAtMs === null
+
+export const abandonText = ({ region, losses, keptSegments, pinnedTopics }: AbandonResponse): string =>
+  linesText(
+    ...losses.map((loss) => lossLines(region, loss)),
+    losses.length === 0 ? [`no offsets were lost with ${region}`] : [],
+    keptSegments === 0
+      ? []
+      : [`a bucket still has ${plural(keptSegments, "segment")} of async topics, which repair copies`],
+    losses.length === 0 ? [] : consequences(region, losses.some(isPending)),
+    listed(`to use the topics that are pinned to ${region} again, change their ${PLACEMENT_CONFIG}`, pinnedTopics),
+    [`to remove ${region} from the cluster, run \`meridian region evacuate ${region}\``]
+  )
+
+const lossLines = (region: string, { abandonedAtMs, isExact, topics }: ReportedLoss): Lines => {
+  const ranges = topics.flatMap(({ name, ranges: ofTopic }) => ofTopic.map((range) => ({ name, ...range })))
+  const offsets = plural(
+    ranges.reduce((sum, { offsetCount }) => sum + offsetCount, 0),
+    "offset"
+  )
+  const heading =
+    abandonedAtMs === null
+      ? `abandoning ${region} would give up ${offsets}`
+      : `abandoning ${region} gave up ${offsets} at ${isoSeconds(abandonedAtMs)}`
+  if (ranges.length === 0) return [heading]
+  const rows = ranges.map(({ name, partition, firstOffset, lastOffset, offsetCount }) =>
+    [name, partition, firstOffset, lastOffset, offsetCount].map(String)
+  )
+  const isSparse = ranges.some(({ firstOffset, lastOffset, offsetCount }) => offsetCount <= lastOffset - firstOffset)
+  const others = isExact ? "transaction markers" : "intact: there were too many ranges to list each of them"
+  return [
+    `${heading}:`,
+    ...textTable(["topic", "partition", "first offset", "last offset", "lost offsets"], rows),
+    ...(isSparse ? [`the other offsets within these ranges are ${others}`] : [])
+  ]
+}
+
+const consequences = (region: string, isDryRun: boolean): Lines => [
+  isDryRun ? "until then, consumers get a retriable error at these offsets" : "consumers now skip these offsets",
+  `offsets that were given up stay empty, even if ${region} returns with their records`
+]

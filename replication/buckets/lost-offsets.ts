@@ -1,0 +1,122 @@
+/**
+ * Lists the offsets whose runs are in lost segments, from the index pages and the log state. It reads no bucket.
+ *
+ * Invariant: the list covers every run that was committed up to its `seenSeq`, although runs move from memory to index
+ * pages during the search. Records below a log start offset are not listed, because they were deleted anyway.
+ */
+import { Effect } from "effect"
+import { isPackId } from "#core/log/format/inline.ts"
+import { type Abandonment, type LostOffsets, type LostRange } from "#core/log/format/risk.ts"
+import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { MARKER_BYTES } from "#core/records/transaction-marker.ts"
+import { makeYielder } from "#core/runtime/yielder.ts"
+import { gcLimits } from "../garbage-collection/limits.ts"
+import { type IndexSource, type WalkError, walkPages } from "../garbage-collection/page-walk.ts"
+import { bucketLimits } from "./limits.ts"
+
+type IsLost = (segment: SegmentRef) => boolean
+
+export interface LossList extends Pick<Abandonment, "topics" | "isJoined"> {
+  readonly seenSeq: number
+  /** The latest creation time among the lost segments of a local set, or -1 if there are none. */
+  readonly newestLocalMs: number
+}
+
+/** The search in one partition. */
+interface Cursor {
+  readonly partition: PartitionState
+  /** All offsets below this one have been searched. */
+  offset: number
+  ranges: Array<LostRange>
+  /** True if only transaction markers follow the last range, and that range ends with a local segment. */
+  isAfterLocal: boolean
+}
+
+interface Search {
+  readonly isLost: IsLost
+  readonly cursors: Map<PartitionState, Cursor>
+  rangeCount: number
+  isJoined: boolean
+  newestLocalMs: number
+}
+
+export const listLostOffsets = Effect.fnUntraced(function* (
+  source: IndexSource,
+  isLost: IsLost
+): Effect.fn.Return<LossList, WalkError> {
+  const { state } = source
+  const search: Search = { isLost, cursors: new Map(), rangeCount: 0, isJoined: false, newestLocalMs: -1 }
+  const yieldAfter = makeYielder(gcLimits.gcSliceItems)
+  // The first round leaves out the partitions that have index pages. A third is needed only after an index flush.
+  while (true) {
+    const seenSeq = state.seq
+    const paged: Array<Cursor> = []
+    for (const partition of state.storedTopics().flatMap(({ partitions }) => partitions)) {
+      const cursor = cursorOf(search, partition)
+      if (Math.max(cursor.offset, partition.logStartOffset) < partition.residentOffset) paged.push(cursor)
+      else for (let index = 0; index < partition.runCount; index++) addRun(search, cursor, partition.run(index))
+      yield* yieldAfter(1 + partition.runCount)
+    }
+    const { isJoined, newestLocalMs } = search
+    if (paged.length === 0) return { seenSeq, topics: topicsOf(search), isJoined, newestLocalMs }
+    yield* searchPages(source, search, paged)
+  }
+})
+
+const cursorOf = ({ cursors }: Search, partition: PartitionState): Cursor => {
+  if (!cursors.has(partition)) cursors.set(partition, { partition, offset: 0, ranges: [], isAfterLocal: false })
+  return cursors.get(partition)!
+}
+
+const searchPages = (source: IndexSource, search: Search, cursors: ReadonlyArray<Cursor>) => {
+  const ranges = cursors.map((cursor) => {
+    const { partition, offset } = cursor
+    return { cursor, partition, baseOffset: offset, nextOffset: partition.residentOffset }
+  })
+  return walkPages(source, ranges, { take: (runs, { cursor }) => runs.forEach((run) => addRun(search, cursor, run)) })
+}
+
+const addRun = (search: Search, cursor: Cursor, run: RunRef): void => {
+  const { segment, nextOffset } = run
+  const baseOffset = Math.max(run.baseOffset, cursor.offset, cursor.partition.logStartOffset)
+  if (baseOffset >= nextOffset) return
+  cursor.offset = nextOffset
+  if (!search.isLost(segment)) {
+    cursor.isAfterLocal &&= isMarkerRun(run)
+    return
+  }
+  const isLocal = regionOfLocalSet(segment.bucketSet) !== undefined
+  if (isLocal) search.newestLocalMs = Math.max(search.newestLocalMs, segment.createdAtMs)
+  const range = { partition: cursor.partition.partition, baseOffset, nextOffset, offsetCount: nextOffset - baseOffset }
+  const last = cursor.ranges.at(-1)
+  const continuesLast = last?.nextOffset === baseOffset || (isLocal && cursor.isAfterLocal) || search.isJoined
+  cursor.isAfterLocal = isLocal
+  if (last !== undefined && continuesLast) return void cursor.ranges.splice(-1, 1, joined(last, range))
+  cursor.ranges.push(range)
+  if (++search.rangeCount <= bucketLimits.lostRangesMax || search.isJoined) return
+  search.isJoined = true
+  for (const each of search.cursors.values()) if (each.ranges.length > 1) each.ranges = [each.ranges.reduce(joined)]
+}
+
+/**
+ * The markers of a local topic are stored in packs, which are not lost. Without bridging them, a transactional producer
+ * would cause one range for each transaction. A local topic cannot have inline records, so these runs are markers.
+ */
+const isMarkerRun = ({ segment, baseOffset, nextOffset, byteLength }: RunRef): boolean =>
+  (segment.inlineBytes !== undefined || isPackId(segment.segmentId)) &&
+  byteLength === MARKER_BYTES * (nextOffset - baseOffset)
+
+const joined = (first: LostRange, second: LostRange): LostRange => ({
+  ...first,
+  nextOffset: second.nextOffset,
+  offsetCount: first.offsetCount + second.offsetCount
+})
+
+const topicsOf = ({ cursors }: Search): ReadonlyArray<LostOffsets> => {
+  const affected = cursors.values().filter(({ ranges }) => ranges.length > 0)
+  return Array.from(
+    Map.groupBy(affected, ({ partition }) => partition.topic),
+    ([{ topicId, name }, ofTopic]) => ({ topicId, name, ranges: ofTopic.flatMap(({ ranges }) => ranges) })
+  )
+}

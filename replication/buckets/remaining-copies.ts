@@ -1,0 +1,98 @@
+/**
+ * Asks the buckets what is left of the data that only one region had.
+ *
+ * Invariant: a segment counts as lost only if every bucket of another region that may have it has confirmed that it has
+ * no valid copy, and the region's own buckets have either confirmed the same or are all silent.
+ */
+import { Effect, Result } from "effect"
+import { type SegmentAtRisk } from "#core/log/format/risk.ts"
+import { limits } from "#core/model/limits.ts"
+import { localSetOf } from "#core/model/topic-placement.ts"
+import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { parseSegmentKey, segmentKey, segmentKeyPrefix } from "#core/segment/segment-key.ts"
+import { type BucketSets } from "#regions/topology/topology.ts"
+import { verifyCopy } from "../copies/copy-replacement.ts"
+import { allBucketsOf, withoutEvacuated } from "../quorum/placement.ts"
+import { within } from "../quorum/timeouts.ts"
+import { withRetries } from "../scrub/bucket-scrub.ts"
+
+export interface BucketAccess {
+  readonly buckets: ReadonlyArray<Bucket>
+  readonly bucketSets: BucketSets
+  /** Returns whether the bucket currently has this cluster's identity. */
+  readonly isOurs: (bucket: Bucket) => Effect.Effect<boolean>
+  readonly getTimeoutMs: number
+}
+
+export interface RegionContents {
+  /** The region's buckets. They all respond, or else the list is empty. */
+  readonly responding: ReadonlyArray<Bucket>
+  /** The creation time of the oldest segment of the local set that those buckets have, or Infinity. */
+  readonly oldestLocalMs: number
+}
+
+/** Fails with a message if only some of the region's buckets respond. */
+export const inspectRegion = Effect.fnUntraced(function* (
+  access: BucketAccess,
+  region: string
+): Effect.fn.Return<RegionContents, string> {
+  const buckets = withoutEvacuated(access).filter((bucket) => bucket.region === region)
+  const results = yield* Effect.forEach(buckets, (bucket) => Effect.result(readOldestLocalMs(access, bucket)), {
+    concurrency: "unbounded"
+  })
+  const responding = buckets.filter((_bucket, index) => Result.isSuccess(results[index]!))
+  if (responding.length > 0 && responding.length < buckets.length) {
+    const silent = namesOf(buckets.filter((bucket) => !responding.includes(bucket)))
+    return yield* Effect.fail(
+      `${region} is not lost, because ${namesOf(responding)} still responds. ${silent} may have the data: try again when it responds, or replace it with an empty bucket`
+    )
+  }
+  return { responding, oldestLocalMs: Math.min(...results.filter(Result.isSuccess).map(({ success }) => success)) }
+})
+
+const namesOf = (buckets: ReadonlyArray<Bucket>): string => buckets.map(({ name }) => name).join(", ")
+
+/** Keys sort by creation time. If the first key is not a segment's, nothing is known to be absent, and the result is 0. */
+const readOldestLocalMs = ({ getTimeoutMs }: BucketAccess, bucket: Bucket): Effect.Effect<number, ObjectStoreError> => {
+  const prefix = segmentKeyPrefix(localSetOf(bucket.region))
+  const list = within(bucket, prefix, "list", getTimeoutMs, bucket.store.list({ prefix, limit: 1 }))
+  return Effect.map(withRetries(list), ([first]) =>
+    first === undefined ? Infinity : (parseSegmentKey(first.key)?.createdAtMs ?? 0)
+  )
+}
+
+/** Returns the segments of which no bucket has a valid copy. Fails with a message if a bucket cannot be asked. */
+export const findWithoutCopy = Effect.fnUntraced(function* (
+  access: BucketAccess,
+  segments: ReadonlyArray<SegmentAtRisk>,
+  { region, responding }: Pick<RegionContents, "responding"> & { readonly region: string }
+): Effect.fn.Return<ReadonlyArray<SegmentAtRisk>, string> {
+  const sets = [...new Set(segments.map(({ bucketSet }) => bucketSet))].flatMap(
+    (name) => access.bucketSets.get(name) ?? []
+  )
+  const others = withoutEvacuated(access).filter(
+    (bucket) => bucket.region !== region && sets.some((set) => allBucketsOf(set).includes(bucket.name))
+  )
+  for (const bucket of others) {
+    const isOurs = yield* Effect.timeoutOrElse(access.isOurs(bucket), {
+      duration: access.getTimeoutMs,
+      orElse: () => Effect.succeed(false)
+    })
+    if (!isOurs) return yield* cannotAsk(bucket, "it does not respond with this cluster's identity")
+  }
+  const isLost = Effect.fnUntraced(function* (address: SegmentAtRisk) {
+    const expected = { address, objectKey: segmentKey(address), segmentBytes: address.segmentBytes }
+    for (const bucket of [...responding, ...others]) {
+      const first = yield* verifyCopy(bucket, expected)
+      // The network may have damaged the first read.
+      const copy = first.kind === "damaged" ? yield* verifyCopy(bucket, expected) : first
+      if (copy.kind === "valid") return false
+      if (copy.kind === "unknown") return yield* cannotAsk(bucket, copy.error.message)
+    }
+    return true
+  })
+  return yield* Effect.filter(segments, isLost, { concurrency: limits.repairsPerBucket })
+})
+
+const cannotAsk = ({ name }: Bucket, why: string): Effect.Effect<never, string> =>
+  Effect.fail(`bucket ${name} may have a copy, and cannot be checked (${why}): try again when it responds`)

@@ -1,0 +1,174 @@
+// `region abandon` gives up exactly the offsets without bytes, and everything that reads the index then passes the gap.
+// The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
+import { localNeedOf } from "#replication/buckets/local-needs.ts"
+import { readExpectations } from "#replication/scrub/expectations.ts"
+import { withLimits } from "../limits.ts"
+import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
+import { flushAll } from "./rewritten-cluster.ts"
+
+const { KAFKA_STORAGE_ERROR } = errorCodes
+const LARGEST_TIMESTAMP = -3
+
+/** Returns the ranges of each loss, as "topic/partition first-last (count)". */
+const rangesOf = ({ losses }) =>
+  losses.map(({ topics }) =>
+    topics.flatMap(({ name, ranges }) =>
+      ranges.map(
+        (range) => `${name}/${range.partition} ${range.firstOffset}-${range.lastOffset} (${range.offsetCount})`
+      )
+    )
+  )
+
+const refusalOf = (command) => Effect.map(Effect.flip(command), ({ message }) => message)
+
+/** Partition 0 of "clicks" has the values 0 to 5 at those offsets, of which 1, 2 and 5 are only in us-west-2. */
+const startWithRisks = Effect.fnUntraced(function* (options = {}) {
+  const cluster = yield* startAsyncCluster(options)
+  const { log, west, create, produce, isolated } = cluster
+  yield* create("clicks", "async")
+  for (const value of [0, 1, 2, 3, 4, 5]) {
+    const write = produce(west, "clicks", value)
+    yield* [1, 2, 5].includes(value) ? isolated(write) : write
+  }
+  yield* produce(west, "clicks", 9, 1)
+  yield* eventually("three segments are at risk", () => log.state.atRisk.size === 3)
+  return cluster
+})
+
+const LOST = ["clicks/0 1-2 (2)", "clicks/0 5-5 (1)"]
+
+const changeTopic = ({ log }, name, changes) =>
+  changeConfigs(
+    { log },
+    { type: "topic", name: log.state.topicByName(name).topicId },
+    (configs) => new Map([...configs, ...Object.entries(changes)])
+  )
+
+it.effect("consumers wait at lost offsets until the command has run, and then pass them", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startWithRisks()
+    const { east, read, lose, abandon, baseMs } = cluster
+    const bringBack = lose(WEST)
+    assert.deepEqual(rangesOf(yield* abandon({ isDryRun: true })), [LOST])
+    assert.deepEqual([yield* read("clicks"), yield* read("clicks", 1)], [[0], KAFKA_STORAGE_ERROR])
+    assert.deepEqual(yield* read("clicks", 0, 1), [9])
+
+    assert.deepEqual(rangesOf(yield* abandon()), [LOST])
+    const offsetAt = (timestamp) => Effect.promise(async () => (await east.listOffset("clicks", timestamp)).offset)
+    for (const step of ["in memory", "in index pages", "after the region's return"]) {
+      if (step === "in index pages") yield* flushAll(cluster, 3)
+      if (step === "after the region's return") bringBack()
+      assert.deepEqual(yield* read("clicks"), [0, "gap@2", 3, 4, "control@5"], step)
+      assert.deepEqual(yield* read("clicks", 2), ["gap@2", 3, 4, "control@5"], step)
+      assert.deepEqual(yield* Effect.forEach([baseMs + 1, baseMs + 5, LARGEST_TIMESTAMP], offsetAt), [3, -1, 4], step)
+      assert.deepEqual(rangesOf(yield* abandon()), [LOST], step)
+    }
+  })
+)
+
+it.effect("the command refuses while a copy may exist, and keeps what another region has", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startWithRisks()
+    const { log, stores, lose, abandon, metadata } = cluster
+    assert.include(yield* refusalOf(abandon()), "respond and have its data")
+    assert.include(yield* refusalOf(abandon({ region: "mars" })), "there is no region mars")
+    const [kept, damaged] = [...log.state.atRisk.values()].map(segmentKey)
+    yield* stores[2].store.put(kept, [(yield* stores[1].store.get(kept)).bytes])
+    yield* stores[2].store.put(damaged, [Buffer.from((yield* stores[1].store.get(damaged)).bytes).fill(0, 80, 90)])
+    yield* flushAll(cluster, 2)
+    lose(WEST)
+    const bringBack = lose(EUROPE)
+    assert.include(yield* refusalOf(abandon()), `bucket ${EUROPE} may have a copy`)
+    bringBack()
+    assert.include(
+      yield* refusalOf(abandon({ liveAgents: [{ name: "w1", region: WEST }] })),
+      "agents still run in us-west-2 (w1)"
+    )
+    assert.lengthOf(log.state.abandoned.all, 0)
+
+    const [response] = yield* Effect.all([abandon(), abandon()], { concurrency: 2 })
+    assert.deepEqual([rangesOf(response), response.keptSegments], [[["clicks/0 2-2 (1)", "clicks/0 5-5 (1)"]], 1])
+    assert.lengthOf(log.state.abandoned.all, 1)
+    const source = { store: metadata, shard: 0, residents: listResidentSegments(log.state), nowMs: log.nowMs }
+    const { expected } = yield* readExpectations(source, { bucketSet: "quorum", fromMs: 0, beforeMs: undefined })
+    assert.lengthOf(expected, 5, "the scrub expects all seven segments except the two abandoned ones")
+  })
+)
+
+it.effect("with too many ranges, each partition gets one range and the exact count", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ lostRangesMax: 1 })
+    const { lose, abandon, east, baseMs } = yield* startWithRisks()
+    lose(WEST)
+    const response = yield* abandon()
+    assert.deepEqual([rangesOf(response), response.losses[0].isExact], [[["clicks/0 1-5 (3)"]], false])
+    assert.strictEqual((yield* Effect.promise(() => east.listOffset("clicks", baseMs + 1))).offset, 3)
+  })
+)
+
+it.effect("compaction waits for segments at risk, then rewrites the gaps, and the list stays the same", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startWithRisks({ isRewriting: true })
+    const { log, read, lose, abandon, catchUp } = cluster
+    const [partition] = log.state.topicByName("clicks").partitions
+    yield* flushAll(cluster)
+    yield* changeTopic(cluster, "clicks", { "cleanup.policy": "compact", "max.compaction.lag.ms": "1" })
+    yield* eventually(
+      "the intact partition is compacted",
+      () => partition.topic.partitions[1].rewrittenRanges.length > 0
+    )
+    yield* Effect.sleep(300)
+    assert.lengthOf(partition.rewrittenRanges, 0)
+    lose(WEST)
+    yield* abandon()
+    yield* eventually("the partition is compacted", () => partition.rewrittenRanges[0]?.nextOffset === 6)
+    yield* catchUp
+    assert.deepEqual(yield* read("clicks"), [4, "control@5"])
+    assert.deepEqual(rangesOf(yield* abandon()), [LOST])
+  })
+)
+
+it.effect("a pinned topic loses all its records, and works again with another placement", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, east, west, create, produce, read, lose, abandon, catchUp } = cluster
+    yield* create("eu", `local:${WEST}`)
+    for (const value of [0, 1]) yield* produce(west, "eu", value)
+    yield* flushAll(cluster)
+    yield* produce(west, "eu", 2)
+    assert.include(yield* refusalOf(abandon()), "respond and have its data")
+    lose(WEST)
+    const response = yield* abandon()
+    assert.deepEqual([rangesOf(response), response.pinnedTopics], [[["eu/0 0-2 (3)"]], ["eu"]])
+    assert.include(localNeedOf(log.state, WEST), "pinned")
+
+    yield* Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": "quorum" }), catchUp)
+    yield* produce(east, "eu", 3)
+    assert.deepEqual(yield* read("eu"), ["gap@1", "gap@2", 3])
+    yield* flushAll(cluster)
+    yield* eventually(
+      "the gaps have moved",
+      () => log.state.moves.get(log.state.topicByName("eu").topicId).misplaced.size === 0
+    )
+    assert.deepEqual((yield* read("eu")).slice(-2), ["gap@2", 3])
+    assert.isUndefined(localNeedOf(log.state, WEST), "the region can be evacuated")
+  })
+)
+
+it.effect("after a bucket was replaced, a pinned topic loses only the records that are older than the new bucket", () =>
+  Effect.gen(function* () {
+    const { log, west, create, produce, stores, abandon } = yield* startAsyncCluster()
+    yield* create("eu", `local:${WEST}`)
+    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    const [partition] = log.state.topicByName("eu").partitions
+    yield* stores[1].store.deleteMany([0, 1].map((index) => segmentKey(partition.run(index).segment)))
+    assert.deepEqual(rangesOf(yield* abandon({ liveAgents: [{ name: "w1", region: WEST }] })), [["eu/0 0-1 (2)"]])
+    assert.isFalse(log.state.abandoned.has(partition.run(2).segment))
+  })
+)
