@@ -254,11 +254,11 @@ export const SCENARIOS = {
       stop: 1,
       freeze: 1
     },
-    faults: [8, 20],
-    activeMs: SHORT,
+    faults: [4, 9],
+    activeMs: [6_000, 10_000],
     clocks: "slightly-wrong",
     agentsPerRegion: [1, 1, 1],
-    sequencerShare: 0.5,
+    pace: 0.5,
     settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000 },
     // Forwarding starts at once, and resumes soon after each failure.
     knobs: {
