@@ -240,10 +240,12 @@ class Simulation {
     const written = new Written()
     for (const bucket of this.cluster.buckets) {
       bucket.watcher = {
+        putting: (key, writer) => {
+          if (key.startsWith("segments/")) this.healing.putting(key, writer)
+        },
         put: (put) => {
           // Marks and witnesses are each bucket's own.
           if (!put.key.startsWith("segments/")) return
-          this.healing.put(put)
           written.put(put)
           this.roles?.put(put)
           this.scrubbing.put(put)

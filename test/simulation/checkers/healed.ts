@@ -14,7 +14,6 @@ import { type MissingCopy } from "#core/ports/metadata-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Process } from "../engine/process.ts"
-import { type ObservedPut } from "../outside/bucket.ts"
 import { type CopyName } from "../outside/database.ts"
 import { checkScrubbed, type ScrubbedParts } from "./scrubbed.ts"
 import { type Simulation } from "../simulation.ts"
@@ -28,7 +27,7 @@ interface Copy {
 }
 
 export class Healing {
-  /** By object key: who put it first. */
+  /** The process that first started a PUT of each key. A forwarded PUT starts later, but may take effect first. */
   readonly #authors = new Map<string, Process>()
   /** Copies that ever had a row. */
   readonly #recorded = new Set<string>()
@@ -55,7 +54,7 @@ export class Healing {
     }
   }
 
-  put({ key, writer }: ObservedPut): void {
+  putting(key: string, writer: Process): void {
     if (this.#authors.has(key)) return
     this.#authors.set(key, writer)
     this.#keys.set(key.slice(-32), key)

@@ -40,11 +40,12 @@ export class Roles {
     world.after(LOOK_MS, undefined, () => this.watch())
   }
 
-  put({ key, writer }: ObservedPut): void {
+  put({ key, writer, isBackground }: ObservedPut): void {
     const author = this.#authors.get(key) ?? writer
     this.#authors.set(key, author)
     if (isOutputId(key.slice(-32))) this.#checkBackground(writer, "merges or compacts")
-    else if (author !== writer) this.#checkBackground(writer, "repairs")
+    // A forwarded PUT also has a writer that is not the author, but it is not background work.
+    else if (author !== writer && isBackground) this.#checkBackground(writer, "repairs")
   }
 
   deleted({ process }: ObservedDelete): void {

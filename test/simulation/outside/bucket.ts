@@ -18,6 +18,7 @@ import {
   type ObjectStore,
   ObjectStoreError
 } from "#core/ports/object-store.ts"
+import { WorkPriority } from "#core/ports/workers.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { type Place, type Process } from "../engine/process.ts"
@@ -68,6 +69,8 @@ const OWN_BUFFER_SHARE = 0.1
 
 /** Sees what takes effect, at the moment when it does. */
 export interface BucketWatcher {
+  /** A process starts a PUT, which may never take effect. */
+  readonly putting?: (key: string, writer: Process) => void
   readonly put: (put: ObservedPut) => void
   /** Right before it takes effect. */
   readonly deleting: (deletion: ObservedDeletion) => void
@@ -96,6 +99,8 @@ export interface ObservedPut {
   /** What it took the place of. */
   readonly replaced: Buffer | undefined
   readonly writer: Process
+  /** True if the PUT belongs to background work, such as repair. */
+  readonly isBackground: boolean
 }
 
 interface Call<A> {
@@ -231,8 +236,10 @@ export class SimBucket implements Place {
       bucket,
       // Some are of one kind, some of the other: the bytes of puts that hang are held for a minute, or not.
       interruptFrees: this.#interruptFrees,
-      put: (key, chunks) => Effect.suspend(() => this.#put(process, { key, chunks, isReplacing: false })),
-      replace: (key, chunks) => Effect.suspend(() => this.#put(process, { key, chunks, isReplacing: true })),
+      put: (key, chunks) =>
+        WorkPriority.use((priority) => this.#put(process, { key, chunks, priority, isReplacing: false })),
+      replace: (key, chunks) =>
+        WorkPriority.use((priority) => this.#put(process, { key, chunks, priority, isReplacing: true })),
       get: (key, range, into) => Effect.suspend(() => this.#get(process, { key, range, into })),
       head: (key) => this.#call({ process, operation: "head", key, execute: () => run(this.truth.head(key)) }),
       list: (options) =>
@@ -282,9 +289,16 @@ export class SimBucket implements Place {
 
   #put(
     process: Process,
-    put: { readonly key: string; readonly chunks: ObjectBody; readonly isReplacing: boolean }
+    put: {
+      readonly key: string
+      readonly chunks: ObjectBody
+      readonly priority: WorkPriority
+      readonly isReplacing: boolean
+    }
   ): Effect.Effect<void, ObjectStoreError> {
     const { key, chunks, isReplacing } = put
+    const isBackground = put.priority === "background"
+    this.watcher.putting?.(key, process)
     const upload: { chunks: ReadonlyArray<Uint8Array>; isLost: boolean } = { chunks, isLost: false }
     const execute = (): Exit.Exit<void, ObjectStoreError> => {
       if (upload.isLost) return Exit.void
@@ -296,7 +310,7 @@ export class SimBucket implements Place {
       const outcome = Exit.isSuccess(exit) ? "stored" : "existed"
       const what = replaced === undefined ? "PUT" : "REPLACE"
       this.#world.trace.add(process.name, () => `${what} ${key.slice(-12)} to ${this.name}: ${outcome}`)
-      this.watcher.put({ name: this.name, key, body, outcome, replaced, writer: process })
+      this.watcher.put({ name: this.name, key, body, outcome, replaced, writer: process, isBackground })
       return exit
     }
     const call = this.#call({ process, operation: "put", key, execute, bytes: bytesOf(chunks) })
