@@ -58,5 +58,11 @@ export const statusLimits = {
   /** After a write has found the database full, the agent waits this long before it tries a test write. */
   databaseFullBelievedMs: 10_000,
   /** A bucket that responds to probes is considered working again this long after its last failed PUT. */
-  bucketFailureBelievedMs: 15_000
+  bucketFailureBelievedMs: 15_000,
+  /**
+   * An agent that has written inline and no segment within `inlineOnlyMs` probes a healthy bucket only once per
+   * `inlineOnlyProbeMs`.
+   */
+  inlineOnlyMs: 60_000,
+  inlineOnlyProbeMs: 10_000
 } as const

@@ -55,6 +55,8 @@ interface State {
   provenAtMs: number
   seen: { readonly acknowledged: number; readonly failed: number; readonly started: number }
   triedAtMs: number
+  /** Whether a segment write was unfinished at the previous check. */
+  wasUnfinished: boolean
   /** The test write that is in progress. */
   trial: Deferred.Deferred<boolean> | undefined
 }
@@ -77,6 +79,7 @@ export const make = Effect.fnUntraced(function* ({
     provenAtMs: monotonicMsOf(clock),
     seen: { acknowledged: 0, started: 0, failed: 0 },
     triedAtMs: Number.NEGATIVE_INFINITY,
+    wasUnfinished: false,
     trial: undefined
   }
   const check = Effect.suspend(() => (isTrialDue(state) ? Effect.asVoid(runTestWrite(state)) : Effect.void))
@@ -112,9 +115,12 @@ const isTrialDue = (state: State): boolean => {
   noteSegments(state)
   const { quorum, bucketSet, isWriting, provenAtMs, seen, triedAtMs } = state
   const nowMs = monotonicMsOf(state.clock)
+  // A write that has just started after a pause, such as a pack, is not suspicious yet.
+  const { wasUnfinished } = state
+  state.wasUnfinished = quorum.counters.writesStarted > seen.started
   if (nowMs - triedAtMs < quorumLimits.writeCheckRetryMs) return false
   const silentMs = nowMs - provenAtMs
-  const isWaiting = quorum.counters.writesStarted > seen.started && silentMs >= quorumLimits.writeCheckSuspectMs
+  const isWaiting = wasUnfinished && state.wasUnfinished && silentMs >= quorumLimits.writeCheckSuspectMs
   const hasFailed = quorum.counters.writesFailed > seen.failed
   return (
     !isWriting ||

@@ -183,16 +183,18 @@ class Worker {
 
 /**
  * One agent writes restore guards while the log grows. All agents check whether a bucket was used with a later log than
- * this database has.
+ * this database has. The others do so less often, because each check costs a LIST in every bucket, and because every
+ * deletion is preceded by a check of its own.
  */
 const keepRestoreGuard = Effect.fnUntraced(function* (scrub: BackgroundScrub): Effect.fn.Return<never> {
   const { store, peers, log } = scrub
   const writer: GuardWriter = { id: peers.self.session, notedMs: 0 }
-  while (true) {
+  for (let round = 0; ; round++) {
     yield* Effect.sleep(scrubLimits.restoreGuardMs)
     certainAfterMs(scrub)
-    const seen = yield* checkForLaterLog(scrub)
     const isMine = isOwner(peers.self, agentsForRole("background", peers.members()), "witness")
+    if (!isMine && log.later === undefined && round % scrubLimits.restoreGuardRoundsPerCheck !== 0) continue
+    const seen = yield* checkForLaterLog(scrub)
     const seq = scrub.seq()
     if (!isMine || seq === log.guardedSeq) continue
     const guard = { writer, atMs: Math.max(0, scrub.nowMs()), known: seen?.known }

@@ -7,6 +7,8 @@ export const scrubLimits = {
   scrubRangeSegments: 10_000,
   /** How often a restore guard is written to the buckets while the log grows. */
   restoreGuardMs: 60_000,
+  /** An agent that does not write the guards reads them only once in this many of those intervals. */
+  restoreGuardRoundsPerCheck: 5,
   /**
    * How long a starting agent waits for a bucket's restore guards, which show whether the database was restored from a
    * backup.

@@ -18,6 +18,8 @@ import { type Ownership } from "#replication/buckets/ownership.ts"
 import { BackgroundScrubStatus } from "#replication/scrub/background-scrub.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { makeOwnReport } from "./own-report.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
+import { watchInlineOnly } from "./inline-only.ts"
 import * as Readiness from "./readiness.ts"
 import { watchRoles } from "./role-watch.ts"
 
@@ -64,7 +66,8 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const readiness = yield* Readiness.make({
         bucketSet: () => bucketSets.get(QUORUM_SET)!,
         buckets,
-        databaseFull: () => process.database().fullWhy
+        databaseFull: () => process.database().fullWhy,
+        isInlineOnly: watchInlineOnly((yield* Metrics).counters)
       })
       const { isFilling, laterLog } = yield* BackgroundScrubStatus
       const moves = yield* MoveStatus

@@ -48,6 +48,8 @@ interface Options {
   readonly buckets: ReadonlyArray<ReadyBucket>
   /** Returns the error if the database responds but is out of space. */
   readonly databaseFull?: () => string | undefined
+  /** See inline-only.ts. */
+  readonly isInlineOnly?: (nowMs: number) => boolean
 }
 
 type ReadyBucket = OpenedBucket & Partial<Pick<OwnedBucket, "refusedWhy" | "probe">>
@@ -63,9 +65,7 @@ export const make = (options: Options): Effect.Effect<Readiness, never, LogCheck
       suspendedSinceMs: new Map()
     }
     yield* Effect.forkScoped(repeated(logBucketChanges(state, quorum), statusLimits.readinessProbeMs))
-    yield* Effect.forEach(options.buckets, (bucket) =>
-      Effect.forkScoped(repeated(probeBucket(state, quorum, bucket), limits.bucketProbeMs))
-    )
+    yield* Effect.forEach(options.buckets, (bucket) => Effect.forkScoped(keepProbing(options, state, quorum, bucket)))
     // The agent must report that it is not ready during shutdown, because the Kafka listeners close right after this
     // scope, but the HTTP port stays open much longer.
     yield* Effect.addFinalizer(() =>
@@ -112,6 +112,27 @@ export const make = (options: Options): Effect.Effect<Readiness, never, LogCheck
 
 const repeated = <R>(probe: Effect.Effect<void, never, R>, pauseMs: number): Effect.Effect<never, never, R> =>
   Effect.forever(Effect.andThen(probe, Effect.sleep(pauseMs)))
+
+const keepProbing = Effect.fnUntraced(function* (
+  { isInlineOnly }: Options,
+  state: State,
+  quorum: QuorumStatus["Service"],
+  ready: ReadyBucket
+): Effect.fn.Return<never> {
+  const { name } = ready.bucket
+  let probedAtMs = -Infinity
+  for (;;) {
+    const nowMs = yield* monotonicMs
+    const isHealthy =
+      state.responding.has(name) && quorum.buckets().some((each) => each.name === name && each.writes === "healthy")
+    const mayWait = isInlineOnly?.(nowMs) === true && isHealthy
+    if (!mayWait || nowMs - probedAtMs >= statusLimits.inlineOnlyProbeMs) {
+      probedAtMs = nowMs
+      yield* probeBucket(state, quorum, ready)
+    }
+    yield* Effect.sleep(limits.bucketProbeMs)
+  }
+})
 
 const probeBucket = Effect.fnUntraced(function* (
   state: State,

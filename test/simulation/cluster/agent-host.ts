@@ -5,6 +5,7 @@
  * here: never by a defect or a stopped apply; because its name was taken over only after it had run before under that name;
  * because it could not start only while its database does not answer.
  */
+import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Cause, Exit, type Fiber } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -33,6 +34,8 @@ export interface AgentHostOptions extends Place {
   readonly settings: Settings
   readonly roles: ReadonlyArray<Role>
   readonly scrub: ScrubPace
+  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly clock: ClockError
   /** Whether it should end by itself, and log errors. */
   readonly mustEnd: () => boolean
@@ -89,7 +92,7 @@ export class AgentHost implements Place {
 
   start(): void {
     if (this.process !== undefined || this.#holds > 0) return
-    const { world, network, database, buckets, settings, scrub } = this.#options
+    const { world, network, database, buckets, settings, scrub, indexFlusher } = this.#options
     const declared = this.plan.buckets.map(({ name }) => name)
     this.generation++
     const process = new Process(world, {
@@ -119,6 +122,7 @@ export class AgentHost implements Place {
           topology: topologyOf(this.plan),
           settings,
           roles: this.roles,
+          indexFlusher,
           scrub
         },
         (running) => {

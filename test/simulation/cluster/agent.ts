@@ -1,6 +1,7 @@
 /**
  * One agent as the product puts it together (bin/agent/composition.ts), on simulated ports.
  */
+import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Context, Effect, Layer } from "effect"
 import * as InstrumentedStore from "#backends/object/instrumented.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
@@ -48,6 +49,8 @@ export interface AgentParts {
   readonly settings: Settings
   readonly roles: ReadonlyArray<Role>
   readonly scrub: ScrubPace
+  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
 }
 
 /** Of scrubs in the background. */
@@ -108,7 +111,15 @@ const listenersOf = (region: string, host: string): Composition.AgentParts["list
   return [listener(region, CLIENT_PORT), ...others.map((other, index) => listener(other, CLIENT_PORT + 1 + index))]
 }
 
-const partsOf = ({ process, topology, settings, roles, scrub, buckets }: AgentParts): Composition.AgentParts => {
+const partsOf = ({
+  process,
+  topology,
+  settings,
+  roles,
+  scrub,
+  indexFlusher = INDEX_FLUSHER,
+  buckets
+}: AgentParts): Composition.AgentParts => {
   const { name, region } = process
   const opened = buckets.map((bucket) => {
     const { store, counters } = InstrumentedStore.make(bucket.store)
@@ -148,7 +159,7 @@ const partsOf = ({ process, topology, settings, roles, scrub, buckets }: AgentPa
       peerRollout: new PeerRollout()
     },
     process: { version: "simulated", uptimeMs: () => 0, database: () => ({}), warnings: () => [] },
-    log: { indexFlusher: INDEX_FLUSHER },
+    log: { indexFlusher },
     scrubCheckMs: scrub.lookMs
   }
 }

@@ -1,4 +1,5 @@
 /** A whole Meridian in one world: three regions with agents and a bucket each, a database, and the network between them. */
+import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { preferring, type Role, ROLES } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
@@ -23,6 +24,8 @@ export interface ClusterPlan {
   readonly roles?: ReadonlyMap<string, ReadonlyArray<Role>> | undefined
   readonly settings: Partial<Settings>
   readonly scrub: ScrubPace
+  /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
+  readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly buckets: BucketPlan
   /** Buckets that come to the topology later. */
   readonly laterBuckets: BucketPlan["buckets"]
@@ -70,6 +73,7 @@ export class Cluster {
           settings,
           roles: plan.roles?.get(name) ?? ROLES,
           scrub: plan.scrub,
+          indexFlusher: plan.indexFlusher,
           clock,
           mustEnd: () => this.hasLostRows,
           isExpected: plan.isExpected,

@@ -13,6 +13,7 @@ import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { watchInlineOnly } from "#replication/status/inline-only.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { type BucketStatus, QuorumStatus } from "#replication/quorum/quorum.ts"
 import { LogCollector } from "../../log-collector.ts"
@@ -330,3 +331,27 @@ describe("readiness", () => {
     })
   )
 })
+
+it.effect("an agent probes healthy buckets less often only while it writes nothing but inline records", () =>
+  Effect.gen(function* () {
+    const world = new World()
+    const counters = { inlineBytes: 0, segmentsWritten: 0, segmentsFailed: 0 }
+    const probed: Array<string> = []
+    const quorum = { buckets: () => world.status(), probed: (name) => probed.push(name) }
+    const options = { bucketSet: () => SET, buckets: world.buckets, isInlineOnly: watchInlineOnly(counters) }
+    yield* Effect.provideContext(makeReadiness(options), Context.add(world.context, QuorumStatus, quorum))
+    const probesOf = (name: string) => probed.filter((each) => each === name).length
+    const probesIn20s = Effect.gen(function* () {
+      probed.length = 0
+      yield* TestClock.adjust(20_000)
+      return [probesOf("b1"), probesOf("b2")]
+    })
+    yield* TestClock.adjust(1)
+    assert.deepEqual(yield* probesIn20s, [10, 10])
+    counters.inlineBytes += 100
+    world.suspended.add("b2")
+    assert.deepEqual(yield* probesIn20s, [2, 10])
+    counters.segmentsWritten += 1
+    assert.deepEqual(yield* probesIn20s, [10, 10])
+  })
+)

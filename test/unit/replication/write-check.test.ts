@@ -171,6 +171,17 @@ describe("an agent that writes", () => {
     })
   )
 
+  it.effect("makes no test write because a check falls into a short write after a pause", () =>
+    Effect.gen(function* () {
+      const { world, puts } = yield* start
+      yield* TestClock.adjust(10 * limits.writeCheckIntervalMs - 50)
+      for (const { plan } of world.buckets) plan.add({ operation: "put", fault: { kind: "delay", ms: 100 } })
+      yield* Effect.forkChild(write(world), { startImmediately: true })
+      yield* TestClock.adjust(3 * limits.writeCheckIntervalMs)
+      assert.strictEqual(puts.size, 0)
+    })
+  )
+
   it.effect("knows within seconds that they do not", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
