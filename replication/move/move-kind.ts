@@ -14,8 +14,10 @@ import { partitionKeyOf, spansOf } from "#core/log/format/rewrite.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { bytesOfRanges } from "#core/log/state/misplaced-ranges.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Suspects } from "../merge/suspects.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
+import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
 import { type OutputDraft, type PlannerShare, type RewriteKind, type RewriteTools } from "../rewrite/rewrite-kind.ts"
 import { piecesWithin } from "../rewrite/stored-runs.ts"
 import { type MoveStep, nextStepOf } from "./move-step.ts"
@@ -25,6 +27,8 @@ interface Mover {
   readonly suspects: Suspects
   /** The index of the group that the planner visits next. */
   turn: number
+  /** Every step of any rewrite wakes the planner. After it has visited many groups in vain, it pauses until this time. */
+  restUntilMs: number
 }
 
 /** Neighbouring partitions of one topic that have misplaced records. */
@@ -34,23 +38,29 @@ interface Group {
 }
 
 export const makeMoveKind = (tools: RewriteTools): RewriteKind => {
-  const mover: Mover = { tools, suspects: new Suspects(), turn: 0 }
+  const movers = new PerBucketSet((): Mover => ({ tools, suspects: new Suspects(), turn: 0, restUntilMs: 0 }))
   return {
-    propose: (share) => propose(mover, share),
-    decided: (plan, outcome) => mover.suspects.note(tools.state, plan, outcome, tools.nowMs())
+    propose: (share) => propose(movers.get(share.bucketSet), share),
+    decided: (plan, outcome) => movers.get(plan.bucketSet).suspects.note(tools.state, plan, outcome, tools.nowMs())
   }
 }
 
 const propose = Effect.fnUntraced(function* (mover: Mover, share: PlannerShare) {
+  const nowMs = yield* monotonicMs
+  if (nowMs < mover.restUntilMs) return []
   const groups = ownGroupsOf(mover.tools, share)
   const first = mover.turn
   for (let visited = 0; visited < groups.length; visited++) {
+    if (visited > 0) yield* Effect.yieldNow
     const group = groups[(first + visited) % groups.length]!
     const draft = yield* draftGroup(mover, group.topic, stepsOf(mover, group, share))
     if (draft === undefined) continue
     mover.turn = first + visited + 1
     return [draft]
   }
+  const partitions = groups.reduce((count, group) => count + group.partitions.length, 0)
+  mover.restUntilMs =
+    nowMs + Math.floor(partitions / rewriteLimits.moveGroupPartitions) * rewriteLimits.moveRestMsPerGroup
   return []
 })
 
@@ -73,7 +83,7 @@ const stepsOf = ({ tools, suspects }: Mover, { topic, partitions }: Group, share
   let room = { bytes: rewriteLimits.movePlanBytes as number, partitions: Infinity }
   for (const partition of partitions) {
     if (room.bytes <= 0 || steps.length >= room.partitions) break
-    if (suspects.isPaused(partition, tools.nowMs()) || !tools.canBeMoved(partition)) continue
+    if (suspects.isPaused(partition, tools.nowMs()) || !tools.canBeMoved([partition])) continue
     const planned = tools.plannedOf(partition)
     const key = partitionKeyOf({ topicId: topic.topicId, partition: partition.partition })
     if (planned !== undefined && others.some(({ plan }) => spansOf(plan).has(key))) continue

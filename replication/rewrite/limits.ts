@@ -135,10 +135,12 @@ export const rewriteLimits = {
   /** A plan of a move has about this many bytes, from one group of neighbouring partitions of a topic. */
   movePlanBytes: 64 * MiB,
   moveGroupPartitions: 256,
+  /** The planner's pause after a scan that found nothing to move yet, for every full group that it has visited. */
+  moveRestMsPerGroup: 20,
   /** The worker of moves holds this share of `rewrite.memory.bytes`, in addition to the worker of merges. */
   moveMemoryShare: 1 / 4,
   /** A check for old copies reads this many footers at once, and records its progress after this range of time. */
-  moveFootersAtOnce: 8,
+  moveFootersAtOnce: 16,
   moveCheckedRangeMs: 600_000,
   /** A check of one bucket set starts no further range after this time, so that other moves get their turn. */
   moveCheckTurnMs: 60_000

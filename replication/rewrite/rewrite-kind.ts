@@ -49,8 +49,8 @@ export interface RewriteTools {
   readonly isBusy: (partition: PartitionState) => boolean
   /** Returns whether the partition has records outside its topic's bucket set. Only a move may then rewrite it. */
   readonly isMoving: (partition: PartitionState) => boolean
-  /** Returns whether every bucket set that holds misplaced records of the partition has a bucket that serves reads. */
-  readonly canBeMoved: (partition: PartitionState) => boolean
+  /** Returns whether every bucket set that holds misplaced records of the partitions has a bucket that serves reads. */
+  readonly canBeMoved: (partitions: ReadonlyArray<PartitionState>) => boolean
   /**
    * Returns whether the buckets that must have the outputs of a plan for this bucket set accept writes. If they do not,
    * a plan would only leave orphans.
@@ -93,12 +93,9 @@ export interface RewriteTools {
 /** Returns whether the plan is a move that waits because a bucket set with its inputs is unavailable. */
 export const isStalled = ({ state, canBeMoved }: RewriteTools, plan: RewritePlan): boolean =>
   plan.kind === "move" &&
-  spansOf(plan)
-    .values()
-    .some(({ topicId, partition: index }) => {
-      const partition = state.topicById(topicId)?.partitions[index]
-      return partition !== undefined && !canBeMoved(partition)
-    })
+  !canBeMoved(
+    [...spansOf(plan).values()].flatMap((span) => state.topicById(span.topicId)?.partitions[span.partition] ?? [])
+  )
 
 interface Draft {
   readonly parameters: ReadonlyArray<number>

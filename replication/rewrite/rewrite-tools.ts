@@ -26,8 +26,10 @@ export const makeTools = (
     plannedOf,
     isBusy: (partition) => plannedOf(partition) !== undefined,
     isMoving: (partition) => state.moves.misplacedOf(partition).length > 0,
-    canBeMoved: (partition) =>
-      state.moves.misplacedOf(partition).every(({ bucketSets }) => bucketSets.every((set) => canBeRead(source, set))),
+    canBeMoved: (partitions) => {
+      const ranges = partitions.flatMap((partition) => state.moves.misplacedOf(partition))
+      return new Set(ranges.flatMap(({ bucketSets }) => bucketSets)).values().every((set) => canBeRead(source, set))
+    },
     canBeSealed: (bucketSet) => canBeSealed(source, bucketSet),
     loadRuns: (partition, from, to) =>
       Effect.suspend(() =>

@@ -92,13 +92,13 @@ const unsealed = ({ log }: Worker, planId: string): OpenRewrite | undefined =>
 const bucketsDue = (worker: Worker, { planId, plan, buckets }: OpenRewrite): ReadonlyArray<Bucket> => {
   const set = worker.bucketSets.get(plan.bucketSet)
   if (set === undefined || plan.joined !== undefined) return []
-  if (!followsPlacement(worker.log.state, plan) || isStalled(worker.tools, plan)) return []
-  return membersOf(set)
+  const own = membersOf(set)
     .flatMap((name) => (buckets.includes(name) || !worker.quorum.mayPut(name) ? [] : (worker.buckets.get(name) ?? [])))
     .filter(({ region }) => {
       const workers = workersOf(worker, plan.bucketSet, region)
       return workers.length > 0 && workerAmong(workers, planId, plan).session === worker.directory.self.session
     })
+  return own.length > 0 && followsPlacement(worker.log.state, plan) && !isStalled(worker.tools, plan) ? own : []
 }
 
 /** The progress of executing one plan. */

@@ -114,13 +114,15 @@ const startPlanner = Effect.fnUntraced(function* (log: CommitLog["Service"], pla
   yield* runAfterEachStep(log, planner.plan, "rewrite.planning_failed")
 })
 
-/** Only garbage collection deletes old copies, so they are checked at its interval. */
+/** Only garbage collection deletes old copies, so they are checked at its interval, unless a check ran out of time. */
 const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeIntervalMs }: Settings) {
   const { log, directory } = context
   const failureEvent = "move.check_failed"
   const logChanges = makeMoveLogger(log.state, directory.self.session)
   yield* startBackgroundTask({ work: logChanges, pauseMs: () => rewriteLimits.rewriteCheckMs, failureEvent })
-  yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs: () => freeIntervalMs, failureEvent })
+  const pauseMs = (passMs: number): number =>
+    passMs >= rewriteLimits.moveCheckTurnMs ? rewriteLimits.rewriteCheckMs : freeIntervalMs
+  yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs, failureEvent })
   yield* observeMoves(log.state)
 })
 
