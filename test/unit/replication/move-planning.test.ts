@@ -120,6 +120,19 @@ describe("a move", () => {
     })
   )
 
+  it.effect("keeps both merges away from its partitions, even while it waits for its source", () =>
+    Effect.gen(function* () {
+      const { cluster, topic } = yield* start({ topics: [1] })
+      cluster.place(topic, "local:west")
+      yield* writeAllGenerations(cluster)
+      const before = rangesOf(topic)
+      cluster.down.add("west")
+      cluster.place(topic, "quorum")
+      for (let period = 0; period < 2; period++) yield* writeAndMerge(cluster, PERIOD_MS)
+      assert.deepEqual(rangesOf(topic), before)
+    })
+  )
+
   it.effect("that is reversed copies back only what has left", () =>
     Effect.gen(function* () {
       const { cluster, topic } = yield* start()
