@@ -3,14 +3,23 @@
  * only when the old copies are gone. Three agents run in one process, and the tests search the buckets for the records.
  */
 import { assert, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Layer } from "effect"
+import { defaultSettings } from "#core/config/settings.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_MOVES } from "#core/log/format/format-level.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { MetadataStore } from "#core/ports/metadata-store.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { SEGMENTS_PREFIX } from "#core/segment/segment-key.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
 import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
+import {
+  StorageCommand,
+  layer as storageLayer,
+  type StorageStatus
+} from "#replication/garbage-collection/storage-command.ts"
 import { movesOf } from "#replication/move/move-progress.ts"
 import { endCleanMoves } from "#replication/move/old-copies.ts"
 import { buildBatch } from "../build-batch.ts"
@@ -81,6 +90,23 @@ const recordsTransferred = ({ cluster }: Started): number => {
   return Math.floor(remote.reduce((bytes, { get, put }) => bytes + get.bytes + put.bytes, 0) / VALUE_BYTES)
 }
 
+const bucketSetsOf = ({ cluster }: Started) => {
+  const quorum = { name: "quorum", buckets: REGIONS, writes: 2, failureDomain: "region" } as const
+  return new Map([["quorum", quorum], ...deriveLocalSets(cluster.stores, [quorum])])
+}
+
+const readStorageStatus = (started: Started) => {
+  const topology = { regions: [], buckets: [], settings: defaultSettings }
+  const services = Layer.mergeAll(
+    Layer.succeed(CommitLog, started.log),
+    Layer.succeed(MetadataStore, started.cluster.metadata),
+    Layer.succeed(PeerDirectory, { members: () => [], allMembers: () => [] } as never)
+  )
+  const command = Layer.provide(storageLayer({ topology, bucketSets: bucketSetsOf(started) }), services)
+  const status = StorageCommand.use(({ run }) => run({ action: "status" }))
+  return Effect.provide(status, command) as Effect.Effect<StorageStatus, unknown>
+}
+
 const regionsWithRecords = ({ cluster }: Started) =>
   Effect.filter(cluster.stores, ({ store }) =>
     Effect.gen(function* () {
@@ -105,6 +131,14 @@ it.live("a move between all placements keeps every record, and transfers it once
     yield* produce(WEST, "d")
     assert.equal(yield* transferOfMove(`local:${EUROPE}`), 4)
     assert.equal(yield* consume(EUROPE), "0a 1b 2c 3d")
+    const { placements, moves, sets } = yield* readStorageStatus(started)
+    const bytes = started.topic.partitions[0]!.sizeBytes
+    assert.deepEqual(placements, [{ placement: `local:${EUROPE}`, topics: 1, bytes, remainingBytes: 0 }])
+    assert.deepInclude(moves[0], { fromSets: [`local=${WEST}`, "quorum"], phase: "cleaning", totalBytes: bytes })
+    assert.deepEqual(
+      sets.flatMap(({ bucketSet, liveTopics = [] }) => liveTopics.map((name) => [bucketSet, name])),
+      [[`local=${EUROPE}`, "t"]]
+    )
     assert.equal(yield* transferOfMove("quorum"), 8)
     assert.equal(yield* consume(EAST), "0a 1b 2c 3d")
   })
@@ -136,8 +170,7 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
     const started = yield* start()
     const { cluster, log, logs, place, untilCopied, produce } = started
     const { metadata: store, stores } = cluster
-    const quorum = { name: "quorum", buckets: REGIONS, writes: 2, failureDomain: "region" } as const
-    const bucketSets = new Map([["quorum", quorum], ...deriveLocalSets(stores, [quorum])])
+    const bucketSets = bucketSetsOf(started)
     const self = { session: "1".repeat(32), name: "checker", region: EAST }
     const buckets = new Map(stores.map((bucket) => [bucket.name, bucket]))
     const context = { log, store, buckets, bucketSets, namePrefixes: [], directory: { self, members: () => [self] } }

@@ -180,6 +180,6 @@ it.effect("writes and reports nothing once a topic of the plan is pinned to anot
         })
     const rewrite: PlannedRewrite = yield* PlannedRewrite.start("merge", { wrapGet })
     yield* rewrite.work
-    assert.deepEqual([rewrite.puts, rewrite.steps], [[], []])
+    assert.deepEqual([rewrite.puts.length, rewrite.steps.length], [0, 0])
   })
 )
