@@ -68,8 +68,8 @@ export const mergeBacklogBytes = (state: LogState, delayMs: number, skipped?: Re
 }
 
 /**
- * Returns the share of these partitions in the bytes that the topics have in recent segments, or undefined if no segment
- * is recent.
+ * Returns the share of these partitions in the bytes that the topics have in recent segments, or undefined if no
+ * segment is recent.
  */
 export const recentShareOf = (
   topics: ReadonlyArray<TopicState>,

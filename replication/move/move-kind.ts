@@ -27,7 +27,7 @@ interface Mover {
   readonly suspects: Suspects
   /** The index of the group that the planner visits next. */
   turn: number
-  /** Every step of any rewrite wakes the planner. After it has visited many groups in vain, it pauses until this time. */
+  /** Every rewrite step wakes the planner. After it has visited many groups in vain, it pauses until this time. */
   restUntilMs: number
 }
 

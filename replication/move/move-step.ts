@@ -1,7 +1,7 @@
 /**
  * Chooses the offsets of a partition that a move rewrites next, and the generation that it writes [pure].
  *
- * Misplaced records go to the next higher generation, so a move takes the place of the merge that they were waiting for.
+ * Misplaced records go to the next higher generation, so a move replaces the merge that they were waiting for.
  * Records that are already merged twice, or compacted, need a generation above those of merging:
  *
  *     before     3 (compacted)   2               1     0

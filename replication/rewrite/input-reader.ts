@@ -118,7 +118,7 @@ export interface InputRange {
   readonly runs: Array<RunRef>
 }
 
-/** Returns the byte ranges that are read for these runs, with one GET each. `isExact` forbids gaps in a segment's ranges. */
+/** Returns the byte ranges that are read for these runs, with one GET each. `isExact` forbids gaps within a range. */
 export const rangesOf = (
   runs: ReadonlyArray<RunRef>,
   isExact = (_segment: SegmentRef) => false

@@ -1,4 +1,4 @@
-/** Limits of rewrites, merging and moves. The limits that log entries are validated against are in core/log/limits.ts. */
+/** Limits of rewrites, merging and moves. The limits against which entries are validated are in core/log/limits.ts. */
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { MiB } from "#core/model/byte-units.ts"

@@ -2,8 +2,8 @@
  * Turns the drafts of one kind of rewrite, for the topics of one bucket set, into plans, and submits them to the log.
  *
  * All planners of a set work at the same time, each for its own share of the partitions. They plan only while the
- * workers have short queues, so the slowest region sets the pace, and the backlog stays in index pages instead of in the
- * log state. Each set has its own planners, pauses and open plans, so a set that is unavailable never delays another.
+ * workers have short queues, so the slowest region sets the pace, and the backlog stays in index pages instead of in
+ * the log state. Each set has its own planners, pauses and open plans, so an unavailable set never delays another.
  */
 import { Effect } from "effect"
 import {

@@ -187,6 +187,8 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
     yield* produce(EAST, "ab")
     yield* place(`local:${WEST}`)
     yield* untilCopied
+    const moveEvents = () => logs.events().filter((event) => event.startsWith("move."))
+    yield* untilEffect("the copying is logged", () => moveEvents().includes("move.copied"))
     assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in segment lists")
     yield* collect(3_600_000)
     assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in garbage lists")
@@ -194,7 +196,6 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
     yield* collect(0)
     assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[WEST], undefined])
 
-    const moveEvents = () => logs.events().filter((event) => event.startsWith("move."))
     yield* untilEffect("the end is logged", () => moveEvents().includes("move.completed"))
     assert.deepEqual(moveEvents(), ["move.started", "move.copied", "move.completed"])
   })

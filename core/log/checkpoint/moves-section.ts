@@ -2,7 +2,8 @@
  * The checkpoint section that holds the moves of topics (state/topic-moves.ts) [pure]. See checkpoint-body.ts for the
  * notation.
  *
- *     move   topic id (16 bytes), started at ms, changed seq, changed at ms, [source], copied bytes, [partition, [range]]
+ *     move   topic id (16 bytes), started at ms, changed seq, changed at ms, [source], copied bytes,
+ *            [partition, [range]]
  *     range  base offset, next offset, base position, next position, [bucket set]
  */
 import { list, number, pair, record, text, uuid } from "#core/log/format/field.ts"

@@ -3,8 +3,8 @@
  * bucket set of its placement, and until the old copies of those records have been deleted (docs/decisions/0031).
  *
  * No command starts a move. It follows from a change of the placement, from the commit of a segment whose agent had not
- * seen that change yet, or from the swap of a plan that was sealed before the change. No record can therefore be outside
- * its topic's bucket set without a move that lists it.
+ * seen that change yet, or from the swap of a plan that was sealed before the change. No record can therefore be
+ * outside its topic's bucket set without a move that lists it.
  */
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { type MoveVersion } from "#core/log/format/move.ts"

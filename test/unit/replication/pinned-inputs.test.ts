@@ -2,6 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { createLogState } from "#core/log/state/log-state.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { readInputs } from "#replication/rewrite/input-reader.ts"
@@ -25,6 +26,7 @@ const requestsOf = Effect.fnUntraced(function* (region: string, kind: RewritePla
   const read = (_segment: unknown, { length }: { length: number }) =>
     Effect.sync(() => (requests.push(length / BATCH.length), Buffer.alloc(length, BATCH)))
   const source = {
+    log: { state: createLogState(0) },
     directory: { self: { region } },
     bucketSets: new Map(),
     counters: { readBytes: { own: 0, any: 0 } },
