@@ -48,11 +48,28 @@ export const MIRROR_DRAINING_CONFIG = "meridian.mirror.draining.until"
 /** Set when mirroring has ended permanently. The log then accepts only the markers that abort open transactions. */
 export const MIRROR_SEALED_CONFIG = "meridian.mirror.sealed"
 
+/**
+ * Set while a promotion or a rollback holds the topic's writes (core/log/state/topic-ownership.ts). It is the only one
+ * of these configs that a promoted topic can have.
+ */
+export const MIRROR_HOLD_CONFIG = "meridian.mirror.hold"
+
+/** The number of rollbacks of the topic. This config and the next two exist only after a rollback. */
+export const MIRROR_TERM_CONFIG = "meridian.mirror.term"
+
+/** For each partition, the offset at which the last rollback resumed mirroring. */
+export const MIRROR_RESUMED_CONFIG = "meridian.mirror.resumed"
+
+/** For each partition, this cluster's offset minus the source's, for the records since the last rollback. */
+export const MIRROR_SHIFT_CONFIG = "meridian.mirror.shift"
+
 export const isMirrorConfig = (name: string): boolean => name.startsWith(MIRROR_CONFIG)
 
 /** Returns whether a promotion is in progress. */
 export const isSwitching = (configs: ReadonlyMap<string, string>, databaseMs: number): boolean =>
-  configs.has(MIRROR_SEALED_CONFIG) || Number(configs.get(MIRROR_DRAINING_CONFIG) ?? 0) > databaseMs
+  configs.has(MIRROR_SEALED_CONFIG) ||
+  configs.has(MIRROR_HOLD_CONFIG) ||
+  Number(configs.get(MIRROR_DRAINING_CONFIG) ?? 0) > databaseMs
 
 /**
  * The client host by which the coordinator recognizes a mirror's commits. No real client can have this host, because it

@@ -10,6 +10,7 @@ import {
   MIRROR_START_CONFIG,
   MIRROR_TRANSACTIONAL_CONFIG
 } from "#core/model/mirror-config.ts"
+import { numbersIn } from "#core/model/number-list.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
@@ -64,12 +65,3 @@ export const goneText = (mirror: string, topic: string): string =>
 
 const choicesText = (mirror: string, topic: string): string =>
   `discard the mirror topic with \`meridian mirror restart ${mirror} --topic ${topic}\`, or keep it with \`meridian mirror promote ${mirror} --without-source --topic ${topic}\``
-
-/** Encodes the numbers compactly, so that one number for each of thousands of partitions fits into a config value. */
-export const numbersText = (numbers: ReadonlyArray<number>): string =>
-  numbers.map((number) => number.toString(RADIX)).join(",")
-
-export const numbersIn = (text = ""): ReadonlyArray<number> =>
-  text === "" ? [] : text.split(",").map((digits) => Number.parseInt(digits, RADIX))
-
-const RADIX = 36

@@ -20,6 +20,7 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { MIRROR_DIVERGED_CONFIG, MIRROR_TRANSACTIONAL_CONFIG } from "#core/model/mirror-config.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { numbersText } from "#core/model/number-list.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -36,7 +37,6 @@ import {
   isRecreated,
   isSealed,
   isTransactional,
-  numbersText,
   sourcePlaceOf
 } from "./mirrored-topic.ts"
 import { classifyMissed, type MissedNotes } from "./missed-notes.ts"

@@ -1,0 +1,161 @@
+/**
+ * Reads from the log state which cluster owns a topic of a mirror, and how the offsets of the two clusters correspond
+ * [pure]. See docs/decisions/0046-promotion-and-rollback.md.
+ *
+ *     mirrored --> held --> sealed --> promoted --> held --> mirrored, in the next term
+ *         ^         |                      ^         |
+ *         +-lifted--+                      +-lifted--+
+ *
+ * The state of a mirror topic is in its configs (core/model/mirror-config.ts). Clients change the configs of a promoted
+ * topic, so its state is stored as configs of a reserved broker, `promoted/TOPIC_ID`.
+ *
+ * Invariant: only a log entry ends a hold. Its deadline tells agents when to submit that entry, so no decision about
+ * the owner of a topic depends on a clock.
+ */
+import { type ConfigResource } from "#core/log/format/command.ts"
+import {
+  MIRROR_CONFIG,
+  MIRROR_HOLD_CONFIG,
+  MIRROR_RESUMED_CONFIG,
+  MIRROR_SEALED_CONFIG,
+  MIRROR_SHIFT_CONFIG,
+  MIRROR_TERM_CONFIG
+} from "#core/model/mirror-config.ts"
+import { numbersIn, numbersText } from "#core/model/number-list.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type LogState } from "./log-state.ts"
+import { type TopicState } from "./topic-state.ts"
+
+type Configs = ReadonlyMap<string, string>
+type Topic = Pick<TopicState, "configs">
+
+interface Partition {
+  readonly topic: Topic
+  readonly partition: number
+}
+
+/** The log state replaces a resource's configs instead of modifying them, so each map has to be decoded only once. */
+const cached = <A>(decode: (configs: Configs) => A): ((configs: Configs) => A) => {
+  const decoded = new WeakMap<Configs, A>()
+  return (configs) => {
+    if (!decoded.has(configs)) decoded.set(configs, decode(configs))
+    return decoded.get(configs)!
+  }
+}
+
+/** Returns the number of rollbacks of a mirror topic. The term of a promoted topic is in its `PromotionRecord`. */
+export const termOf = ({ configs }: Topic): number => Number(configs.get(MIRROR_TERM_CONFIG) ?? 0)
+
+const shiftsIn = cached((configs) => numbersIn(configs.get(MIRROR_SHIFT_CONFIG)))
+const termStartsIn = cached((configs) => numbersIn(configs.get(MIRROR_RESUMED_CONFIG)))
+
+/** Returns this cluster's offset minus the source's, for a mirror partition's records from `termStartOf` on. */
+export const shiftOf = ({ topic, partition }: Partition): number => shiftsIn(topic.configs)[partition] ?? 0
+
+/** Returns this cluster's offset at which the current term of a mirror partition started. It is 0 in term 0. */
+export const termStartOf = ({ topic, partition }: Partition): number => termStartsIn(topic.configs)[partition] ?? 0
+
+/** A pause of all writes to a topic, during which its owner can change. */
+export interface Hold {
+  /** Every hold has a new id, so an unchanged id proves that no write was admitted in between. */
+  readonly id: string
+  /** The time, by the database's clock, after which any agent lifts the hold. */
+  readonly untilMs: number
+}
+
+export const holdText = ({ id, untilMs }: Hold): string => `${untilMs} ${id}`
+
+export const holdOf = ({ configs }: Topic): Hold | undefined => {
+  const [untilMs, id] = configs.get(MIRROR_HOLD_CONFIG)?.split(" ") ?? []
+  return id === undefined ? undefined : { id, untilMs: Number(untilMs) }
+}
+
+/** Returns whether a promotion forbids forwarding writes to the source. A sealed topic stays held until its release. */
+export const isHeldForPromotion = ({ configs }: Topic): boolean =>
+  configs.has(MIRROR_CONFIG) && (configs.has(MIRROR_HOLD_CONFIG) || configs.has(MIRROR_SEALED_CONFIG))
+
+/** Returns whether the sequencer refuses writes to a promoted topic, except those that end an open transaction. */
+export const isHeldForRollback = ({ configs }: Topic): boolean =>
+  configs.has(MIRROR_HOLD_CONFIG) && !configs.has(MIRROR_CONFIG)
+
+/** What the log stores about the promotion of a topic whose mirror has `reverse`, or that has been rolled back before. */
+export interface PromotionRecord {
+  readonly topicId: Uuid
+  readonly mirror: string
+  readonly topic: string
+  readonly sourceTopic: string
+  /** The topic's id at the source, or undefined if the source has no topic ids. */
+  readonly sourceTopicId: string | undefined
+  /** The term in which the topic was promoted. */
+  readonly term: number
+  /** Whether the topic's new records are written to the source. */
+  readonly isFedBack: boolean
+  /**
+   * For each partition, the offset of the first record after the promotion, in this cluster and at the source. A
+   * partition that was added later has no entry, and starts at 0 in both clusters.
+   */
+  readonly offsets: ReadonlyArray<number>
+  readonly sourceOffsets: ReadonlyArray<number>
+  /** For each partition, the number of abort markers that the promotion wrote just before `offsets`. */
+  readonly aborted: ReadonlyArray<number>
+}
+
+const PREFIX = "promoted/"
+
+export const promotionResourceOf = (topicId: Uuid): ConfigResource => ({ type: "broker", name: PREFIX + topicId })
+
+/**
+ * Returns the record of a topic that is promoted now. A record is written while its topic is still sealed, and
+ * outlives a rollback, so it does not apply while the topic is a mirror topic.
+ */
+export const promotionOf = (
+  state: Pick<LogState, "configsOf">,
+  { topicId, configs }: Pick<TopicState, "topicId" | "configs">
+): PromotionRecord | undefined => (configs.has(MIRROR_CONFIG) ? undefined : lastPromotionOf(state, topicId))
+
+/** Returns the record of the topic's last promotion, even if the topic has been rolled back or deleted since. */
+export const lastPromotionOf = (state: Pick<LogState, "configsOf">, topicId: Uuid): PromotionRecord | undefined =>
+  decodePromotion(state.configsOf(promotionResourceOf(topicId)))
+
+/** Returns `lastPromotionOf` for all topics of the mirror that have a record. */
+export const lastPromotionsOf = (
+  state: Pick<LogState, "configured" | "configsOf">,
+  mirror: string
+): ReadonlyArray<PromotionRecord> =>
+  state
+    .configured("broker")
+    .flatMap(({ name }) => (name.startsWith(PREFIX) ? (lastPromotionOf(state, name.slice(PREFIX.length)) ?? []) : []))
+    .filter((record) => record.mirror === mirror)
+
+/** Returns the promoted topics whose new records the mirror writes to its source. */
+export const fedBackTopicsOf = (
+  state: Pick<LogState, "configured" | "configsOf" | "topicById">,
+  mirror: string
+): ReadonlyArray<{ readonly topic: TopicState; readonly promotion: PromotionRecord }> =>
+  lastPromotionsOf(state, mirror).flatMap((promotion) => {
+    const topic = state.topicById(promotion.topicId)
+    return topic !== undefined && promotionOf(state, topic)?.isFedBack === true ? [{ topic, promotion }] : []
+  })
+
+type StoredFacts = Omit<PromotionRecord, "offsets" | "sourceOffsets" | "aborted">
+
+/** The source's offsets are stored as differences, which are mostly 0, so that thousands of partitions fit. */
+export const encodePromotion = ({ offsets, sourceOffsets, aborted, ...facts }: PromotionRecord): Configs =>
+  new Map([
+    ["facts", JSON.stringify(facts satisfies StoredFacts)],
+    ["offsets", numbersText(offsets)],
+    ["shifts", numbersText(offsets.map((offset, partition) => offset - sourceOffsets[partition]!))],
+    ["aborted", numbersText(aborted)]
+  ])
+
+const decodePromotion = cached((configs): PromotionRecord | undefined => {
+  const facts = configs.get("facts")
+  if (facts === undefined) return undefined
+  const [offsets, shifts] = [numbersIn(configs.get("offsets")), numbersIn(configs.get("shifts"))]
+  return {
+    ...(JSON.parse(facts) as StoredFacts),
+    offsets,
+    sourceOffsets: offsets.map((offset, partition) => offset - shifts[partition]!),
+    aborted: numbersIn(configs.get("aborted"))
+  }
+})
