@@ -142,14 +142,16 @@ const draftCommand = Effect.fnUntraced(function* (
     (seq, { sealedSeq }) => Math.min(seq, (sealedSeq || Infinity) - 1),
     state.seq
   )
-  const list = yield* Effect.mapError(listLostOffsets({ store, state }, isLost), unavailable)
-  const { seenSeq, topics, isJoined, newestLocalMs } = list
+  const list = Effect.mapError(listLostOffsets({ store, state }, isLost), unavailable)
+  yield* list
+  // The region may have come back during the search, or an empty bucket may have received its first segments.
+  const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
+  // Silent buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.
+  const { seenSeq, topics, isJoined, newestLocalMs } = yield* list
   // A rewrite may have moved runs into a lost segment after the search had passed them.
   if (segmentsOfRewrites(state.rewrites).some((segment) => segment.seq > settledSeq && isLost(segment)))
     return "changed"
   if (segmentIds.length === 0 && newestLocalMs < 0) return undefined
-  // The region may have come back during the search, or an empty bucket may have received its first segments.
-  const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
   if (after.responding.length > contents.responding.length || after.oldestLocalMs <= newestLocalMs) return "changed"
   const throughMs = Math.min(Math.max(log.nowMs(), newestLocalMs), after.oldestLocalMs - 1)
   const localThroughMs = newestLocalMs < 0 ? -1 : throughMs

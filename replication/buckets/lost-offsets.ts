@@ -41,12 +41,15 @@ interface Search {
   newestLocalMs: number
 }
 
-export const listLostOffsets = Effect.fnUntraced(function* (
+/** The returned effect may be run again. It then searches only the runs that have been committed since. */
+export const listLostOffsets = (source: IndexSource, isLost: IsLost): Effect.Effect<LossList, WalkError> =>
+  searchToEnd(source, { isLost, cursors: new Map(), rangeCount: 0, isJoined: false, newestLocalMs: -1 })
+
+const searchToEnd = Effect.fnUntraced(function* (
   source: IndexSource,
-  isLost: IsLost
+  search: Search
 ): Effect.fn.Return<LossList, WalkError> {
   const { state } = source
-  const search: Search = { isLost, cursors: new Map(), rangeCount: 0, isJoined: false, newestLocalMs: -1 }
   const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   // The first round leaves out the partitions that have index pages. A third is needed only after an index flush.
   while (true) {

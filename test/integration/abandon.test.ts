@@ -172,3 +172,21 @@ it.effect("after a bucket was replaced, a pinned topic loses only the records th
     assert.isFalse(log.state.abandoned.has(partition.run(2).segment))
   })
 )
+
+it.effect("succeeds although the index is flushed whenever it waits for the silent bucket", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster()
+    const { east, west, stores, create, produce, lose, abandon } = cluster
+    yield* create("pinned", `local:${WEST}`)
+    yield* create("other", "quorum")
+    yield* produce(west, "pinned", 0)
+    lose(WEST)
+    const flush = Effect.andThen(produce(east, "other", 0), flushAll(cluster))
+    const slowly = ({ store, ...bucket }) => ({
+      ...bucket,
+      store: { ...store, list: (options) => Effect.andThen(Effect.uninterruptible(flush), store.list(options)) }
+    })
+    const buckets = stores.map((bucket) => (bucket.region === WEST ? slowly(bucket) : bucket))
+    assert.deepEqual(rangesOf(yield* abandon({ buckets })), [["pinned/0 0-0 (1)"]])
+  })
+)

@@ -75,10 +75,10 @@ export const startAsyncCluster = Effect.fnUntraced(function* (options: Parameter
       ),
     /** Returns a function that brings the bucket back. */
     lose: (region) => faults.get(region).add({ fault: { kind: "bucket-vanished" } }),
-    abandon: ({ isDryRun = false, region = WEST, liveAgents = [] } = {}) => {
+    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores } = {}) => {
       const directory = { allMembers: () => liveAgents, pinnedOnly: () => [] }
       const topology = { regions: REGIONS.map((name) => ({ name })) }
-      const access = { buckets: stores, bucketSets, isOurs: () => Effect.succeed(true), getTimeoutMs: 1_000 }
+      const access = { buckets, bucketSets, isOurs: () => Effect.succeed(true), getTimeoutMs: 1_000 }
       return Effect.tap(
         abandonRegion({ ...access, topology, log, store: metadata, directory }, { region, isDryRun }),
         catchUp
