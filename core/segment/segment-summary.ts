@@ -57,7 +57,8 @@ export const summarizeBatch = (
   // The produce path summarizes timestamps in the same way.
   maxTimestampMs:
     timestampType === "append" ? -1 : Math.min(batchHeader.maxTimestamp(bytes, at), limits.timestampMsMax),
-  producerId: batchHeader.producerId(bytes, at),
+  // The produce path accepts any negative id as "no producer", but an entry can store only -1.
+  producerId: Math.max(batchHeader.producerId(bytes, at), -1),
   producerEpoch: batchHeader.producerEpoch(bytes, at),
   baseSequence: batchHeader.baseSequence(bytes, at)
 })

@@ -39,7 +39,7 @@ export const statusLimits = {
   statusTransactionLongMs: 900_000,
   /** A transaction is also a problem if it is still open this long after its timeout. */
   statusTransactionOverdueMs: 60_000,
-  /** Transaction markers are a problem if they are not in a bucket after this long. They normally need 3 s. */
+  /** Inline runs are a problem if they are not in a bucket after this long. They normally need at most 11 s. */
   statusUnpackedLongMs: 60_000,
   /** Async segments normally reach their quorum within 2 s. One that has not after this long is a problem. */
   statusAtRiskLongMs: 30_000,

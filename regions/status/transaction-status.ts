@@ -42,7 +42,7 @@ export const transactionProblems = (facts: TransactionFacts, nowMs: number): Rea
       since: sinceOf(nowMs, open.openForMs)
     }))
   if (unpackedForMs < statusLimits.statusUnpackedLongMs) return problems
-  const text = "transaction markers are not being written to the buckets"
+  const text = "transaction markers or inline records are not being written to the buckets"
   const why = "Transactions cannot end once the backlog is full. Look for the event pack.failed in the sequencer's log."
   return [{ kind: "transaction", name: "", text, why, since: sinceOf(nowMs, unpackedForMs) }, ...problems]
 }

@@ -7,7 +7,6 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -54,9 +53,8 @@ const nextGroupOf = ({ state, order }: GroupParts, addedBeforeMs: number): Reado
 }
 
 /** Returns whether producers wrote the segment outside of transactions, and the log knows its partitions and the next sequence of each of its producers. */
-const isOrdinary = (state: MutableLogState, { kind, author, runs }: FoundSegment): boolean =>
+const isOrdinary = (state: MutableLogState, { author, runs }: FoundSegment): boolean =>
   author !== "mirror" &&
-  (kind === "commit-segment" || state.formatLevel >= LEVEL_OF_TRANSACTIONS) &&
   runs.every(({ topicId, partition: index, batches }) => {
     const partition = state.topicById(topicId)?.partitions[index]
     if (partition === undefined || partition.topic.configs.has(MIRROR_CONFIG)) return false

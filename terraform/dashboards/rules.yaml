@@ -197,9 +197,9 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Transaction markers have not reached the buckets for {{ $value | humanizeDuration }}"
+          summary: "Transaction markers or inline records have not reached the buckets for {{ $value | humanizeDuration }}"
           description: >-
-            The markers are safe in the commit log, but transactions cannot end once meridian_unpacked_bytes reaches 16 MiB. Look for
+            They are safe in the commit log, but transactions cannot end once meridian_unpacked_bytes reaches 16 MiB. Look for
             the event pack.failed in the sequencer's log, and run `meridian buckets check` in its region.
 
   - name: meridian-buckets

@@ -10,6 +10,8 @@ import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { temporaryDirectory } from "../contract/metadata-store-files.ts"
 import { nonceOf, readAll, rowOf, type Store } from "../contract/metadata-store-rows.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { withLimits } from "../limits.ts"
+import { untilEffect } from "../until.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
 const facts = ({ reason, outcome }: MetadataError): string => `${reason} ${outcome}`
@@ -102,3 +104,23 @@ describe("a commit that no standby confirmed", () => {
     60_000
   )
 })
+
+it.live("an agent notices when the server starts to wait for a standby", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ postgresStandbyReadMs: 20 })
+    const logFile = join(yield* temporaryDirectory, "postgresql.log")
+    const server = yield* Effect.acquireRelease(
+      Effect.promise(() => startPostgres({ logFile, settings: { wal_level: "replica" } })),
+      (started) => Effect.promise(() => started.stop())
+    )
+    const database = yield* Effect.promise(() => makeDatabase(server.url()))
+    const opened = yield* postgres.open(optionsOf(serverOf(database)))
+    yield* opened.prepare({ migrate: "auto" })
+    const hasStandby = yield* opened.watchStandby
+    assert.isFalse(hasStandby())
+    yield* Effect.promise(() =>
+      sql(database, "ALTER SYSTEM SET synchronous_standby_names = 'nobody'", "SELECT pg_reload_conf()")
+    )
+    yield* untilEffect("the standby", () => hasStandby() === true)
+  })
+)

@@ -53,6 +53,13 @@ describe("a recovery of inline records", () => {
     assert.equal(yield* w.values, "first second")
   })
 
+  test("restores a batch whose header has a negative producer id other than -1", function* (w) {
+    const odd = { ...produced("odd"), batch: produced("odd", { producerId: -5 }).batch }
+    yield* Effect.all([w.takeBackup, w.writeInline([odd]), w.pack(), w.write([odd])])
+    yield* w.recover(ACCEPT)
+    assert.equal(yield* w.values, "odd odd")
+  })
+
   test("continues after an interruption at any entry", function* (w) {
     yield* w.takeBackup
     for (const value of ["a", "b", "c"]) {

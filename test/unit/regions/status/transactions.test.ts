@@ -87,7 +87,7 @@ describe("transactions in the status", () => {
     const state = stateWithProducer()
     addMarkers(state)
     assert.deepStrictEqual(problemsAfter(state, 59_000), [])
-    assert.match(problemsAfter(state, 60_000).join(), /^transaction markers are not being written/)
+    assert.match(problemsAfter(state, 60_000).join(), /^transaction markers or inline records are not being written/)
     packNow(state)
     assert.deepStrictEqual(problemsAfter(state, 60_000), [])
   })
