@@ -1,6 +1,6 @@
 /**
  * Writes the offset and leader epoch into a client's batch [pure]. The CRC does not cover these fields. For
- * LogAppendTime topics it also writes the append time and a new CRC. Nothing else in a validated batch is ever changed.
+ * LogAppendTime topics it also writes the append time and a new CRC. Nothing else in a stored batch is ever changed.
  *
  * The batch is changed in place, so copy a shared buffer first.
  */
@@ -37,12 +37,32 @@ export const setTimestamps = (
   const bit = timestampType === "append" ? batchHeader.LOG_APPEND_TIME_BIT : 0
   const after = (before & ~batchHeader.LOG_APPEND_TIME_BIT) | bit
   if (after === before && batchHeader.maxTimestamp(bytes, at) === maxTimestampMs) return
-  const changed = bytes.subarray(at + batchHeader.AT_ATTRIBUTES, at + batchHeader.AT_PRODUCER_ID)
+  changeHeader(bytes, at, () => {
+    bytes.writeInt16BE(after, at + batchHeader.AT_ATTRIBUTES)
+    batchHeader.writeInt64(bytes, maxTimestampMs, at + batchHeader.AT_MAX_TIMESTAMP)
+  })
+}
+
+export interface ProducerFields {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly baseSequence: number
+}
+
+/** Sets the producer of a batch that is sent to another cluster. It derives the new CRC as `setTimestamps` does. */
+export const setProducer = (bytes: Buffer, at: number, fields: ProducerFields): void =>
+  changeHeader(bytes, at, () => {
+    batchHeader.writeInt64(bytes, fields.producerId, at + batchHeader.AT_PRODUCER_ID)
+    bytes.writeInt16BE(fields.producerEpoch, at + batchHeader.AT_PRODUCER_EPOCH)
+    bytes.writeInt32BE(fields.baseSequence, at + batchHeader.AT_BASE_SEQUENCE)
+  })
+
+const changeHeader = (bytes: Buffer, at: number, change: () => void): void => {
+  const changed = bytes.subarray(at + batchHeader.AT_ATTRIBUTES, at + batchHeader.AT_RECORD_COUNT)
   const crcBefore = crc32c(changed)
-  bytes.writeInt16BE(after, at + batchHeader.AT_ATTRIBUTES)
-  batchHeader.writeInt64(bytes, maxTimestampMs, at + batchHeader.AT_MAX_TIMESTAMP)
+  change()
   // A CRC is linear, so the difference between the two headers carries over to the whole batch.
-  const restBytes = batchHeader.batchBytes(bytes, at) - batchHeader.AT_PRODUCER_ID
+  const restBytes = batchHeader.batchBytes(bytes, at) - batchHeader.AT_RECORD_COUNT
   const crc = combineCrc32c(crcBefore ^ crc32c(changed), batchHeader.crc(bytes, at), restBytes)
   bytes.writeUInt32BE(crc, at + batchHeader.AT_CRC)
 }

@@ -11,6 +11,7 @@ import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
+import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { requestReport } from "#core/peer/peer-report.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
@@ -127,6 +128,11 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
     mirrorsOf(log.state).filter((mirror) => mirror.document.name !== document.name).length >= mirrorLimits.mirrorsMax
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
+  }
+  if (document.forward === true && log.state.formatLevel < LEVEL_OF_SOURCE_WRITES) {
+    return yield* invalid(
+      `forward: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
+    )
   }
   const placementProblem = documentPlacementProblem(cluster, document)
   if (placementProblem !== undefined) return yield* invalid(placementProblem)

@@ -36,6 +36,11 @@ export const mirrorLimits = {
    * this time.
    */
   mirrorDrainingMs: 60_000,
+  /**
+   * How long a log barrier allows an agent to acknowledge forwarded writes (forward/lease.ts). A promotion waits at
+   * least this long between its hold and reading the source's final end offsets.
+   */
+  mirrorForwardLeaseMs: 1_000,
   /** A promotion requires that the source receives no records and no offset commits for this long. */
   mirrorQuietMs: 5_000,
   /**

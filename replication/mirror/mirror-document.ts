@@ -50,6 +50,8 @@ const Document = Schema.Struct({
   topics: Topics.annotateKey({ messageMissingKey: 'is missing: add `topics: { include: ["*"] }`' }),
   /** Where mirroring starts in a topic that does not exist in this cluster yet. The default is `earliest`. */
   start: Schema.optionalKey(Schema.Literals(["earliest", "latest"]).annotate({ expected: "earliest or latest" })),
+  /** Whether writes to the mirror topics are sent to the source (forward/README.md). By default they are rejected. */
+  forward: Schema.optionalKey(Schema.Boolean.annotate({ expected: "true or false" })),
   groups: Schema.optionalKey(Selection),
   /** Topic configs with fixed values, which override those of the source. */
   settings: Schema.optionalKey(
@@ -72,7 +74,8 @@ const Document = Schema.Struct({
     }).annotate({ expected: "a map such as { bytesPerSecond: 10000000 }" })
   )
 }).annotate({
-  expected: "a mirror in the form { name, source, topics, start, groups, settings, followSettings, acls, limits }"
+  expected:
+    "a mirror in the form { name, source, topics, start, forward, groups, settings, followSettings, acls, limits }"
 })
 
 export type MirrorDocument = typeof Document.Type

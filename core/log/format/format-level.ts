@@ -48,6 +48,9 @@ export const LEVEL_OF_FORWARDED_PUTS = 5
 /** From this level on, the records of a topic can be moved to another bucket set. */
 export const LEVEL_OF_MOVES = 5
 
+/** From this level on, all agents understand mirrors that write to their source. */
+export const LEVEL_OF_SOURCE_WRITES = 5
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,

@@ -1,0 +1,114 @@
+/**
+ * The producer ids under which this cluster writes to a mirror's source [pure].
+ *
+ * Kafka and Meridian allocate producer ids upwards from 0, and never reach 2^52. The ids above are divided as follows:
+ *
+ *     2^52          + (origin + term * 2^40 + the client's id) mod 2^51    forwarded writes
+ *     2^52 + 2^51   + (origin + term * 2^40 + a number)        mod 2^50    the reverse feed
+ *
+ * The origin is a hash of the cluster id, so the ids of two clusters that have each issued a million ids overlap with a
+ * probability of one in a billion. The term is the number of rollbacks of the topic. Each term has its own ids, because
+ * a producer's sequences continue in Meridian between two terms, and the source would reject the gap.
+ *
+ * The ids are stored in the source's log, so these functions must never change.
+ */
+import { hash } from "node:crypto"
+import { assert } from "#core/model/assert.ts"
+import { BoundedMap } from "#core/model/bounded-map.ts"
+import { type ProducerFields } from "#core/records/stamp-batch.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+
+export interface IdScope {
+  readonly clusterId: string
+  readonly term: number
+}
+
+/** The number of ids in one term. A client's id must be lower to be translated. */
+export const IDS_PER_TERM = 2 ** 40
+
+interface IdRange {
+  readonly first: number
+  readonly count: number
+}
+
+const FORWARDED: IdRange = { first: 2 ** 52, count: 2 ** 51 }
+const FEED: IdRange = { first: 2 ** 52 + 2 ** 51, count: 2 ** 50 }
+
+/** The epoch of a forwarded batch without a producer id. Brokers store the epoch of such a batch, but ignore it. */
+const ANONYMOUS_EPOCH = 0x4d46
+
+/** An agent has one cluster id, but a simulation has several. */
+const origins = new BoundedMap<string, number>(8)
+
+const originOf = (clusterId: string): number => {
+  if (!origins.has(clusterId))
+    origins.set(clusterId, Number(hash("sha256", clusterId, "buffer").readBigUInt64BE() >> 13n))
+  return origins.get(clusterId)!
+}
+
+const idIn = ({ first, count }: IdRange, { clusterId, term }: IdScope, number: number): number => {
+  assert(number >= 0 && number < IDS_PER_TERM, "only a producer id below 2^40 can be translated")
+  return first + ((originOf(clusterId) + ((term * IDS_PER_TERM) % count) + number) % count)
+}
+
+/** The inverse of `idIn`. Returns undefined for an id of another range, cluster or term. */
+const numberIn = (range: IdRange, scope: IdScope, sourceId: number): number | undefined => {
+  const number = distanceIn(range, scope, sourceId)
+  return number !== undefined && number < IDS_PER_TERM ? number : undefined
+}
+
+/** Returns how far the id is behind the first id of the term, or undefined if it is outside the range. */
+const distanceIn = (range: IdRange, scope: IdScope, sourceId: number): number | undefined =>
+  sourceId >= range.first && sourceId < range.first + range.count
+    ? (sourceId - idIn(range, scope, 0) + range.count) % range.count
+    : undefined
+
+/** Returns the id under which the source knows a client's producer. */
+export const forwardedIdOf = (scope: IdScope, producerId: number): number => idIn(FORWARDED, scope, producerId)
+
+/** Returns the client's producer id, or undefined if this cluster did not forward the id in this term. */
+export const clientProducerIdOf = (scope: IdScope, sourceId: number): number | undefined =>
+  numberIn(FORWARDED, scope, sourceId)
+
+/** Returns an id of the reverse feed. Brokers keep producer state by partition, so partitions may share a number. */
+export const feedIdOf = (scope: IdScope, number = 0): number => idIn(FEED, scope, number)
+
+/** Returns the number that `feedIdOf` was given, or undefined if the id is not one of this term's feed. */
+export const feedNumberOf = (scope: IdScope, sourceId: number): number | undefined => numberIn(FEED, scope, sourceId)
+
+/**
+ * Returns the producer fields with which a batch is forwarded. A batch without a producer id stays without one, and
+ * carries a mark of this cluster in its unused epoch and sequence.
+ */
+export const forwardedFieldsOf = (scope: IdScope, fields: ProducerFields): ProducerFields =>
+  fields.producerId < 0
+    ? { producerId: -1, producerEpoch: ANONYMOUS_EPOCH, baseSequence: anonymousMarkOf(scope.clusterId) }
+    : {
+        producerId: forwardedIdOf(scope, fields.producerId),
+        producerEpoch: fields.producerEpoch,
+        baseSequence: fields.baseSequence
+      }
+
+const anonymousMarkOf = (clusterId: string): number => originOf(clusterId) % 2 ** 31
+
+/** The log state has these fields. */
+interface Issuer {
+  readonly clusterId: string | undefined
+  readonly nextProducerId: number
+}
+
+/** Returns whether this cluster has forwarded writes under this id, in any term. */
+export const isForwardedId = ({ clusterId = "", nextProducerId }: Issuer, sourceId: number): boolean => {
+  const distance = distanceIn(FORWARDED, { clusterId, term: 0 }, sourceId)
+  return distance !== undefined && distance % IDS_PER_TERM < nextProducerId
+}
+
+/** Returns whether this cluster has forwarded a batch that was read from the source, in any term. */
+export const isForwardedBatch = (issuer: Issuer, batches: Buffer, at: number): boolean => {
+  const producerId = batchHeader.producerId(batches, at)
+  if (producerId >= 0) return isForwardedId(issuer, producerId)
+  return (
+    batchHeader.producerEpoch(batches, at) === ANONYMOUS_EPOCH &&
+    batchHeader.baseSequence(batches, at) === anonymousMarkOf(issuer.clusterId ?? "")
+  )
+}
