@@ -1,6 +1,6 @@
 /**
- * The cluster of the `peer-bytes` benchmark: real agent processes of any version, with buckets in directories and a
- * SQLite database. One agent runs in a remote region. The measured region grows during the benchmark.
+ * The cluster of the benchmarks `peer-bytes` and `agent-groups`: real agent processes of any version, with buckets in
+ * directories and a SQLite database. One agent may run in a remote region. The measured region grows during a benchmark.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -37,15 +37,17 @@ export interface Traffic {
   readonly peerFailures: number
   readonly bucketBytes: number
   readonly gets: number
+  readonly cacheHits: number
+  readonly cacheMisses: number
 }
 
 export class GrowingCluster {
-  /** The agents of the measured region. */
+  /** The production agents of the measured region. */
   readonly agents: Array<ClusterAgent> = []
   readonly #dir: string
   readonly #processes: Array<Running> = []
 
-  constructor(dir: string) {
+  constructor(dir: string, settings: Readonly<Record<string, unknown>> = {}) {
     this.#dir = dir
     for (const region of REGIONS) mkdirSync(join(dir, region), { recursive: true })
     const topology = {
@@ -53,7 +55,7 @@ export class GrowingCluster {
       regions: REGIONS.map((name) => ({ name })),
       buckets: REGIONS.map((name) => ({ name, region: name, url: `file:${name}?fsync=false` })),
       metadata: { url: "sqlite:metadata.db" },
-      settings: SETTINGS
+      settings: { ...SETTINGS, ...settings }
     }
     writeFileSync(join(dir, "topology.json"), JSON.stringify(topology))
   }
@@ -63,22 +65,25 @@ export class GrowingCluster {
     return await this.#start(program, 1)
   }
 
-  /** Adds agents to the measured region, and waits until every agent there knows all the others. */
-  async grow(programs: ReadonlyArray<string>): Promise<void> {
-    for (const program of programs) this.agents.push(await this.#start(program, 0))
-    for (const agent of this.agents) {
+  /** Adds agents to the measured region, and waits until all of `agents` know each other. */
+  async grow(
+    programs: ReadonlyArray<string>,
+    { agents = this.agents, flags = [] as Array<string> } = {}
+  ): Promise<void> {
+    for (const program of programs) agents.push(await this.#start(program, 0, flags))
+    for (const agent of agents) {
       await until(`${agent.name} knows its region`, async () => {
         const { brokers } = await requestMetadata(agent, [])
         const listed = new Set(brokers.map(({ host, port }) => `${host}:${port}`))
-        return this.agents.every(({ address }) => listed.has(address))
+        return agents.every(({ address }) => listed.has(address))
       })
     }
   }
 
-  /** Returns the address of each partition's leader in the measured region. */
-  async leadersOf(topic: string): Promise<ReadonlyArray<string>> {
+  /** Returns the address of each partition's leader for the clients of `agent`. */
+  async leadersOf(topic: string, agent = this.agents[0]!): Promise<ReadonlyArray<string>> {
     return await until(`${topic} has leaders`, async () => {
-      const { brokers, topics } = await requestMetadata(this.agents[0]!, [topic])
+      const { brokers, topics } = await requestMetadata(agent, [topic])
       const partitions = topics[0]!.partitions.toSorted((left, right) => left.partitionIndex - right.partitionIndex)
       const leaders = partitions.map(({ leaderId }) => brokers.find(({ nodeId }) => nodeId === leaderId)!)
       return leaders.length === 0 ? undefined : leaders.map(({ host, port }) => `${host}:${port}`)
@@ -95,7 +100,9 @@ export class GrowingCluster {
       peerRequests: sum("blocks_read", 'from="agent"'),
       peerFailures: sum("blocks_not_given"),
       bucketBytes: sum("block_bytes_read", 'bucket"'),
-      gets: sum("blocks_read", 'bucket"')
+      gets: sum("blocks_read", 'bucket"'),
+      cacheHits: sum("cache_hits"),
+      cacheMisses: sum("cache_misses")
     }
   }
 
@@ -104,12 +111,12 @@ export class GrowingCluster {
     await Promise.all(this.#processes.map((running) => stop(running)))
   }
 
-  async #start(program: string, region: number): Promise<ClusterAgent> {
+  async #start(program: string, region: number, extraFlags: ReadonlyArray<string> = []): Promise<ClusterAgent> {
     const name = `agent-${this.#processes.length}`
     const [port, peerPort, httpPort] = [await freePort(), await freePort(), await freePort()]
     const flags = ["--config", join(this.#dir, "topology.json"), "--region", REGIONS[region]!, "--name", name]
     flags.push("--host", HOST, "--port", `${port}`, "--peer-port", `${peerPort}`, "--http-port", `${httpPort}`)
-    const running = start(process.execPath, [...NODE_FLAGS, program, "agent", ...flags], {
+    const running = start(process.execPath, [...NODE_FLAGS, program, "agent", ...flags, ...extraFlags], {
       logFile: join(this.#dir, `${name}.log`),
       env: ENVIRONMENT
     })

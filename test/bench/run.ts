@@ -14,6 +14,7 @@ import { parseArgs } from "node:util"
 import { pathToFileURL } from "node:url"
 import { kafkaMissing } from "../peers/apache-kafka/installation.ts"
 import { killAll, run } from "../peers/child-process.ts"
+import { agentGroups } from "./agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
 import { coldStart } from "./cold-start.ts"
 import { compaction } from "./compaction.ts"
@@ -67,6 +68,7 @@ const benchmarks: readonly Benchmark[] = [
   groupCommits,
   takeover,
   peerBytes,
+  agentGroups,
   scale,
   scaleCosts,
   soak,

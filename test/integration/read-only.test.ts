@@ -43,7 +43,7 @@ const REFUSALS = [
 const REFUSAL = new RegExp(`[eE]rrorCode":(${REFUSALS.join("|")})\\b`)
 
 const start = Effect.gen(function* () {
-  const { agents, metadata, stores } = yield* startCluster()
+  const { agents, metadata, stores } = yield* startCluster({ cachesWrites: true })
   const production = yield* connected(agents[0]!.port)
   yield* Effect.promise(() => Promise.all(FUZZ_TOPICS.map((topic) => production.createTopic(topic.name, topic))))
   // The corpus deletes this topic.
@@ -59,7 +59,7 @@ const start = Effect.gen(function* () {
     agentGroup
   })
   yield* untilEffect("the agent knows all members", () => agent.memberCount() === 4)
-  return { agent, client: yield* connected(agent.port) }
+  return { agent, author: agents[0]!, client: yield* connected(agent.port) }
 })
 
 describe("a read-only agent group", () => {
@@ -83,7 +83,7 @@ describe("a read-only agent group", () => {
 
   it.live("names the cause of a refusal, and serves records and offset commits", () =>
     Effect.gen(function* () {
-      const { agent, client } = yield* start
+      const { agent, author, client } = yield* start
       yield* Effect.promise(async () => {
         const refusal = { errorCode: POLICY_VIOLATION, errorMessage: CAUSE }
         const producer = await client.request(InitProducerId, 1, { transactionalId: null, transactionTimeoutMs: 0 })
@@ -106,6 +106,7 @@ describe("a read-only agent group", () => {
         )
 
         assert.lengthOf(recordsOf((await client.fetch("plain")).records), 1)
+        assert.strictEqual(author.runs.counters.blocksServed, 0, "the author of the segment was not asked for it")
         assert.strictEqual((await client.request(FindCoordinator, 3, { key: "report", keyType: 0 })).port, agent.port)
         const committed = await client.request(OffsetCommit, 8, {
           groupId: "report",

@@ -142,6 +142,18 @@ describe("a region with a pinned topic", () => {
   )
 })
 
+describe("an agent of an agent group", () => {
+  it.effect("refuses to drain a region, because it does not know where the production clients could go", () =>
+    Effect.gen(function* () {
+      const store = yield* memoryMetadata.make
+      const agentGroup = { name: "etl", isReadOnly: false }
+      const loader = yield* startAgent(store, { name: "a", region: "r2", guests: ["r1"], agentGroup })
+      const refused = yield* drain(loader, "r1")
+      assert.match(refused._tag === "Failure" ? refused.failure.message : "", /send the command to a production agent/)
+    })
+  )
+})
+
 describe("a region that is evacuated", () => {
   const cluster = Effect.gen(function* () {
     const store = yield* memoryMetadata.make
