@@ -149,7 +149,10 @@ const copyToQuorum = Effect.fnUntraced(function* (
     holders.push(target)
     domains.add(domain)
   }
-  if (domains.size < set.writes) return void pauses.failed(segmentId, monotonicMsOf(engine.clock))
+  if (domains.size < set.writes) {
+    pauses.failed(segmentId, monotonicMsOf(engine.clock))
+    return undefined
+  }
   const lacking = set.buckets.filter((bucket) => !holders.some(({ name }) => name === bucket))
   return lacking.map((bucket) => ({ segmentId, objectKey: segmentKey(segment), bucket }))
 })

@@ -222,6 +222,16 @@ groups:
           summary: "Bucket {{ $labels.bucket }} belongs to another cluster, or has lost all its data"
           description: Agents do not modify the bucket. Check its URL first. The /ready endpoint of any agent describes the fix.
 
+      - alert: MeridianDataAtRisk
+        expr: min by (job, origin) (meridian_at_risk_age_seconds) > 60
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Records of async topics have existed only in {{ $labels.origin }} for {{ $value | humanizeDuration }}"
+          description: >-
+            `meridian status` shows whether that region is down, or the other buckets accept no writes. While the region is down,
+            consumers wait at these records. If it is lost for good, run `meridian region abandon`.
+
       - alert: MeridianRepairBehind
         expr: sum by (job, bucket) (meridian_repair_waiting) > 0
         for: 1h

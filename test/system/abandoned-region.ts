@@ -59,7 +59,14 @@ export const abandonedRegion: SystemTest = {
     const kafkajs = await startKafkajs(context, bootstrap)
     const librdkafka = kcatConsume({ bootstrap, topic, deadlineMs })
     const franzGo = franzGoConsume({ bootstrap, topic, deadlineMs })
-    const java = consoleConsume({ bootstrap, topic, from: { group: "java" }, count: 4, deadlineMs })
+    const java = consoleConsume({
+      bootstrap,
+      topic,
+      from: { group: "java" },
+      count: 4,
+      isolation: "read_committed",
+      deadlineMs
+    })
     for (const consumer of [librdkafka, franzGo, java]) consumer.catch(() => {})
     await until("a consumer has read up to the gaps", deadlineMs, () => kafkajs.length >= 2)
     const command = (...args: ReadonlyArray<string>) =>

@@ -136,6 +136,14 @@ const cases: readonly AlertCase[] = [
     firing: { 3: [], 5: [], 16: ['MeridianMarkersNotPacked{severity="critical"}'], 23: [] }
   },
   {
+    name: "segments page if they stay at risk, but not if only one lagging agent reports them",
+    series: {
+      [`meridian_at_risk_age_seconds{${east},origin="c"}`]: "1 1 1 1 1 1+60x10 0x5",
+      [`meridian_at_risk_age_seconds{${west},origin="c"}`]: "1+60x15 0x5"
+    },
+    firing: { 4: [], 12: ['MeridianDataAtRisk{origin="c",severity="critical"}'], 19: [] }
+  },
+  {
     name: "a bucket that is out is told once, and its repair if that lasts",
     series: {
       [`meridian_bucket_healthy{${east},bucket="b"}`]: "0x20 1x80",

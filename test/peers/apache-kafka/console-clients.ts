@@ -36,9 +36,11 @@ export async function consoleConsume(options: {
   readonly topic: string
   readonly from: { readonly partition: number } | { readonly group: string }
   readonly count: number
+  readonly isolation?: "read_committed"
   readonly deadlineMs: number
 }): Promise<ConsumedRecord[]> {
   const args = ["--bootstrap-server", options.bootstrap, "--topic", options.topic]
+  if (options.isolation !== undefined) args.push("--isolation-level", options.isolation)
   const { from } = options
   if ("group" in from) args.push("--group", from.group, "--from-beginning")
   else args.push("--partition", String(from.partition), "--offset", "earliest")

@@ -65,6 +65,8 @@ describe("a cluster command", () => {
     ["snapshot", "create", "Alter"],
     ["snapshot", "delete", "Alter"],
     ["region", "watch", "Describe,Alter"],
+    ["region", "abandon-preview", "Describe,Alter"],
+    ["region", "abandon", "Alter"],
     ["region", "drain", "Alter"]
   ] as const)("%s %s is carried out with %s", ([command, action, expected]) =>
     Effect.gen(function* () {

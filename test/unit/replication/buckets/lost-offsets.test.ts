@@ -12,7 +12,7 @@ import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../log/log-b
 /** Appends one run to partition 0 for each letter: a marker (m), or two offsets in set `local=west` (l) or `quorum` (q). */
 const stateOf = (letters: string) => {
   const state = stateWithProducer()
-  for (const [index, letter] of [...letters].entries()) {
+  for (const [index, letter] of letters.split("").entries()) {
     const bucketSet = letter === "l" ? "local=west" : "quorum"
     if (letter === "m") addMarkers(state, BOTH_PARTITIONS.slice(0, 1))
     else settle(state, [commitOf(index + 1, [runOf([batchOf({ offsetCount: 2 })])], { bucketSet })])
