@@ -73,6 +73,7 @@ export interface Plan {
   readonly isOtherwiseWell: boolean
   readonly frees: boolean
   readonly isLedAway: boolean
+  readonly awaitsAllAgents: boolean
   readonly hasOperator: boolean
   readonly killsWorkers: boolean
   /** False if only transactional applications run, which makes a run much cheaper. */
@@ -213,6 +214,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     isOtherwiseWell: scenario.isOtherwiseWell === true,
     frees: scenario.frees === true,
     isLedAway: scenario.isLedAway === true,
+    awaitsAllAgents: scenario.awaitsAllAgents === true,
     hasOperator: scenario.hasOperator === true,
     hasGeneralWorkload: true,
     awaitsUpkeep: true,

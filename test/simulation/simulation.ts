@@ -274,6 +274,8 @@ class Simulation {
     cluster.start()
     this.#makeTopics()
     if (this.plan.transactions !== undefined) awaitFormatLevel(this)
+    const areAllRunning = (): boolean => cluster.agents.every(({ running }) => running !== undefined)
+    if (this.plan.awaitsAllAgents) world.runUntil(world.nowMs + START_MS_MAX, areAllRunning)
     const work = this.#startWork()
     this.#watchBounds()
     this.roles?.watch()

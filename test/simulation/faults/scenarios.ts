@@ -55,6 +55,8 @@ export interface Scenario {
   readonly isOtherwiseWell?: boolean
   /** Whether agents that stop have time to lead all their clients away. */
   readonly isLedAway?: boolean
+  /** If true, the workload starts when all agents run. Otherwise most clients move to the home agents, which start first. */
+  readonly awaitsAllAgents?: true
   /** Whether regions are taken out and put back, and come and go (workload/operator.ts). */
   readonly hasOperator?: boolean
   /** Whether consumer groups are at work. */
@@ -258,6 +260,7 @@ export const SCENARIOS = {
     activeMs: [6_000, 10_000],
     clocks: "slightly-wrong",
     agentsPerRegion: [1, 1, 1],
+    awaitsAllAgents: true,
     pace: 0.5,
     settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000 },
     // Forwarding starts at once, and resumes soon after each failure.

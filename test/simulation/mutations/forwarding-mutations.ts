@@ -1,9 +1,36 @@
 /** Mutations of forwarded PUTs and early commands. */
-import { type Mutation } from "./mutation.ts"
+import { type Edit, type Mutation } from "./mutation.ts"
 
 const HELD_COMMANDS = "core/log/sequencer/held-commands.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
 const PUT_SERVER = "replication/forwarding/put-server.ts"
+const FORWARDER = "replication/forwarding/forwarder.ts"
+
+/**
+ * Some guards matter only if several faults coincide within one round trip. These edits cause such faults for some of
+ * the segments. They break no guarantee by themselves.
+ */
+const IS_UNLUCKY = "/[01]$/.test"
+const COPY_FORGOTTEN: Edit = {
+  file: PUT_SERVER,
+  find: "  if (set === undefined) return undefined\n",
+  replace: `  if (set === undefined || ${IS_UNLUCKY}(segment.segmentId)) return undefined\n`
+}
+const WRITE_FAILS: Edit = {
+  file: FORWARDER,
+  find: "onSuccess: ({ ackedBuckets }) => ackedBuckets,",
+  replace: `onSuccess: ({ ackedBuckets }) => (${IS_UNLUCKY}(address.segmentId) ? undefined : ackedBuckets),`
+}
+const REPORT_LOST: Edit = {
+  file: HELD_COMMANDS,
+  find: "if (!held.isEarly ||",
+  replace: `if (${IS_UNLUCKY}(segmentId) || !held.isEarly ||`
+}
+const HALF_ARE_DIRECT: Edit = {
+  file: FORWARDER,
+  find: 'route?.link.state === "connected"',
+  replace: 'route?.link.state === "connected" && /[0-7]$/.test(address.segmentId)'
+}
 
 export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -36,8 +63,14 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "held-command-overtaken",
     doc: "the commit of a segment that has its quorum overtakes a held command of the same stream",
-    edits: [{ file: HELD_COMMANDS, find: "!arrival.isEarly && !this.#lines.has(stream)", replace: "!arrival.isEarly" }],
+    edits: [
+      { file: HELD_COMMANDS, find: "!arrival.isEarly && !this.#lines.has(stream)", replace: "!arrival.isEarly" },
+      COPY_FORGOTTEN,
+      REPORT_LOST,
+      HALF_ARE_DIRECT
+    ],
     scenario: "forwarding",
+    firstSeed: 10,
     caughtBy: ["fenced", "order"]
   },
   {
@@ -48,7 +81,8 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
         file: SUBMITTER,
         find: 'unavailable(outcome, new Error("too few buckets',
         replace: 'unavailable("definite", new Error("too few buckets'
-      }
+      },
+      WRITE_FAILS
     ],
     scenario: "forwarding",
     caughtBy: ["definite-failure"]
@@ -56,8 +90,9 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "early-command-fails-alone",
     doc: "the commits behind a segment whose write has failed are resent and committed",
-    edits: [{ file: SUBMITTER, find: "index >= from &&", replace: "index === from &&" }],
+    edits: [{ file: SUBMITTER, find: "index >= from &&", replace: "index === from &&" }, COPY_FORGOTTEN, WRITE_FAILS],
     scenario: "forwarding",
+    firstSeed: 8,
     caughtBy: ["fenced", "order"]
   },
   {

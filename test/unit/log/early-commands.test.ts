@@ -41,10 +41,12 @@ const start = Effect.gen(function* () {
   })
   /** Starts a commit. Its fiber returns the offset, or the outcome of the failure. */
   const fork = (...args: Parameters<typeof author.commits.submit>) =>
-    author.commits.submit(...args).pipe(
-      Effect.match({ onSuccess: ({ runs }) => runs[0]![0]!.baseOffset, onFailure: ({ outcome }) => outcome }),
-      Effect.forkChild({ startImmediately: true })
-    )
+    author.commits
+      .submit(...args)
+      .pipe(
+        Effect.match({ onSuccess: ({ runs }) => runs[0]![0]!.baseOffset, onFailure: ({ outcome }) => outcome }),
+        Effect.forkChild({ startImmediately: true })
+      )
   const submitEarly = Effect.fnUntraced(function* (segment: number, writer = sequencer.view.holder()!.session) {
     const reached = Deferred.makeUnsafe<ReadonlyArray<string> | undefined>()
     const fiber = yield* fork(commandOf(segment, ["west"]), { writer, reached: Deferred.await(reached) })
@@ -184,7 +186,10 @@ describe("an early command", () => {
       const [first, second] = [yield* send(1, true), yield* send(2, true)]
       yield* Effect.scoped(Effect.map(withLimits({ commandsQueued: 0, commandsQueuedReserve: 0 }), () => storeCopy(1)))
       storeCopy(2)
-      assert.deepEqual((yield* resultsOf(first, second)).map(({ kind }) => kind), ["refused", "refused"])
+      assert.deepEqual(
+        (yield* resultsOf(first, second)).map(({ kind }) => kind),
+        ["refused", "refused"]
+      )
     })
   )
 })

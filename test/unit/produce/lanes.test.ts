@@ -123,7 +123,11 @@ it.effect("only the quorum lane takes its faster path, and counts as hanging whi
     const submitted: Array<unknown> = []
     const path: CommitPath = {
       write: () => Effect.succeed({ ackedBuckets: ["a"], pendingQuorum }),
-      submit: (_command, quorum) => Effect.andThen(Effect.sync(() => submitted.push(quorum)), Effect.never)
+      submit: (_command, quorum) =>
+        Effect.andThen(
+          Effect.sync(() => submitted.push(quorum)),
+          Effect.never
+        )
     }
     const { append, settle, sets } = yield* Effect.provideService(twoPlacements, QuorumLanePath, path)
     append(pending(0), ofLogs(0))

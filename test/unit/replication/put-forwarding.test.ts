@@ -48,7 +48,12 @@ const startServer = Effect.fnUntraced(function* (isEnabled = true) {
     yield* TestClock.adjust(0)
     const quorumWith = (ackedBuckets: ReadonlyArray<string>, segmentBytes = segment.length) =>
       server.quorumOf({ ...address, segmentBytes, ackedBuckets })
-    return { fiber, key: request.key, quorumWith, kind: () => Exit.getSuccess(fiber.pollUnsafe() ?? Exit.fail("")).value?.kind }
+    return {
+      fiber,
+      key: request.key,
+      quorumWith,
+      kind: () => Exit.getSuccess(fiber.pollUnsafe() ?? Exit.fail("")).value?.kind
+    }
   })
   return { world, home: world.buckets[0]!, members: sets.get("quorum")!.buckets, server, put }
 })
@@ -70,17 +75,19 @@ describe("the sequencer's agent", () => {
     })
   )
 
-  it.effect("finds a quorum only in distinct failure domains of the current members, for a copy of the right size", () =>
-    Effect.gen(function* () {
-      const { members, put } = yield* startServer()
-      const { quorumWith } = yield* put()
-      assert.isUndefined(quorumWith(["b1"]))
-      assert.isUndefined(quorumWith(["unknown"]))
-      assert.isUndefined(quorumWith(["b2"], SEGMENT.length + 1))
-      members.splice(members.indexOf("b2"), 1)
-      assert.isUndefined(quorumWith(["b2"]))
-      assert.isDefined(quorumWith(["b3"]))
-    })
+  it.effect(
+    "finds a quorum only in distinct failure domains of the current members, for a copy of the right size",
+    () =>
+      Effect.gen(function* () {
+        const { members, put } = yield* startServer()
+        const { quorumWith } = yield* put()
+        assert.isUndefined(quorumWith(["b1"]))
+        assert.isUndefined(quorumWith(["unknown"]))
+        assert.isUndefined(quorumWith(["b2"], SEGMENT.length + 1))
+        members.splice(members.indexOf("b2"), 1)
+        assert.isUndefined(quorumWith(["b2"]))
+        assert.isDefined(quorumWith(["b3"]))
+      })
   )
 
   for (const [what, changes] of [
@@ -165,7 +172,10 @@ const startAuthor = Effect.fnUntraced(function* () {
   const write = Effect.fnUntraced(function* (segment = SEGMENT) {
     const address = yield* makeAddress
     const written = yield* Effect.forkChild(path.write(address, [segment], {}), { startImmediately: true })
-    const ended = Effect.flatMap(Fiber.join(written), (ready) => ready.pendingQuorum?.reached ?? Effect.succeed(ready.ackedBuckets))
+    const ended = Effect.flatMap(
+      Fiber.join(written),
+      (ready) => ready.pendingQuorum?.reached ?? Effect.succeed(ready.ackedBuckets)
+    )
     const timing = yield* Effect.forkChild(Effect.timed(Fiber.join(written)), { startImmediately: true })
     const { exit, tookMs } = yield* timed(ended, 1_500)
     const [sentAfter, { pendingQuorum }] = yield* Fiber.join(timing)
