@@ -64,6 +64,8 @@ export const agentLimits = {
    * the size of the pattern.
    */
   transactionListCostPerTurn: 500_000,
+  /** How long DeleteRecords waits for records that a mirror has yet to feed back to its source. */
+  feedWaitMs: 3_000,
   /** The pauses between attempts to create `security.firstUser`. */
   firstUserBackoff: { firstMs: 200, maxMs: 5_000 }
 } as const

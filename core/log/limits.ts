@@ -401,6 +401,11 @@ export const logLimits = {
   /** The pause after a pack could not be written or committed. */
   packRetryMs: 1_000,
 
+  // --- Reverse feeds ---
+  /** The foreign ranges that the log stores for one partition. Further ranges are found when these are carried over. */
+  feedForeignRangesMax: 16,
+  feedStopLengthMax: 300,
+
   // --- Snapshots ---
   /**
    * The maximum number of snapshots, and of their partitions together. Every agent holds two offsets for each of those

@@ -1,13 +1,15 @@
 /**
  * Measures how much of a partition is dirty and eligible for compaction. A record is eligible if it is in an index
- * page, is older than `min.compaction.lag.ms`, and precedes the first open transaction.
+ * page, is older than `min.compaction.lag.ms`, and precedes the first open transaction and the first record that a
+ * mirror has yet to feed back to its source.
  *
  * Such a measurement is called a survey. It resumes where the previous survey ended, so each index page is read once,
  * and an idle partition costs no reads.
  */
 import { Effect } from "effect"
 import { compactionLimits } from "#core/compaction/limits.ts"
-import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
+import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type RewriteTools } from "../rewrite/rewrite-kind.ts"
 
 export interface Survey {
@@ -31,8 +33,8 @@ export const surveyFrom = (last: Survey | undefined, dirtyOffset: number, minLag
     : { dirtyOffset, minLagMs, endOffset: dirtyOffset, dirtyBytes: 0, firstMs: Infinity, youngMs: -Infinity }
 
 /** Returns whether `extendSurvey` may find more eligible records. */
-const isBehind = (survey: Survey, partition: PartitionState, steadyMs: number | undefined): boolean =>
-  survey.endOffset < stableOffsetOf(partition) && survey.youngMs < oldMsOf(survey, steadyMs)
+const isBehind = (survey: Survey, stableOffset: number, steadyMs: number | undefined): boolean =>
+  survey.endOffset < stableOffset && survey.youngMs < oldMsOf(survey, steadyMs)
 
 /** Continues the survey for a limited number of index pages. Returns false if more pages remain to be read. */
 export const extendSurvey = Effect.fnUntraced(function* (
@@ -41,9 +43,9 @@ export const extendSurvey = Effect.fnUntraced(function* (
   survey: Survey
 ) {
   const steadyMs = tools.steadyMs()
-  for (let pages = 0; isBehind(survey, partition, steadyMs); pages++) {
+  for (let pages = 0; isBehind(survey, stableOffsetOf(tools.state, partition), steadyMs); pages++) {
     if (pages === compactionLimits.pagesPerTurn) return false
-    const stableOffset = stableOffsetOf(partition)
+    const stableOffset = stableOffsetOf(tools.state, partition)
     for (const run of yield* tools.loadRuns(partition, survey.endOffset, stableOffset)) {
       if (timeOf(run) >= oldMsOf(survey, steadyMs)) {
         survey.youngMs = timeOf(run)
@@ -59,8 +61,12 @@ export const extendSurvey = Effect.fnUntraced(function* (
   return true
 })
 
-const stableOffsetOf = ({ residentOffset, transactions }: PartitionState): number =>
-  Math.min(residentOffset, transactions?.firstOpenOffset ?? Infinity)
+const stableOffsetOf = (state: LogState, partition: PartitionState): number =>
+  Math.min(
+    partition.residentOffset,
+    partition.transactions?.firstOpenOffset ?? Infinity,
+    firstUnfedOffsetOf(state, partition)
+  )
 
 /**
  * Returns the time before which runs are old enough to compact. As in Kafka, all runs are old enough if there is no

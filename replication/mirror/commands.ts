@@ -129,9 +129,10 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   ) {
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
-  if (document.forward === true && log.state.formatLevel < LEVEL_OF_SOURCE_WRITES) {
+  const writing = (["forward", "reverse"] as const).find((field) => document[field] === true)
+  if (writing !== undefined && log.state.formatLevel < LEVEL_OF_SOURCE_WRITES) {
     return yield* invalid(
-      `forward: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
+      `${writing}: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
     )
   }
   const placementProblem = documentPlacementProblem(cluster, document)

@@ -52,6 +52,8 @@ const Document = Schema.Struct({
   start: Schema.optionalKey(Schema.Literals(["earliest", "latest"]).annotate({ expected: "earliest or latest" })),
   /** Whether writes to the mirror topics are sent to the source (forward/README.md). By default they are rejected. */
   forward: Schema.optionalKey(Schema.Boolean.annotate({ expected: "true or false" })),
+  /** Whether topics that are promoted from now on are fed back to the source (reverse/README.md). */
+  reverse: Schema.optionalKey(Schema.Boolean.annotate({ expected: "true or false" })),
   groups: Schema.optionalKey(Selection),
   /** Topic configs with fixed values, which override those of the source. */
   settings: Schema.optionalKey(
@@ -75,7 +77,7 @@ const Document = Schema.Struct({
   )
 }).annotate({
   expected:
-    "a mirror in the form { name, source, topics, start, forward, groups, settings, followSettings, acls, limits }"
+    "a mirror in the form { name, source, topics, start, forward, reverse, groups, settings, followSettings, acls, limits }"
 })
 
 export type MirrorDocument = typeof Document.Type

@@ -20,6 +20,7 @@ import { limits } from "#core/model/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
+import { awaitFed, deletesUnfed } from "../fed-back-topics.ts"
 import { mirrorProblem } from "../mirrored-topics.ts"
 import { readBytePosition } from "#core/fetch/byte-position.ts"
 import { dynamicConfigsOf } from "../resource-configs.ts"
@@ -56,6 +57,10 @@ const resolveLogStart = (
   { state, offset, response }: Found
 ): Effect.Effect<LogStartChange | undefined> => {
   const { topic, partition } = state
+  if (deletesUnfed(services.log.state, { state, offset })) {
+    response.errorCode = errorCodes.POLICY_VIOLATION
+    return Effect.undefined
+  }
   return Effect.match(readBytePosition(services.pages, state, offset), {
     onFailure: () => {
       response.errorCode = errorCodes.KAFKA_STORAGE_ERROR
@@ -127,6 +132,7 @@ export const deleteRecords = defineHandler(DeleteRecords, PER_RESOURCE, (service
     yield* auditItems("audit.delete_records", context, found, (some) => ({
       partitions: some.map(({ state: { topic, partition }, offset }) => ({ topic: topic.name, partition, offset }))
     }))
+    yield* awaitFed(services.log, found)
     const starts = yield* Effect.forEach(found, (each) => resolveLogStart(services, each), {
       concurrency: limits.indexPageReadsInFlight
     })

@@ -14,6 +14,7 @@ import { PENDING_SNAPSHOT, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
 import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
 import { ABANDONED_SECTION, AT_RISK_SECTION } from "./risk-sections.ts"
 import { MOVES_SECTION } from "./moves-section.ts"
+import { FEEDS_SECTION } from "./feeds-section.ts"
 
 export interface Section<Item = unknown> {
   readonly tag: number
@@ -37,7 +38,8 @@ export const SECTIONS: ReadonlyArray<Section> = [
   MOVES_SECTION,
   TAKEN_SNAPSHOTS,
   PENDING_SNAPSHOT,
-  LOCAL_SETS_SECTION
+  LOCAL_SETS_SECTION,
+  FEEDS_SECTION
 ]
 
 export const captureSections = (state: MutableLogState, sections = SECTIONS): SectionImages =>

@@ -34,6 +34,7 @@
  *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
  *     47-49   the commands of snapshots (snapshot.ts)
  *     51      end-move               topic id, seq of the move's last change
+ *     67      advance-feed (feed.ts)
  *
  *     run  topic number in order of first occurrence (the first occurrence is followed by the 16-byte id), partition,
  *          byte offset - end of the previous run (signed), byte length, crc u32,
@@ -74,6 +75,7 @@ import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
 import { moveVersionField } from "./move.ts"
+import { feedUpdatesField } from "./feed.ts"
 
 const VERSION = 1
 
@@ -97,6 +99,7 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "settle-snapshot": 48,
   "delete-snapshot": 49,
   "end-move": 51,
+  "advance-feed": 67,
   "init-producer": 31,
   "extend-transaction": 32,
   "end-transaction": 33,
@@ -251,6 +254,7 @@ const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">
   "allocate-producer-ids": record({}),
   rewrite: record({ step: stepField }),
   "end-move": moveVersionField,
+  "advance-feed": feedUpdatesField,
   indexed: record({ throughSeq: number("seq") }),
   "configure-topics": record({
     changes: list("changes", 18, record({ topicId: uuid("topic id"), before: configs, after: configs }))

@@ -34,6 +34,7 @@ import { assertSnapshotRequest, requestBytesMax } from "./snapshot.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
 import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
+import { assertFeedUpdate, updateBytesMax } from "./feed.ts"
 
 const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
@@ -106,6 +107,8 @@ export const assertCommand = (command: Command): void => {
       return assertCount(command.snapshotId, "snapshotId")
     case "rewrite":
       return assertStep(command.step)
+    case "advance-feed":
+      return command.updates.forEach(assertFeedUpdate)
     case "end-move":
       assertCount(command.changedSeq, "changedSeq")
       return assert(isUuid(command.topicId), "topicId must be a UUID")
@@ -198,6 +201,8 @@ export const commandBytesMax = (command: Command): number => {
       return stepBytesMax(command.step)
     case "request-snapshot":
       return requestBytesMax(command)
+    case "advance-feed":
+      return command.updates.reduce((bytes, update) => bytes + updateBytesMax(update), SEGMENT_BYTES_MAX)
     case "delete-records":
       return command.starts.length * LOG_START_BYTES_MAX
     case "pack-runs":

@@ -22,6 +22,7 @@ import {
   type TransactionRole
 } from "./transaction.ts"
 import { type EndMove, type EndMoveResult } from "./move.ts"
+import { type AdvanceFeed, type AdvanceFeedResult } from "./feed.ts"
 
 export type { OffsetToCommit, TopicPartition }
 
@@ -405,6 +406,7 @@ export type Command =
   | RaiseFormat
   | TransactionCommand
   | SnapshotCommand
+  | AdvanceFeed
   | PackRuns
   | RiskCommand
   | EndRecoveredTransaction
@@ -441,6 +443,7 @@ export interface ResultByKind
   readonly "commit-inline": CommitSegmentResult
   readonly rewrite: RewriteResult
   readonly "end-move": EndMoveResult
+  readonly "advance-feed": AdvanceFeedResult
   readonly "create-topic": CreateTopicResult
   readonly "delete-topic": DeleteTopicResult
   readonly "restore-topic": RestoreTopicResult

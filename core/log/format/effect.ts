@@ -22,6 +22,7 @@ import { type RiskEffect } from "./risk.ts"
 import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
 import { type MoveEnded } from "./move.ts"
+import { type FeedAdvanced } from "./feed.ts"
 
 /** The first entry of shard 0. */
 interface Genesis {
@@ -245,4 +246,5 @@ export type LogEffect =
   | RunsPacked
   | RiskEffect
   | SnapshotEffect
+  | FeedAdvanced
   | TransactionEffect

@@ -46,6 +46,7 @@
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
  *     51      move-ended              topic id (16 bytes), seq of the move's last change
+ *     67      feed-advanced (feed.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored), base offset + 1, [batch],
@@ -107,6 +108,7 @@ import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
 import { moveVersionField } from "./move.ts"
+import { feedUpdatesField } from "./feed.ts"
 
 const ENTRY_VERSION = 1
 
@@ -146,7 +148,8 @@ const KINDS = {
   "segment-at-risk": 43,
   "copies-confirmed": 44,
   "region-abandoned": 45,
-  "move-ended": 51
+  "move-ended": 51,
+  "feed-advanced": 67
 } as const
 
 const FLAG_APPEND_TIME = 1
@@ -319,6 +322,7 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   }),
   "rewrite-stepped": record({ step: stepField }),
   "move-ended": moveVersionField,
+  "feed-advanced": feedUpdatesField,
   "time-passed": record({ elapsedMs: number("elapsed time") }),
   "format-raised": record({ level: number("format level") }),
   "log-start-moved": record({

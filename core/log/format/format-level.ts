@@ -60,6 +60,7 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "topic-purged": LEVEL_OF_STORAGE,
   "security-changed": LEVEL_OF_SECURITY,
   "move-ended": LEVEL_OF_MOVES,
+  "feed-advanced": LEVEL_OF_SOURCE_WRITES,
   "runs-inlined": LEVEL_OF_TRANSACTIONS,
   "runs-packed": LEVEL_OF_TRANSACTIONS,
   "inline-committed": LEVEL_OF_TRANSACTIONS,

@@ -25,6 +25,7 @@
  *     44      confirm-copies         result u8
  *     45      abandon-region         result u8
  *     47-49   snapshots              result u8, and for request-snapshot: snapshot id
+ *     67      advance-feed           [is stored u8]
  *
  * `[x]` is a count followed by that many x.
  */
@@ -47,6 +48,7 @@ import { REWRITE_RESULTS } from "./rewrite.ts"
 import { resultsOfRun } from "./run-results.ts"
 import { SNAPSHOT_RESULT_FIELDS } from "./snapshot.ts"
 import { transactionResultField } from "./transaction-bytes.ts"
+import { feedResultField } from "./feed.ts"
 
 const result = <Result extends string>(...results: ReadonlyArray<Result>): Field<Result> => oneOf("result", results)
 
@@ -64,6 +66,7 @@ const FIELDS: {
   }),
   "allocate-producer-ids": record({ first: number("first producer id"), count: number("producer id count") }),
   rewrite: record({ result: result(...REWRITE_RESULTS) }),
+  "advance-feed": feedResultField,
   "end-move": record({ result: result("ended", "outdated") }),
   "init-producer": transactionResultField,
   "extend-transaction": transactionResultField,

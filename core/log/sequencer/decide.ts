@@ -61,6 +61,7 @@ import { StateOverlay } from "#core/log/state/state-overlay.ts"
 import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { NO_PRODUCER } from "#core/log/format/transaction.ts"
 import { type EndMove } from "#core/log/format/move.ts"
+import { advanceFeed } from "./feed-rules.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 
@@ -221,6 +222,8 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return { result: "done" }
     case "delete-snapshot":
       return deleteSnapshot(context, command)
+    case "advance-feed":
+      return advanceFeed(context, command)
     case "pack-runs":
       return packRuns(context, command)
     default:

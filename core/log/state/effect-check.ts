@@ -98,6 +98,7 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
     case "offsets-removed":
     case "security-changed":
     case "move-ended":
+    case "feed-advanced":
       return
     case "configured": {
       const { type, name } = effect.resource

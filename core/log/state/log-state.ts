@@ -57,6 +57,7 @@ import { bySecurityTable, type BySecurityTable, SecurityTable, type SecurityTabl
 import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
 import { TopicMoves, type TopicMovesView } from "./topic-moves.ts"
+import { Feeds } from "./feed-progress.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 
@@ -103,6 +104,8 @@ export interface LogState {
   readonly snapshots: Snapshots
   /** The topics that have records, or old copies of records, outside the bucket set of their placement. */
   readonly moves: TopicMovesView
+  /** The stored progress of reverse feeds. Read it with `feedProgressOf`. */
+  readonly feeds: Pick<Feeds, "get">
   /** The format level, which determines what may be written (format-level.ts). */
   readonly formatLevel: number
   /** The log's time, which is the largest append time seen. */
@@ -266,6 +269,7 @@ export class MutableLogState implements LogState {
   snapshots = NO_SNAPSHOTS
   usedLocalSets = new Set<string>()
   readonly moves: TopicMoves = new TopicMoves(this)
+  readonly feeds = new Feeds()
   checked: CheckedEntry | undefined = undefined
   readonly segments = new RememberedSegments()
   readonly groupLogs = new GroupLogs()
@@ -410,6 +414,8 @@ export class MutableLogState implements LogState {
         return
       case "move-ended":
         return this.moves.end(effect)
+      case "feed-advanced":
+        return this.feeds.advance(effect)
       case "group-changed":
       case "offsets-committed":
       case "offsets-removed":
@@ -554,6 +560,7 @@ export class MutableLogState implements LogState {
     this.storedById.delete(topicId)
     this.deletedTopicIds.set(topicId, this.seq)
     this.moves.notePurged(topicId)
+    this.feeds.notePurged(topicId)
     for (const partition of partitions) this.residentRuns -= partition.runCount
   }
 

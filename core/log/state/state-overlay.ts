@@ -25,6 +25,9 @@ import { outputsOf, RewritesOverlay } from "./rewrites.ts"
 import { RisksOverlay } from "./segment-risks.ts"
 import { SecurityTableOverlay } from "./security-tables.ts"
 import { type TopicMoves } from "./topic-moves.ts"
+import { type FeedProgress, type FeedUpdate } from "#core/log/format/feed.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { feedProgressOf } from "./feed-progress.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid
@@ -89,6 +92,7 @@ export class StateOverlay {
   private readonly committed = new Map<Uuid, CommitEffect>()
   private readonly declined = new Set<Uuid>()
   private readonly configured = new Map<string, Configs>()
+  private readonly feeds = new Map<string, FeedProgress>()
   private readonly security: Partial<Record<SecurityTableName, SecurityTableOverlay>> = {}
   /** Caches decoded entries by seq, because after a failover agents resend many commits that are in the same entry. */
   private readonly decoded = new Map<number, ReadonlyArray<LogEffect>>()
@@ -239,6 +243,18 @@ export class StateOverlay {
   /** The moves of topics, as they were before this entry. */
   get moves(): Pick<TopicMoves, "canEnd"> {
     return this.state.moves
+  }
+
+  /** Returns the progress of a partition's feed. A topic that is promoted in this entry has none yet. */
+  feedProgress(topicId: Uuid, index: number): FeedProgress | undefined {
+    const partition = this.state.topicById(topicId)?.partitions[index]
+    if (partition === undefined || this.topic(topicId) === undefined) return undefined
+    if (this.hasTopicConfig(topicId, MIRROR_CONFIG)) return undefined
+    return this.feeds.get(`${topicId}/${index}`) ?? feedProgressOf(this.state, partition)
+  }
+
+  advanceFeed({ topicId, partition, progress }: FeedUpdate): void {
+    this.feeds.set(`${topicId}/${partition}`, progress)
   }
 
   hasTopicConfig(topicId: Uuid, name: string): boolean {

@@ -17,6 +17,7 @@
  *   a limit.
  * - Log starts only move forward, so a deposed sequencer does no harm.
  * - A log start stops at the start of a snapshot's range. The sequencer refuses a command that would pass it.
+ * - A log start stops at the first record that a mirror has yet to feed back to its source.
  */
 import { Effect, Result, Semaphore } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -32,6 +33,7 @@ import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
+import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">
@@ -194,8 +196,11 @@ const checkTogether = Effect.fnUntraced(function* (state: State, source: PageSou
   yield* Effect.fromResult(checked)
 })
 
-const logStartMaxOf = ({ state }: State, { topic, partition }: PartitionState): number =>
-  state().snapshots.logStartMaxOf(topic.topicId, partition)
+const logStartMaxOf = ({ state }: State, partition: PartitionState): number =>
+  Math.min(
+    state().snapshots.logStartMaxOf(partition.topic.topicId, partition.partition),
+    firstUnfedOffsetOf(state(), partition)
+  )
 
 /** Returns whether the partition may have exceeded a limit since the last check. */
 const isDue = (state: State, partition: PartitionState, { oldMs, retentionBytes }: RetentionLimits): boolean => {
@@ -248,7 +253,7 @@ const findNewStart = Effect.fnUntraced(function* (state: State, pages: Retention
 interface FoundStart {
   readonly offset: number
   readonly position: number
-  /** The timestamp of the first remaining run, or undefined if none remains or a snapshot keeps that run. */
+  /** The timestamp of the first remaining run, or undefined if none remains or a snapshot or feed keeps that run. */
   readonly timeMs: number | undefined
 }
 
