@@ -27,6 +27,7 @@ const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
   // Nothing was appended. If the client still wants the batch, it retries.
   staleTransaction: errorCodes.NOT_ENOUGH_REPLICAS,
   snapshotPending: errorCodes.NOT_ENOUGH_REPLICAS,
+  held: errorCodes.NOT_ENOUGH_REPLICAS,
   transactionTooLarge: errorCodes.POLICY_VIOLATION,
   // No client gets this result, because the agent writes a declined batch to a segment.
   declined: errorCodes.NOT_ENOUGH_REPLICAS

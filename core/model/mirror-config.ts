@@ -54,6 +54,9 @@ export const MIRROR_SEALED_CONFIG = "meridian.mirror.sealed"
  */
 export const MIRROR_HOLD_CONFIG = "meridian.mirror.hold"
 
+/** The id of the last hold of a mirror topic that was lifted without a promotion. */
+export const MIRROR_LIFTED_CONFIG = "meridian.mirror.lifted"
+
 /** The number of rollbacks of the topic. This config and the next two exist only after a rollback. */
 export const MIRROR_TERM_CONFIG = "meridian.mirror.term"
 

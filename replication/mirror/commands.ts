@@ -12,15 +12,14 @@ import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
+import { fedBackTopicsOf, holdOf, lastPromotionsOf, promotionResourceOf } from "#core/log/state/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { requestReport } from "#core/peer/peer-report.ts"
-import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
-import { type Outcome } from "#core/protocol/outcome.ts"
 import { type RangeKeys, readKeys } from "./deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument } from "./mirror-document.ts"
-import { type Failure, failureText, MirrorError } from "./mirror-error.ts"
+import { type Failure, failureText, MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem, foreignReadProblem } from "./mirror-placement.ts"
 import { type TopicProblem, MirrorReport } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
@@ -40,7 +39,7 @@ import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
 import { buildPreview, type SourcePreview } from "./preview.ts"
-import { promotedOf } from "./promoted-topics.ts"
+import { forgetPromotions, promotedOf } from "./promoted-topics.ts"
 import { promote, type Promotion } from "./promotion.ts"
 import { Baseline } from "./source-activity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./topic-patterns.ts"
@@ -294,6 +293,9 @@ const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
   const ids = new Set(textsOf(args["topicIds"]))
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
+  const { name } = (yield* findMirror(cluster, args)).document
+  // The notes of several topics share a resource, so they are changed one at a time.
+  for (const topic of chosen) yield* forgetPromotions(log, name, topic)
   const results = yield* Effect.forEach(
     chosen,
     ({ topicId }) => submitWhile(log, isMirrorTopic(topicId), { kind: "delete-topic", topicId, mayBeDone: true }),
@@ -329,7 +331,10 @@ const remove: Act<void> = Effect.fnUntraced(function* (cluster, args) {
         requireDone
       )
     yield* releaseAcls(log, name, precondition)
-    yield* Effect.forEach(notesOf(log.state, name), clear, { concurrency: mirrorLimits.mirrorCommandsAtOnce })
+    const records = lastPromotionsOf(log.state, name).map(({ topicId }) => promotionResourceOf(topicId))
+    yield* Effect.forEach([...notesOf(log.state, name), ...records], clear, {
+      concurrency: mirrorLimits.mirrorCommandsAtOnce
+    })
     yield* clear(own)
   }
   yield* log.barrier
@@ -338,6 +343,10 @@ const remove: Act<void> = Effect.fnUntraced(function* (cluster, args) {
 })
 
 const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, name: string) {
+  // A rollback holds its topics before it checks that the mirror is running, so one of the two commands sees the other.
+  if (fedBackTopicsOf(log.state, name).some(({ topic }) => holdOf(topic) !== undefined)) {
+    return yield* invalid(`a rollback of mirror ${name} is in progress: run the command again when it has ended`)
+  }
   const following = topicsOfMirror(log.state, name).length
   if (following > 0) {
     return yield* invalid(
@@ -412,11 +421,6 @@ const configure = (
   resource: ConfigResource,
   changed: (current: ReadonlyMap<string, string>) => ReadonlyMap<string, string>
 ): Effect.Effect<void, MirrorError> => Effect.flatMap(changeConfigs({ log }, resource, changed), requireDone)
-
-const requireDone = ({ errorCode, errorMessage }: Outcome): Effect.Effect<void, MirrorError> =>
-  errorCode === errorCodes.NONE
-    ? Effect.void
-    : Effect.fail(new MirrorError({ message: errorMessage ?? errorName(errorCode) }))
 
 const unavailable = (message: string): CommandRefused => new CommandRefused({ reason: "unavailable", message })
 const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })

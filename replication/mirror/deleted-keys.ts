@@ -10,8 +10,6 @@
  */
 import { hash } from "node:crypto"
 import { Effect } from "effect"
-import { fetchOnce } from "#core/client/fetch-once.ts"
-import { offsetAt } from "#core/client/topics.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
@@ -21,8 +19,7 @@ import { type OffsetRange } from "./compare-batches.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { sourcePlaceOf } from "./mirrored-topic.ts"
-import { mirrorStartOf, readMirrorPartition } from "./verify.ts"
+import { mirrorStartOf, readMirrorPartition, readSourceOffset, readSourcePartition } from "./verify.ts"
 
 /**
  * The keys of one offset range, as 48-bit hashes. Each key appears in exactly one of the two lists, depending on the
@@ -87,10 +84,9 @@ export const readKeys = Effect.fnUntraced(function* (
   state: PartitionState,
   fromOffset: number
 ): Effect.fn.Return<RangeKeys, Failure> {
-  const { mirrorQueryMs: timeoutMs, mirrorVerifyBytes: bytesMax } = mirrorLimits
-  const place = sourcePlaceOf(state)
-  const sourceStart = yield* offsetAt(mirror.source, place, "earliest", timeoutMs)
-  const sourceEnd = yield* offsetAt(mirror.source, place, "latest", timeoutMs)
+  const bytesMax = mirrorLimits.mirrorVerifyBytes
+  const sourceStart = yield* readSourceOffset(mirror, state, "earliest")
+  const sourceEnd = yield* readSourceOffset(mirror, state, "latest")
   const offset = Math.max(fromOffset, mirrorStartOf(state), sourceStart)
   if (offset >= sourceEnd) return { settled: [], orphaned: [], nextOffset: offset, sourceEnd }
   const search = abortSearchOf(state, offset)
@@ -98,8 +94,7 @@ export const readKeys = Effect.fnUntraced(function* (
     offset < state.highWatermark
       ? yield* readMirrorPartition(mirror, state, { offset, endOffset: state.highWatermark, bytesMax })
       : undefined
-  const partitionBytes = here?.batches.length ?? bytesMax
-  const there = (yield* fetchOnce(mirror.source, [{ ...place, offset }], { partitionBytes, timeoutMs }))[0]!
+  const there = yield* readSourcePartition(mirror, state, { offset, bytesMax: here?.batches.length ?? bytesMax })
   const batches = (here ?? there).batches
   const range = { offset, endOffset: Math.min(here?.nextOffset ?? Infinity, there.nextOffset, boundedEndOf(batches)) }
   if (range.endOffset <= offset)

@@ -3,9 +3,12 @@
  * received no records and no offset commits for `mirrorQuietMs` (the quiet period), and that its transactions have ended
  * (open-transactions.ts). It then copies the source's committed offsets and ACLs for the last time. A dry run makes the
  * same checks and changes nothing.
+ *
+ * With `forward`, the source keeps receiving this cluster's writes, so only direct writes count as activity, and the
+ * last records are copied later (ownership/held-seal.ts). With `reverse`, groups may keep reading at the source.
  */
 import { Effect } from "effect"
-import { listOffsetsAt, type PartitionOffset } from "#core/client/list-offsets.ts"
+import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isSwitching, MIRROR_DRAINING_CONFIG } from "#core/model/mirror-config.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -14,7 +17,7 @@ import { type Failure, failureText } from "./mirror-error.ts"
 import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
 import { type GroupSync } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { divergedOf, divergedText, isSealed, placeText, sourceNameOf, sourcePlaceOf } from "./mirrored-topic.ts"
+import { divergedOf, divergedText, isSealed, sourceNameOf } from "./mirrored-topic.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { isUnverified, missedTombstonesText } from "./missed-tombstones.ts"
 import {
@@ -24,6 +27,9 @@ import {
   requiresEndedTransactions,
   type TransactionOptions
 } from "./open-transactions.ts"
+import { type DirectWrites, watchDirectWrites } from "./ownership/direct-writes.ts"
+import { awaitCopied, type Behind, type ComparedEnds, compareEnds, isCaughtUp } from "./ownership/source-ends.ts"
+import { producersText } from "./problems.ts"
 import {
   type Baseline,
   baselineOf,
@@ -53,14 +59,15 @@ export interface Watch {
   /** The remaining time of the quiet period. */
   readonly leftMs: number
   readonly snapshot: Snapshot
+  /** True if the next request lasts for the quiet period, so the command does not need to wait before sending it. */
+  readonly isByAgent?: boolean
 }
 
 export interface Drained {
   readonly topics: ReadonlyArray<TopicState>
   /** Whether the topics can be sealed now. */
   readonly isComplete: boolean
-  /** The number of records that each topic lacks. A topic has no entry if its lag is unknown. */
-  readonly behind: ReadonlyMap<TopicState, number>
+  readonly behind: Behind
   readonly refusals: ReadonlyArray<string>
   readonly warnings: ReadonlyArray<string>
   readonly groups: ReadonlyArray<GroupSync>
@@ -84,15 +91,19 @@ export const drain = Effect.fnUntraced(function* (
   options: DrainOptions,
   mayChange: boolean
 ): Effect.fn.Return<Drained, Failure> {
-  if (mayChange) yield* holdProducers(mirror, unsealedOf(mirror, options.topics))
+  const isForwarding = mirror.document.forward === true
+  if (mayChange && !isForwarding) yield* holdProducers(mirror, unsealedOf(mirror, options.topics))
   const checked = yield* checkTopics(mirror, options.topics, mayChange)
-  const { topics, comparable, ends, behind } = checked
+  const { topics, comparable, ends } = checked
+  const { behind, direct } = isForwarding
+    ? yield* watchForwarded(mirror, options, checked)
+    : { ...checked, direct: undefined }
   const requireStable = requiresEndedTransactions(mirror.log.state, options)
   // A transaction that is open in a lagging topic may have ended at the source.
   const open = requireStable ? comparable.filter((topic) => behind.get(topic) === 0 && hasOpenTransactions(topic)) : []
   const ofTopics = open.map(openTransactionText)
   const source = yield* readSourceGroups(mirror, new Set(comparable.map(sourceNameOf)), { requireStable })
-  const { watch, activity } = yield* watchSource(mirror, options, ends, source)
+  const { watch, activity } = yield* watchSource(mirror, options, { ends, groups: source, direct })
   const drained: Drained = {
     topics,
     isComplete: false,
@@ -100,6 +111,7 @@ export const drain = Effect.fnUntraced(function* (
     refusals: [...checked.refusals, ...activity, ...ofTopics, ...source.pending.map(pendingOffsetsText)],
     warnings: [
       ...checked.warnings,
+      ...directWarnings(direct, options),
       ...(source.areListed ? [] : [`not copied: ${NO_GROUPS}`]),
       ...groupWarningsOf(mirror, comparable, source)
     ],
@@ -116,6 +128,7 @@ export const drain = Effect.fnUntraced(function* (
   if (!mayChange || isWatching || drained.refusals.length > 0 || !isCaughtUp(behind)) return drained
   yield* syncAcls(mirror)
   const synced = yield* syncGroups(mirror, topics, source)
+  if (isForwarding) return withGroups({ ...drained, isComplete: synced.isComplete }, synced.groups)
   // Syncing many groups takes a while, and a producer may have written meanwhile. The end offsets are therefore
   // compared again. If they have changed, the command's next request reports the source as active.
   const last = yield* compareEnds(mirror, topics)
@@ -125,7 +138,29 @@ export const drain = Effect.fnUntraced(function* (
   return withGroups({ ...drained, behind: last.behind, isComplete }, synced.groups)
 })
 
-const isCaughtUp = (behind: Drained["behind"]): boolean => behind.values().every((records) => records === 0)
+/** Waits for the mirror to copy its backlog, and then watches the source for direct writes, if this request is to. */
+const watchForwarded = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  { allowsActiveClients, isDryRun, since }: DrainOptions,
+  compared: Pick<ComparedEnds, "ends" | "behind">
+): Effect.fn.Return<{ readonly behind: Behind; readonly direct: DirectWrites | undefined }, Failure> {
+  const behind = yield* awaitCopied(compared, mirrorLimits.mirrorCatchUpMs)
+  const isDue = since !== "now" && (isDryRun || (!allowsActiveClients && isCaughtUp(behind)))
+  return { behind, direct: isDue ? yield* watchDirectWrites(mirror, compared.ends) : undefined }
+})
+
+const directLines = (direct: DirectWrites | undefined): ReadonlyArray<string> =>
+  Array.from(
+    direct?.producers ?? [],
+    ([topic, ids]) => `topic ${topic}: it is written directly at the source${producersText(ids)}`
+  )
+
+const directWarnings = (direct: DirectWrites | undefined, options: DrainOptions): ReadonlyArray<string> => [
+  ...(options.allowsActiveClients ? directLines(direct) : []),
+  ...(direct?.isComplete === false
+    ? ["the source receives so many records that only some were searched for direct writes"]
+    : [])
+]
 
 const withGroups = (drained: Drained, groups: ReadonlyArray<GroupSync>): Drained => {
   const failed = groups
@@ -136,20 +171,22 @@ const withGroups = (drained: Drained, groups: ReadonlyArray<GroupSync>): Drained
 
 /**
  * Topics in message format 0 cannot be searched by time. That failure is only a warning, because it must not prevent a
- * dry run.
+ * dry run. With `forward`, the recent writes would mostly be this cluster's own, so they are not reported.
  */
 const addRecentWrites = (
   mirror: OpenMirror,
   drained: Drained,
   ends: ReadonlyArray<PartitionOffset>
 ): Effect.Effect<Drained> =>
-  Effect.match(findRecentWrites(mirror, ends), {
-    onSuccess: (recentWrites) => ({ ...drained, recentWrites }),
-    onFailure: (error) => ({
-      ...drained,
-      warnings: [...drained.warnings, `recent writers are unknown: ${failureText(error)}`]
-    })
-  })
+  mirror.document.forward === true
+    ? Effect.succeed(drained)
+    : Effect.match(findRecentWrites(mirror, ends), {
+        onSuccess: (recentWrites) => ({ ...drained, recentWrites }),
+        onFailure: (error) => ({
+          ...drained,
+          warnings: [...drained.warnings, `recent writers are unknown: ${failureText(error)}`]
+        })
+      })
 
 /**
  * Marks the topics as draining, so that producers get a retriable error. The mark expires, and is renewed when half of
@@ -196,26 +233,13 @@ const checkTopics = Effect.fnUntraced(function* (
   return { topics, comparable, ends, behind, refusals: linesOf(reasons), warnings }
 })
 
-/** `ahead` holds the topics with a partition that has more records than its source. */
-const compareEnds = Effect.fnUntraced(function* ({ source }: OpenMirror, topics: ReadonlyArray<TopicState>) {
-  // The mirror's end offsets are read before the source's. Unless the partitions have diverged, the source's end
-  // offsets are then at least as high as the mirror's.
-  const mirrored = topics.flatMap(({ partitions }) =>
-    partitions.map((state) => ({ ...sourcePlaceOf(state), state, copiedOffset: state.highWatermark }))
-  )
-  const ends = yield* listOffsetsAt(source, mirrored, "latest", mirrorLimits.mirrorQueryMs)
-  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
-  const [behind, ahead] = [new Map<TopicState, number>(), new Set<TopicState>()]
-  for (const { state, copiedOffset, ...place } of mirrored) {
-    const records = endOffsets.get(placeText(place))! - copiedOffset
-    if (records < 0) ahead.add(state.topic)
-    behind.set(state.topic, (behind.get(state.topic) ?? 0) + records)
-  }
-  for (const topic of ahead) behind.delete(topic)
-  return { ends, behind, ahead }
-})
-
 const OVERRIDE = "stop its clients and try again, or add --allow-active-clients"
+
+interface Observed {
+  readonly ends: ReadonlyArray<PartitionOffset>
+  readonly groups: SourceGroups
+  readonly direct: DirectWrites | undefined
+}
 
 /**
  * `activity` holds the refusals that active clients cause. A dry run watches the source even if active clients are
@@ -224,18 +248,25 @@ const OVERRIDE = "stop its clients and try again, or add --allow-active-clients"
 const watchSource = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { allowsActiveClients, isDryRun, since: given }: DrainOptions,
-  ends: ReadonlyArray<PartitionOffset>,
-  groups: SourceGroups
+  { ends, groups, direct }: Observed
 ): Effect.fn.Return<{ readonly watch?: Watch; readonly activity: ReadonlyArray<string> }, Failure> {
   if (allowsActiveClients && !isDryRun) return { activity: [] }
-  const snapshot = yield* takeSnapshot(mirror, ends, groups)
-  const current = baselineOf(snapshot, Math.round(mirror.log.databaseMs()))
+  const { forward = false, reverse = false } = mirror.document
+  const snapshot = yield* takeSnapshot(mirror, forward ? [] : ends, groups)
+  const blocking = reverse ? { ...snapshot, groups: [], groupsWithMembers: [] } : snapshot
+  const current = baselineOf(blocking, Math.round(mirror.log.databaseMs()))
   const since = given === "now" ? current : given
-  const watch = { since, snapshot, leftMs: Math.max(0, since.atMs + mirrorLimits.mirrorQuietMs - current.atMs) }
+  const leftMs = direct === undefined ? Math.max(0, since.atMs + mirrorLimits.mirrorQuietMs - current.atMs) : 0
+  const watch = { since, snapshot, leftMs, ...(forward && { isByAgent: true }) }
   if (allowsActiveClients) return { watch, activity: [] }
+  const changes = [...(forward ? [] : ["records"]), ...(reverse ? [] : ["offset commits"])].join(" or ") || "changes"
   const signs = [
-    ...(current.digest === since.digest ? [] : ["has received records or offset commits since this command started"]),
-    ...(snapshot.groupsWithMembers.length === 0 ? [] : ["has groups with members"])
+    ...(current.digest === since.digest ? [] : [`has received ${changes} since this command started`]),
+    ...(blocking.groupsWithMembers.length === 0 ? [] : ["has groups with members"])
   ]
-  return { watch, activity: signs.length === 0 ? [] : [`the source ${signs.join(", and ")}: ${OVERRIDE}`] }
+  const activity = [
+    ...(signs.length === 0 ? [] : [`the source ${signs.join(", and ")}: ${OVERRIDE}`]),
+    ...directLines(direct).map((line) => `${line}: move its producers to this cluster, or add --allow-active-clients`)
+  ]
+  return { watch, activity }
 })

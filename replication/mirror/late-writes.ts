@@ -36,7 +36,8 @@ export const findLateWrites = Effect.fnUntraced(function* (
   const known = new Map(before.map((late) => [placeText(late), late]))
   const ends = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
   const late = ends.flatMap(({ offset: nextOffset, ...place }) => {
-    const copiedOffset = promoted.get(place.topic)!.copiedOffsets[place.partition] ?? 0
+    const { copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
+    const copiedOffset = sourceOffsets[place.partition] ?? 0
     const first = { ...place, records: 0, commits: 0, producerIds: [], nextOffset: copiedOffset }
     return nextOffset > copiedOffset ? [{ last: known.get(placeText(place)) ?? first, nextOffset }] : []
   })

@@ -41,6 +41,22 @@ export const mirrorLimits = {
    * least this long between its hold and reading the source's final end offsets.
    */
   mirrorForwardLeaseMs: 1_000,
+  /** A promotion waits this much longer than a lease lasts, because the agents' clocks run at different rates. */
+  mirrorLeaseWaitFactor: 1.1,
+  /**
+   * The longest time from the hold of a promotion to its seal. Two more log entries follow the seal, and producers must
+   * not wait longer than 5 s in total.
+   */
+  mirrorPromotionHoldMs: 3_500,
+  /** The longest hold of a rollback. It includes the wait for open transactions. */
+  mirrorRollbackHoldMs: 10_000,
+  /** Writes are held only after the other cluster has received a backlog within this time. */
+  mirrorCatchUpMs: 2_000,
+  /** The time that the search for direct writes may read, and the bytes of a partition in each of its requests. */
+  mirrorDirectSearchMs: 5_000,
+  mirrorDirectSearchBytes: 1 * MiB,
+  /** The number of topics whose promotion is recorded concurrently, while their producers wait. */
+  mirrorRecordsAtOnce: 512,
   /** A promotion requires that the source receives no records and no offset commits for this long. */
   mirrorQuietMs: 5_000,
   /**

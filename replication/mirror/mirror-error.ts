@@ -2,11 +2,13 @@
  * An operation of a mirror failed in this cluster. The message is meant for operators, and the operation can be
  * retried.
  */
-import { Schema } from "effect"
+import { Effect, Schema } from "effect"
 import { ClientError } from "#core/client/client-error.ts"
 import { ClusterError } from "#core/client/cluster-error.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { ConnectError } from "#core/ports/connector.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
+import { type Outcome } from "#core/protocol/outcome.ts"
 
 export class MirrorError extends Schema.TaggedError<MirrorError>()("MirrorError", { message: Schema.String }) {}
 
@@ -43,3 +45,8 @@ const inDocumentNames = (text: string): string =>
     /(?<=^| )tls\.(ca|cert|key|serverName)(?=$|[ ,])/g,
     (_, field: string) => `source.security.${field === "cert" ? "certificate" : field}`
   )
+
+export const requireDone = ({ errorCode, errorMessage }: Outcome): Effect.Effect<void, MirrorError> =>
+  errorCode === errorCodes.NONE
+    ? Effect.void
+    : Effect.fail(new MirrorError({ message: errorMessage ?? errorName(errorCode) }))

@@ -11,6 +11,7 @@ import { clientLimits } from "#core/client/limits.ts"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { makeReader } from "#core/client/reader.ts"
 import { readBytePosition } from "#core/fetch/byte-position.ts"
+import { termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
@@ -25,18 +26,20 @@ import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from ".
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { MissedNotes } from "./missed-notes.ts"
 import {
-  startReading,
   type Follower,
   type Following,
+  handleFetched,
+  handleProblem,
+  isCurrent,
   isDue,
   newFollower,
   recordEnds,
   reportOf,
-  stopReading,
-  handleFetched,
-  handleProblem
+  startReading,
+  stopReading
 } from "./partition-follower.ts"
 import { allOf, isMirrorTopic, submitWhile } from "./precondition.ts"
+import { shiftEnds, shiftFetched, shiftProblem } from "./shifted-source.ts"
 import { probeEnds } from "./source-contact.ts"
 
 export interface MirrorWorker {
@@ -60,23 +63,24 @@ export const makeWorker = Effect.fnUntraced(function* (
   const retries = new LastingRetries()
   const toFollower =
     <A extends PartitionPlace>(
-      take: (following: Following, follower: Follower, news: A) => Effect.Effect<void, Failure>
+      take: (following: Following, follower: Follower, news: A) => Effect.Effect<void, Failure>,
+      shift: (news: A, shift: number) => A
     ) =>
     (news: A): Effect.Effect<void> => {
       const follower = followers.get(placeText(news))
       if (follower?.isReading !== true) return Effect.void
-      return Effect.catch(take(worker, follower, news), ({ message }) =>
+      return Effect.catch(take(worker, follower, shift(news, follower.shift)), ({ message }) =>
         Effect.sync(() => stopReading(worker, follower, message))
       )
     }
   const readAhead = Math.max(document.limits?.bytesPerSecond ?? Infinity, mirrorLimits.mirrorReadAheadBytesMin)
   const reader = yield* makeReader(mirror.source, {
     bytesHeldMax: Math.min(readAhead, clientLimits.readerBytesMax),
-    onFetched: toFollower(handleFetched),
-    onProblem: toFollower(handleProblem),
+    onFetched: toFollower(handleFetched, shiftFetched),
+    onProblem: toFollower(handleProblem, shiftProblem),
     onEnds: (ends) => {
       const follower = followers.get(placeText(ends))
-      if (follower !== undefined) recordEnds(worker, follower, ends)
+      if (follower !== undefined) recordEnds(worker, follower, shiftEnds(ends, follower.shift))
     },
     onRetry: (error) => retries.add(failureText(error), monotonicMsOf(clock))
   })
@@ -126,7 +130,9 @@ const assign = (worker: Worker): void => {
   const topics = topicsOfMirror(log.state, document.name).filter((topic) => !isSealed(topic))
   const assignedBy = [
     ...members.map(({ session }) => session),
-    ...topics.map(({ topicId, partitions, configs }) => `${topicId}/${partitions.length}/${pinnedRegionOf(configs)}`)
+    ...topics.map(
+      (topic) => `${topic.topicId}/${topic.partitions.length}/${pinnedRegionOf(topic.configs)}/${termOf(topic)}`
+    )
   ].join()
   if (assignedBy === worker.assignedBy) return
   worker.assignedBy = assignedBy
@@ -139,7 +145,7 @@ const assign = (worker: Worker): void => {
     })
   )
   for (const [key, follower] of followers) {
-    if (startOffsets.delete(follower.state)) continue
+    if (isCurrent(follower) && startOffsets.delete(follower.state)) continue
     stopReading(worker, follower)
     followers.delete(key)
   }
@@ -148,12 +154,16 @@ const assign = (worker: Worker): void => {
   }
 }
 
-/** Advances the log start offsets to those of the source, as far as snapshots allow. */
+/**
+ * Advances the log start offsets to those of the source, as far as snapshots allow. The records from before a rollback
+ * are left to this cluster's retention until the source deletes a later record, because an operator may have emptied
+ * the source topic while it was not in use.
+ */
 const followStarts = Effect.fnUntraced(function* ({ log, pages, followers }: Worker) {
-  const due = [...followers.values()].flatMap(({ state, sourceStart, startOffset }) => {
+  const due = [...followers.values()].filter(isCurrent).flatMap(({ state, sourceStart, startOffset }) => {
     const keptOffset = log.state.snapshots.logStartMaxOf(state.topic.topicId, state.partition)
     const offset = Math.min(Math.max(sourceStart, startOffset), state.highWatermark, keptOffset)
-    return offset > state.logStartOffset ? [{ state, offset }] : []
+    return offset > Math.max(state.logStartOffset, termStartOf(state)) ? [{ state, offset }] : []
   })
   for (const some of chunksOf(due, limits.logStartsPerCommand)) {
     const found = yield* Effect.forEach(some, ({ state, offset }) =>

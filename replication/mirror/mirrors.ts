@@ -30,6 +30,7 @@ import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { resolveCredentials, openSource, SourceSecurity } from "./mirror-source.ts"
 import { makeWorker } from "./mirror-worker.ts"
 import { mirrorsOf } from "./mirrors-in-log.ts"
+import { endExpiredHolds } from "./promotion.ts"
 
 export class Mirrors extends Context.Service<
   Mirrors,
@@ -95,6 +96,8 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     running.fiber = yield* Effect.forkScoped(Effect.forever(run(running, open(document, login.success))))
   })
   const check = Effect.gen(function* () {
+    // A failure is ignored, because the next check finds the same holds.
+    yield* Effect.ignore(endExpiredHolds(services))
     const wanted = mirrorsOf(services.log.state).flatMap(({ document, isPaused }) => (isPaused ? [] : [document]))
     for (const [name, running] of all) {
       if (wanted.some((document) => document.name === name)) continue

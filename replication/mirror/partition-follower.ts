@@ -17,8 +17,9 @@ import { Effect } from "effect"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type Fetched, type PartitionEnds, type PartitionProblem, type Reader } from "#core/client/reader.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { shiftOf, termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { MIRROR_DIVERGED_CONFIG, MIRROR_TRANSACTIONAL_CONFIG } from "#core/model/mirror-config.ts"
+import { MIRROR_CONFIG, MIRROR_DIVERGED_CONFIG, MIRROR_TRANSACTIONAL_CONFIG } from "#core/model/mirror-config.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { numbersText } from "#core/model/number-list.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -60,6 +61,9 @@ export interface Follower {
   readonly place: PartitionPlace
   /** The offset at which mirroring started. */
   readonly startOffset: number
+  /** The term of the topic that this follower copies, and its shift. All offsets of a follower are this cluster's. */
+  readonly term: number
+  readonly shift: number
   readonly copier: PartitionCopier
   readonly lag: PartitionLag
   isReading: boolean
@@ -83,6 +87,8 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     state,
     place: sourcePlaceOf(state),
     startOffset,
+    term: termOf(state.topic),
+    shift: shiftOf(state),
     copier: new PartitionCopier(state, following.buffer, ({ batch: { batch, summary }, nextOffset }) => {
       const { offsetCount: offsets, maxTimestampMs: timestampMs } = summary
       follower.lag.copied({ nextOffset, offsets, bytes: batch.length, timestampMs })
@@ -102,6 +108,10 @@ export const newFollower = (following: Following, state: PartitionState, startOf
   return follower
 }
 
+/** Returns whether the follower's term has not ended. Its shift is wrong for any record after that term. */
+export const isCurrent = ({ state: { topic }, term }: Follower): boolean =>
+  topic.configs.has(MIRROR_CONFIG) && !isSealed(topic) && termOf(topic) === term
+
 /** Returns whether it is time to call `startReading`. `nowMs` is a monotonic time. */
 export const isDue = (following: Following, follower: Follower, nowMs: number): boolean => {
   const { copier } = follower
@@ -115,10 +125,11 @@ export const isDue = (following: Following, follower: Follower, nowMs: number): 
 /** Starts reading at the end offset of the mirror partition, according to the log state. */
 export const startReading = ({ reader }: Following, follower: Follower): void => {
   const { copier } = follower
+  if (!isCurrent(follower)) return
   copier.restart()
   copier.skipTo(follower.startOffset)
   Object.assign(follower, { isReading: true, retryAtMs: undefined, checkedEpoch: undefined })
-  reader.read({ ...follower.place, fromOffset: copier.nextOffset })
+  reader.read({ ...follower.place, fromOffset: copier.nextOffset - follower.shift })
 }
 
 export const stopReading = ({ reader }: Following, follower: Follower, problem?: string): void => {
@@ -213,7 +224,7 @@ const checkHistory = Effect.fnUntraced(function* (following: Following, follower
   const { state, copier, startOffset } = follower
   yield* copier.settled
   const last = { offset: state.highWatermark - 1, endOffset: state.highWatermark, bytesMax: 1 }
-  const hasRecords = last.offset >= Math.max(startOffset, state.logStartOffset)
+  const hasRecords = last.offset >= Math.max(startOffset, state.logStartOffset, termStartOf(state))
   const found = hasRecords ? yield* compareRange(following, state, last) : undefined
   if (found?.differsAt !== undefined) return yield* failAsDiverged(following, follower)
   if (!isDiverged(follower)) return
@@ -225,15 +236,16 @@ const failAsDiverged = Effect.fnUntraced(function* (following: Following, follow
   const mirror = following.document.name
   // A sealed topic is not marked as diverged, because the abort markers that a promotion writes also differ from the
   // source.
-  if (follower.isReading && !isSealed(follower.state.topic) && !isDiverged(follower)) {
+  if (follower.isReading && isCurrent(follower) && !isDiverged(follower)) {
     yield* mark(following, follower, "diverged")
     yield* logEvent("mirror.source_diverged", { mirror, ...follower.place })
   }
   return yield* new MirrorError({ message: divergedText(mirror, follower.state.topic.name) })
 })
 
-const mark = ({ log }: Following, { state }: Follower, as: "diverged" | "continued") =>
+const mark = ({ log }: Following, { state, term }: Follower, as: "diverged" | "continued") =>
   changeTopics(log, [state.topic], (configs) => {
+    if (termOf({ configs }) !== term) return
     const others = divergedOf({ configs }).filter((partition) => partition !== state.partition)
     const all = as === "diverged" ? [...others, state.partition] : others
     if (all.length === 0) configs.delete(MIRROR_DIVERGED_CONFIG)

@@ -78,7 +78,7 @@ const failedGroupLines = ({ groups }: MirrorStatus): Lines => {
     : [`the offsets of ${plural(failed.length, "group")} cannot be copied: ${namesText(failed)}`]
 }
 
-const namesText = (names: Lines): string => {
+export const namesText = (names: Lines): string => {
   const hidden = names.length - mirrorLimits.mirrorNamesShown
   return hidden <= 0 ? names.join(", ") : `${names.slice(0, -hidden).join(", ")} and ${hidden} more`
 }

@@ -9,15 +9,17 @@ import { Effect } from "effect"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { lastPromotionsOf, promotionResourceOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { numbersIn, numbersText } from "#core/model/number-list.ts"
-import { MirrorError } from "./mirror-error.ts"
+import { MirrorError, requireDone } from "./mirror-error.ts"
+import { sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorResource } from "./mirrors-in-log.ts"
-import { changeConfigsWhile, isAnyMirrored, type Precondition } from "./precondition.ts"
+import { changeConfigsWhile, isAnyMirrored, isMirrorTopic, type Precondition } from "./precondition.ts"
 
 export interface PromotedTopic {
   readonly topic: string
@@ -26,20 +28,37 @@ export interface PromotedTopic {
   readonly copiedOffsets: ReadonlyArray<number>
   /** For each partition, the number of transactions that were open. Their abort markers occupy the next offsets. */
   readonly aborted: ReadonlyArray<number>
+  /** The source's offsets that correspond to `copiedOffsets`. If the field is absent, they are the same. */
+  readonly sourceOffsets?: ReadonlyArray<number>
 }
 
 /** Returns, for each partition, the offset of the first record that a producer writes after the promotion. */
 export const firstOffsetsOf = ({ copiedOffsets, aborted }: PromotedTopic): ReadonlyArray<number> =>
   copiedOffsets.map((offset, partition) => offset + aborted[partition]!)
 
-/** Returns the promoted topics, keyed by their names at the source. */
-export const promotedOf = (state: Pick<LogState, "configsOf">, mirror: string): ReadonlyMap<string, PromotedTopic> => {
+/**
+ * Returns the promoted topics, keyed by their names at the source. A note describes only the first promotion of its
+ * topic, so the record of the last promotion overrides it, and so does a rollback.
+ */
+export const promotedOf = (
+  state: Pick<LogState, "configsOf" | "configured" | "topicById">,
+  mirror: string
+): ReadonlyMap<string, PromotedTopic> => {
   const promoted = new Map<string, PromotedTopic>()
   for (let part = 0; part < PARTS; part++) {
     for (const [sourceTopic, text] of state.configsOf(resourceOf(mirror, part))) {
       const [topic = "", offsets, aborted] = text.split(" ")
       promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets: numbersIn(offsets), aborted: numbersIn(aborted) })
     }
+  }
+  for (const { topicId, topic, sourceTopic, term, offsets, sourceOffsets, aborted } of lastPromotionsOf(
+    state,
+    mirror
+  )) {
+    const current = state.topicById(topicId)
+    const copiedOffsets = offsets.map((offset, partition) => offset - aborted[partition]!)
+    if (current !== undefined && termOf(current) > term) promoted.delete(sourceTopic)
+    else promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets, aborted, sourceOffsets })
   }
   return promoted
 }
@@ -84,6 +103,22 @@ export const recordPromoted = (
     }),
     { concurrency: "unbounded", discard: true }
   )
+
+/**
+ * Deletes the note and the record of a topic that was rolled back and is about to be deleted. Otherwise the mirror
+ * would take it for a promoted topic that a client has deleted, and would not copy it again.
+ */
+export const forgetPromotions = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  mirror: string,
+  topic: TopicState
+): Effect.fn.Return<void, MirrorError> {
+  if (termOf(topic) === 0) return
+  const [isDue, sourceTopic] = [isMirrorTopic(topic.topicId), sourceNameOf(topic)]
+  const withoutNote = (notes: ReadonlyMap<string, string>) => new Map([...notes].filter(([key]) => key !== sourceTopic))
+  yield* requireDone(yield* changeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), withoutNote))
+  yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topic.topicId), () => new Map()))
+})
 
 /**
  * Builds a command that records a promoted topic, like `recordPromoted` but without a precondition. A recovery needs no

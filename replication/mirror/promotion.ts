@@ -5,25 +5,30 @@
  *
  * 1. Draining (drain.ts): producers get a retriable error from now on. When the source has received no records and no
  *    offset commits for some seconds (the quiet period), the last records and committed offsets are copied. This step
- *    is skipped if the source is lost. The draining state expires if no more requests arrive.
+ *    is skipped if the source is lost. The draining state expires if no more requests arrive. With `forward`, producers
+ *    keep running, and their writes are held only while the last records are copied (ownership/held-seal.ts).
  * 2. Sealed: mirroring has ended permanently. Any agent may do the remaining work, which is to record the end offsets
  *    and abort open transactions.
  * 3. Released: the topics are ordinary topics.
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrorConfig, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
+import { termOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrorConfig, MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { renewCommittedOffsets } from "./mirror-groups.ts"
-import { type OpenMirror } from "./mirror-services.ts"
+import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { isSealed, isTransactional, sourceNameOf } from "./mirrored-topic.ts"
-import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { isUnverified } from "./missed-tombstones.ts"
 import { formatLevelRefusals, uncheckedTransactionWarnings } from "./open-transactions.ts"
+import { sealUnderHold } from "./ownership/held-seal.ts"
+import { liftExpiredHolds } from "./ownership/holds.ts"
+import { recordPromotions, recordRefusals } from "./ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
-import { changeTopics } from "./topic-changes.ts"
+import { changeTopics, type TopicChange } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 
 export interface PromotionOptions extends Omit<DrainOptions, "since"> {
@@ -82,16 +87,20 @@ const advance = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Promotion, Failure> {
   const { log, document } = mirror
   const unsealed = unsealedOf(mirror, options.topics)
-  const mayChange = !options.isDryRun && formatLevelRefusals(log.state, unsealed, options).length === 0
+  const refusalsOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> => [
+    ...formatLevelRefusals(log.state, topics, options),
+    ...recordRefusals(log.state, document, topics)
+  ]
+  const mayChange = !options.isDryRun && refusalsOf(unsealed).length === 0
   // If all selected topics are already sealed or promoted, only a dry run contacts the source. If the mirror has no
   // topics at all, the source is contacted, because the mirror may not have created its topics yet.
   const hasNoTopics = chosenOf(mirror, options).length === 0 && promotedOf(log.state, document.name).size === 0
   const needsSource = unsealed.length > 0 || hasNoTopics || options.isDryRun
   const { topics, isComplete, behind, ...found } =
-    "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(unsealed)
-  const refusals = [...found.refusals, ...formatLevelRefusals(log.state, topics, options)]
+    "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(document, unsealed)
+  const refusals = [...found.refusals, ...refusalsOf(topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
-  if (isReady) yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"))
+  if (isReady) refusals.push(...(yield* seal(mirror, topics, options)))
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
   const promoted = new Map([
     ...released.map((each) => [each.sourceTopic, each] as const),
@@ -113,7 +122,29 @@ const advance = Effect.fnUntraced(function* (
   }
 })
 
-const undrained = (topics: ReadonlyArray<TopicState>): Drained => ({
+/** Returns the reasons why the topics were not sealed. */
+const seal = (
+  mirror: Mirror | OpenMirror,
+  topics: ReadonlyArray<TopicState>,
+  options: DrainOptions
+): Effect.Effect<ReadonlyArray<string>, Failure> => {
+  if ("source" in mirror && mirror.document.forward === true && topics.length > 0) {
+    return sealUnderHold(mirror, topics, options)
+  }
+  return Effect.as(
+    changeTopics(mirror.log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true")),
+    []
+  )
+}
+
+const WITHOUT_SOURCE = {
+  forward:
+    "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster",
+  reverse:
+    "if the source returns with records that were not copied, the reverse feed stops for their partitions, and a rollback is refused until they are carried over"
+} as const
+
+const undrained = (document: Mirror["document"], topics: ReadonlyArray<TopicState>): Drained => ({
   topics,
   isComplete: true,
   behind: new Map(),
@@ -124,7 +155,9 @@ const undrained = (topics: ReadonlyArray<TopicState>): Drained => ({
       ({ name }) =>
         `topic ${name}: the source may have dropped tombstones before they were copied, so deleted keys may live on here`
     )
-    .concat(uncheckedTransactionWarnings(topics)),
+    .concat(uncheckedTransactionWarnings(topics))
+    .concat(topics.length > 0 && document.forward === true ? [WITHOUT_SOURCE.forward] : [])
+    .concat(topics.length > 0 && document.reverse === true ? [WITHOUT_SOURCE.reverse] : []),
   groups: []
 })
 
@@ -143,25 +176,47 @@ export const release = Effect.fnUntraced(function* (
     copiedOffsets: topic.partitions.map(({ highWatermark }) => highWatermark),
     aborted: topic.partitions.map(({ transactions }) => transactions?.open.size ?? 0)
   }))
-  yield* recordPromoted(
-    log,
-    document.name,
-    promoted.map((each, index) => ({ ...each, topicId: topics[index]!.topicId }))
+  const notes = promoted.map((each, index) => ({ ...each, topicId: topics[index]!.topicId }))
+  // An agent that is frozen here must not continue in a later term, in which the source owns the topics again.
+  const terms = new Map(topics.map((topic) => [topic.topicId, termOf(topic)]))
+  const isDue = (topic: TopicState): boolean => isSealed(topic) && termOf(topic) === terms.get(topic.topicId)
+  yield* Effect.all(
+    [
+      recordPromoted(log, document.name, notes),
+      recordPromotions(log, document, topics),
+      renewCommittedOffsets(mirror, topics)
+    ],
+    { concurrency: "unbounded" }
   )
   yield* Effect.forEach(
     topics.flatMap(({ partitions }) => partitions),
     Effect.fnUntraced(function* (partition) {
+      if (!isDue(partition.topic)) return
       const why = yield* abortOpenTransactions(buffer, partition, log.databaseMs())
-      if (partition.transactions?.firstOpenOffset === undefined) return
+      if (partition.transactions?.firstOpenOffset === undefined || !isDue(partition.topic)) return
       return yield* new MirrorError({ message: `open transactions of ${partition.topic.name} are not aborted: ${why}` })
     }),
     { concurrency: "unbounded", discard: true }
   )
-  yield* renewCommittedOffsets(mirror, topics)
-  yield* changeTopics(log, topics, (configs) => {
+  const dropMirrorConfigs: TopicChange = (configs) => {
     for (const name of configs.keys()) if (isMirrorConfig(name)) configs.delete(name)
-  })
+  }
+  yield* changeTopics(log, topics, dropMirrorConfigs, isDue)
   return promoted
+})
+
+/**
+ * Ends the holds that a failed agent has left behind, because producers are waiting for them. Every agent does this,
+ * also for a paused mirror.
+ */
+export const endExpiredHolds = Effect.fnUntraced(function* (services: MirrorServices): Effect.fn.Return<void, Failure> {
+  const sealed = yield* liftExpiredHolds(services.log)
+  for (const { document } of sealed.length === 0 ? [] : mirrorsOf(services.log.state)) {
+    yield* release(
+      { ...services, document },
+      sealed.filter(({ configs }) => configs.get(MIRROR_CONFIG) === document.name)
+    )
+  }
 })
 
 const chosenOf = ({ log, document }: Mirror, { topics }: PromotionOptions): ReadonlyArray<TopicState> =>

@@ -35,7 +35,7 @@ export const probeEnds = (following: Following, followers: Iterable<Follower>): 
     for (const end of yield* listOffsetsAt(source, places, "latest", mirrorEndProbeMs)) {
       const follower = byPlace.get(placeText(end))
       if (follower === undefined) continue
-      follower.lag.sourceReached(end.offset, log.databaseMs())
+      follower.lag.sourceReached(end.offset + follower.shift, log.databaseMs())
       follower.contactAtMs = monotonicMsOf(clock)
     }
   })

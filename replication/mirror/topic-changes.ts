@@ -1,7 +1,4 @@
-/**
- * Changes the configs of several mirror topics in one log entry. A topic that was promoted or deleted meanwhile is left
- * unchanged.
- */
+/** Changes the configs of several topics of a mirror in one log entry. */
 import { Effect } from "effect"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
@@ -15,18 +12,23 @@ import { type Failure, MirrorError } from "./mirror-error.ts"
 
 type Changes = ConfigureTopics["changes"]
 
-/** `change` edits a copy of a topic's configs, and is called again after a concurrent change. */
+/** Edits a copy of a topic's configs. It is called again after a concurrent change. */
+export type TopicChange = (configs: Map<string, string>, topic: TopicState) => unknown
+
+/** Changes the topics that exist and for which `isDue` is true. By default, a topic that was promoted is left unchanged. */
 export const changeTopics = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
   topics: ReadonlyArray<TopicState>,
-  change: (configs: Map<string, string>) => unknown
+  change: TopicChange,
+  isDue: (topic: TopicState) => boolean = ({ configs }) => configs.has(MIRROR_CONFIG)
 ): Effect.fn.Return<void, Failure> {
   for (let conflicts = 0; conflicts < mirrorLimits.mirrorConflictsMax;) {
     const due = topics.flatMap(({ topicId }): Changes => {
-      const configs = new Map(log.state.topicById(topicId)?.configs)
-      if (!configs.has(MIRROR_CONFIG)) return []
+      const topic = log.state.topicById(topicId)
+      if (topic === undefined || !isDue(topic)) return []
+      const configs = new Map(topic.configs)
       const before = sortedConfigs(configs)
-      change(configs)
+      change(configs, topic)
       const after = sortedConfigs(configs)
       return areSameConfigs(before, after) ? [] : [{ topicId, before, after }]
     })

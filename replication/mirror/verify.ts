@@ -6,17 +6,21 @@
  */
 import { Effect } from "effect"
 import { fetchOnce } from "#core/client/fetch-once.ts"
+import { type When } from "#core/client/list-offsets.ts"
 import { offsetAt } from "#core/client/topics.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { gapRunOf } from "#core/fetch/gap-runs.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { shiftOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { type ClusterError } from "#core/client/cluster-error.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
+import { shiftBatches } from "./shifted-source.ts"
 
 export interface Verified extends Comparison {
   /**
@@ -43,8 +47,6 @@ export const verifyPartition = Effect.fnUntraced(function* (
   range: OffsetRange = { offset: 0, endOffset: state.highWatermark }
 ): Effect.fn.Return<VerifiedPartition, Failure> {
   const endOffset = Math.min(range.endOffset, state.highWatermark)
-  const readSourceOffset = (when: "earliest" | "latest") =>
-    offsetAt(mirror.source, sourcePlaceOf(state), when, mirrorLimits.mirrorQueryMs)
   const nothing = {
     records: 0,
     markers: 0,
@@ -54,17 +56,41 @@ export const verifyPartition = Effect.fnUntraced(function* (
     nextOffset: endOffset,
     endOffset
   }
-  const sourceEnd = yield* readSourceOffset("latest")
+  const sourceEnd = yield* readSourceOffset(mirror, state, "latest")
   if (sourceEnd < endOffset) return { ...nothing, differsAt: sourceEnd }
   const uncopied = Math.max(0, sourceEnd - Math.max(state.highWatermark, mirrorStartOf(state)))
-  const offset = Math.max(range.offset, mirrorStartOf(state), yield* readSourceOffset("earliest"))
+  const offset = Math.max(range.offset, mirrorStartOf(state), yield* readSourceOffset(mirror, state, "earliest"))
   if (offset >= endOffset) return { ...nothing, uncopied }
   const bytesMax = mirrorLimits.mirrorVerifyBytes
   return { ...(yield* compareRange(mirror, state, { offset, endOffset, bytesMax })), uncopied }
 })
 
-export const mirrorStartOf = ({ topic, partition, logStartOffset }: PartitionState): number =>
-  Math.max(logStartOffset, startOffsetsOf(topic)[partition] ?? 0)
+/** Returns the first offset from which the partition consists of the source's batches. */
+export const mirrorStartOf = (state: PartitionState): number =>
+  Math.max(state.logStartOffset, startOffsetsOf(state.topic)[state.partition] ?? 0, termStartOf(state))
+
+/** Returns the source's start or end offset, translated into this cluster's offsets. */
+export const readSourceOffset = (
+  { source }: OpenMirror,
+  state: PartitionState,
+  when: When
+): Effect.Effect<number, ClusterError> =>
+  Effect.map(
+    offsetAt(source, sourcePlaceOf(state), when, mirrorLimits.mirrorQueryMs),
+    (offset) => offset + shiftOf(state)
+  )
+
+/** Reads from the source partition. The offsets of the request and of the batches are this cluster's. */
+export const readSourcePartition = Effect.fnUntraced(function* (
+  { source }: OpenMirror,
+  state: PartitionState,
+  { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number }
+) {
+  const shift = shiftOf(state)
+  const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs }
+  const [fetched] = yield* fetchOnce(source, [{ ...sourcePlaceOf(state), offset: offset - shift }], bounds)
+  return { batches: shiftBatches(fetched!.batches, shift), nextOffset: fetched!.nextOffset + shift }
+})
 
 /** The mirror partition must contain the range. Offsets that the source does not have are not compared. */
 export const compareRange = Effect.fnUntraced(function* (
@@ -73,8 +99,7 @@ export const compareRange = Effect.fnUntraced(function* (
   { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
 ): Effect.fn.Return<Verified, Failure> {
   const here = yield* readMirrorPartition(mirror, state, { offset, endOffset, bytesMax })
-  const bounds = { partitionBytes: here.batches.length, timeoutMs: mirrorLimits.mirrorQueryMs }
-  const there = (yield* fetchOnce(mirror.source, [{ ...sourcePlaceOf(state), offset }], bounds))[0]!
+  const there = yield* readSourcePartition(mirror, state, { offset, bytesMax: here.batches.length })
   const nextOffset = Math.min(here.nextOffset, there.nextOffset, endOffset)
   const comparison = yield* Effect.try({
     try: () => compareBatches({ source: there.batches, copy: here.batches }, { offset, endOffset: nextOffset }),

@@ -361,6 +361,7 @@ const verdictOf = (
     case "unknownTransactionalProducer":
     case "staleTransaction":
     case "snapshotPending":
+    case "held":
     case "transactionTooLarge":
     case "declined":
       throw new RecoveryFailed({ message: `a prepared segment was refused: ${result}` })

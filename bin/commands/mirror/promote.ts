@@ -39,7 +39,8 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
     const progress = progressText(response)
     if (progress !== printed) yield* print(`${progress}\n`)
     printed = progress
-    yield* Effect.sleep(Math.max(response.watch?.leftMs ?? 0, programLimits.mirrorPromoteCheckMs))
+    const leftMs = response.watch?.isByAgent === true ? 0 : (response.watch?.leftMs ?? 0)
+    yield* Effect.sleep(Math.max(leftMs, programLimits.mirrorPromoteCheckMs))
     response = yield* send("promote", { ...request, since: response.watch?.since ?? "now" })
   }
   const detail: PromotionDetail = { verbose, status, firstSnapshot: first.watch?.snapshot }

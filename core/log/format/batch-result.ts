@@ -51,13 +51,18 @@ export const BATCH_RESULTS = {
   /** The batch must be written to a segment instead of inline (inline.ts). This result is never stored in a run. */
   declined: 15,
   /** The batch's transaction may not start to write to the topic while a snapshot is pending (state/snapshots.ts). */
-  snapshotPending: 16
+  snapshotPending: 16,
+  /**
+   * A rollback holds the topic's writes, or has made it a mirror topic since the batch was admitted
+   * (state/topic-ownership.ts).
+   */
+  held: 17
 } as const
 
 export type BatchResult = keyof typeof BATCH_RESULTS
 
 /** Returns whether a batch was refused only for the moment. Its producer will retry it, before any later batch. */
 export const isDeferred = (result: BatchResult): boolean =>
-  result === "staleTransaction" || result === "snapshotPending"
+  result === "staleTransaction" || result === "snapshotPending" || result === "held"
 
 export const BATCH_RESULT_BY_ID: ReadonlyArray<BatchResult> = Object.keys(BATCH_RESULTS) as Array<BatchResult>

@@ -49,7 +49,7 @@ import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { commitInline } from "./inline-commit-rules.ts"
 import { packRuns } from "./inline-rules.ts"
-import { dueCopiedOffsets } from "./mirror-rules.ts"
+import { dueCopiedOffsets, isOutdatedRollback } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
 import { commitSegment } from "./segment-rules.ts"
 import { abandonRegion, confirmCopies } from "./risk-rules.ts"
@@ -62,6 +62,7 @@ import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { NO_PRODUCER } from "#core/log/format/transaction.ts"
 import { type EndMove } from "#core/log/format/move.ts"
 import { advanceFeed } from "./feed-rules.ts"
+import { isPromotionResource } from "#core/log/state/topic-ownership.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 
@@ -370,6 +371,7 @@ const configureTopics = (context: DecideContext, command: ConfigureTopics): Resu
     const configs = context.overlay.configsOf(resource)
     if (!areSameConfigs(configs, before) && !areSameConfigs(configs, after)) return { result: "changed" }
   }
+  if (all.some((each) => isOutdatedRollback(context.overlay, each))) return { result: "changed" }
   for (const each of all) configure(context, each)
   return { result: "configured" }
 }
@@ -380,7 +382,8 @@ const configure = ({ overlay, effects }: DecideContext, command: Configure): Res
   const configs = overlay.configsOf(resource)
   if (areSameConfigs(configs, after)) return { result: "configured" }
   if (!areSameConfigs(configs, before)) return { result: "changed" }
-  const isNew = resource.type !== "topic" && before.length === 0
+  // A promotion checks the limit before it seals its topics, because it cannot be undone after that.
+  const isNew = resource.type !== "topic" && before.length === 0 && !isPromotionResource(resource)
   if (isNew && overlay.configuredCount >= limits.configResourcesMax) return { result: "full" }
   overlay.configure(resource, after)
   effects.push({ kind: "configured", resource, configs: after })

@@ -2,24 +2,64 @@
  * The sequencer's rules for commands from mirrors [pure]. A mirror may act on a stale log state, and several agents may
  * do the same work, so only the sequencer can enforce these rules.
  */
-import { type OffsetToCommit, type RunSummary } from "#core/log/format/command.ts"
+import { type Configure, type OffsetToCommit, type RunSummary } from "#core/log/format/command.ts"
 import { type StateOverlay } from "#core/log/state/state-overlay.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
-import { MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
+import {
+  MIRROR_CONFIG,
+  MIRROR_HOLD_CONFIG,
+  MIRROR_RESUMED_CONFIG,
+  MIRROR_SEALED_CONFIG,
+  MIRROR_TERM_CONFIG
+} from "#core/model/mirror-config.ts"
+import { numbersText } from "#core/model/number-list.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 
 /** Returns the reason for rejecting the run, or undefined if it may be appended at `nextOffset`. */
 export const mirrorRefusal = (
   overlay: StateOverlay,
   { topicId, copied, batches }: RunSummary,
   nextOffset: number
-): "mirrored" | "notNext" | undefined => {
+): "mirrored" | "held" | "notNext" | undefined => {
   const isMirrored = overlay.hasTopicConfig(topicId, MIRROR_CONFIG)
-  if (copied === undefined) return isMirrored ? "mirrored" : undefined
+  if (copied === undefined && !isMirrored) return undefined
+  // After a rollback, the retry of a late batch may be forwarded to the source.
+  if (copied === undefined) return overlay.hasTopicConfig(topicId, MIRROR_TERM_CONFIG) ? "held" : "mirrored"
   if (!isMirrored || copied.expectedOffset !== nextOffset) return "notNext"
   if (!overlay.hasTopicConfig(topicId, MIRROR_SEALED_CONFIG)) return undefined
   const offsets = batches.reduce((sum, { offsetCount }) => sum + offsetCount, 0)
   const aborts = copied.transactions.filter(({ kind }) => kind === "aborted").length
   return aborts === offsets ? undefined : "notNext"
+}
+
+const isHeld = (overlay: StateOverlay, { topicId }: { readonly topicId: Uuid }): boolean =>
+  overlay.hasTopicConfig(topicId, MIRROR_HOLD_CONFIG)
+
+/**
+ * Returns whether a rollback forbids this producer to write to the topic. A transaction that already includes a held
+ * partition may write to all topics, because the rollback waits for it to end.
+ */
+export const isHeldByRollback = (
+  overlay: StateOverlay,
+  place: { readonly topicId: Uuid },
+  producerId: number
+): boolean =>
+  isHeld(overlay, place) &&
+  overlay.transactions
+    .ofProducer(producerId)
+    ?.open?.partitions()
+    .some((each) => isHeld(overlay, each)) !== true
+
+/**
+ * Returns whether a change of a topic's configs is a rollback that does not state the topic's current end offsets. Its
+ * shifts would then be wrong, and the source would lack records.
+ */
+export const isOutdatedRollback = (overlay: StateOverlay, { resource, after }: Configure): boolean => {
+  const resumed = after.find(([name]) => name === MIRROR_RESUMED_CONFIG)?.[1]
+  if (resumed === undefined || overlay.hasTopicConfig(resource.name, MIRROR_CONFIG)) return false
+  const topic = overlay.topic(resource.name)!
+  const endOffsets = Array.from({ length: topic.partitionCount }, (_, index) => topic.partition(index)!.nextOffset)
+  return resumed !== numbersText(endOffsets)
 }
 
 /**

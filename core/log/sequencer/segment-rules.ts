@@ -22,7 +22,7 @@ import { resultsOfRun } from "#core/log/format/run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { type DecideContext } from "./decide-context.ts"
-import { mirrorRefusal } from "./mirror-rules.ts"
+import { isHeldByRollback, mirrorRefusal } from "./mirror-rules.ts"
 import { transactionalBatchRefusal } from "./transaction-rules.ts"
 
 type Exclusion = Omit<ExcludedBatch, "index">
@@ -118,6 +118,8 @@ const exclusionOf = (
   partition: PartitionOverlay,
   batch: BatchSummary
 ): Exclusion | undefined => {
+  if (run.copied === undefined && !isRecovery && isHeldByRollback(overlay, run, batch.producerId))
+    return refusal("held")
   if (batch.producerId < 0) return undefined
   const transactionStart = partition.transactionStartOf(batch.producerId)
   if (batch.transaction === undefined) {

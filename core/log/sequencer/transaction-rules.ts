@@ -50,6 +50,7 @@ import {
 import { type DecideContext } from "./decide-context.ts"
 import { hasRoomForOffsets } from "./group-limits.ts"
 import { hasRoomForMarkers, writeMarkers } from "./inline-rules.ts"
+import { isHeldByRollback } from "./mirror-rules.ts"
 
 type Refusal = Exclude<TransactionResult["result"], "done">
 
@@ -152,6 +153,7 @@ const extendTransaction = (context: DecideContext, command: ExtendTransaction): 
   if (isOfEarlierTransaction(producer, command)) return "stale"
   if (!command.partitions.every((partition) => overlay.hasPartition(partition))) return "unknown-partition"
   if (command.partitions.some(({ topicId }) => overlay.hasTopicConfig(topicId, MIRROR_CONFIG))) return "mirrored"
+  if (command.partitions.some((partition) => isHeldByRollback(overlay, partition, producer.producerId))) return "busy"
   const { open } = producer
   const partitions = command.partitions.filter((partition) => open?.hasPartition(partition) !== true)
   const groupIds = command.groupIds.filter((groupId) => open?.hasGroup(groupId) !== true)

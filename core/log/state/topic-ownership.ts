@@ -78,7 +78,7 @@ export const isHeldForPromotion = ({ configs }: Topic): boolean =>
 export const isHeldForRollback = ({ configs }: Topic): boolean =>
   configs.has(MIRROR_HOLD_CONFIG) && !configs.has(MIRROR_CONFIG)
 
-/** What the log stores about the promotion of a topic whose mirror has `reverse`, or that has been rolled back before. */
+/** What the log stores about the promotion of a topic whose mirror writes to its source, or did so in an earlier term. */
 export interface PromotionRecord {
   readonly topicId: Uuid
   readonly mirror: string
@@ -103,6 +103,9 @@ export interface PromotionRecord {
 const PREFIX = "promoted/"
 
 export const promotionResourceOf = (topicId: Uuid): ConfigResource => ({ type: "broker", name: PREFIX + topicId })
+
+export const isPromotionResource = ({ type, name }: ConfigResource): boolean =>
+  type === "broker" && name.startsWith(PREFIX)
 
 /**
  * Returns the record of a topic that is promoted now. A record is written while its topic is still sealed, and

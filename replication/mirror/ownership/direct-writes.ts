@@ -1,0 +1,60 @@
+/**
+ * Finds the producers that write to the source directly, while this cluster forwards the writes of other producers.
+ *
+ * The source's end offsets grow in both cases, so only the batch headers show who wrote. The search reads what the
+ * source receives during the quiet period, and stops reading a topic at its first direct write.
+ */
+import { Effect } from "effect"
+import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type FetchedOnce, fetchOnce } from "#core/client/fetch-once.ts"
+import { listOffsetsAt, type PartitionOffset } from "#core/client/list-offsets.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { placeText } from "../mirrored-topic.ts"
+import { isForwardedBatch } from "../source-producer-ids.ts"
+
+export interface DirectWrites {
+  /** The producer ids that were found, by the topic's name at the source. A producer that is not idempotent has -1. */
+  readonly producers: ReadonlyMap<string, ReadonlyArray<number>>
+  /** False if the source received more records than the search could read in its time. */
+  readonly isComplete: boolean
+}
+
+/** Waits for the quiet period, and then reads the records from `starts` on. */
+export const watchDirectWrites = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  starts: ReadonlyArray<PartitionOffset>
+): Effect.fn.Return<DirectWrites, ClusterError> {
+  const { mirrorQuietMs, mirrorQueryMs: timeoutMs, mirrorDirectSearchMs, mirrorDirectSearchBytes } = mirrorLimits
+  yield* Effect.sleep(mirrorQuietMs)
+  const ends = yield* listOffsetsAt(mirror.source, starts, "latest", timeoutMs)
+  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
+  const producers = new Map<string, ReadonlyArray<number>>()
+  const isUnread = (next: PartitionOffset): boolean =>
+    next.offset < endOffsets.get(placeText(next))! && !producers.has(next.topic)
+  const untilMs = (yield* monotonicMs) + mirrorDirectSearchMs
+  let unread = starts.filter(isUnread)
+  while (unread.length > 0 && (yield* monotonicMs) < untilMs) {
+    const fetched = yield* fetchOnce(mirror.source, unread, { partitionBytes: mirrorDirectSearchBytes, timeoutMs })
+    for (const each of fetched) {
+      const ids = new Set([...(producers.get(each.topic) ?? []), ...directProducersIn(mirror, each)])
+      if (ids.size > 0) producers.set(each.topic, [...ids].slice(0, mirrorLimits.mirrorLateProducersShown))
+    }
+    // A response has a size limit. The partitions that it omitted come first in the next request.
+    unread = fetched
+      .toSorted((left, right) => left.batches.length - right.batches.length)
+      .map(({ topic, partition, nextOffset }) => ({ topic, partition, offset: nextOffset }))
+      .filter(isUnread)
+  }
+  return { producers, isComplete: unread.length === 0 }
+})
+
+const directProducersIn = ({ log }: OpenMirror, { batches }: FetchedOnce): ReadonlyArray<number> => {
+  const ids: Array<number> = []
+  batchHeader.walkBatches(batches, (at) => {
+    if (!isForwardedBatch(log.state, batches, at)) ids.push(batchHeader.producerId(batches, at))
+  })
+  return ids
+}

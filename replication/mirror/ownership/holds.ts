@@ -1,0 +1,95 @@
+/**
+ * Holds the writes of topics while their owner changes, and ends the holds that a failed agent has left behind.
+ *
+ * A hold is a topic config with a new id (core/log/state/topic-ownership.ts). The change of the owner replaces configs
+ * that contain this id, by compare-and-set. An agent that was frozen during its hold therefore changes nothing after
+ * another agent has lifted the hold.
+ */
+import { Effect } from "effect"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { holdOf, holdText } from "#core/log/state/topic-ownership.ts"
+import { MIRROR_CONFIG, MIRROR_HOLD_CONFIG, MIRROR_LIFTED_CONFIG } from "#core/model/mirror-config.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type MirrorServices } from "../mirror-services.ts"
+import { isSealed } from "../mirrored-topic.ts"
+import { changeTopics, type TopicChange } from "../topic-changes.ts"
+
+type Services = Pick<MirrorServices, "log" | "entropy">
+
+export interface HoldRequest {
+  readonly topics: ReadonlyArray<TopicState>
+  readonly durationMs: number
+  /** Returns whether the topic still has the owner that the caller expects. */
+  readonly isDue: (topic: TopicState) => boolean
+}
+
+/** Changes the configs of the topics in one entry, unless their hold has been lifted. */
+export type ChangeHeld = (change: TopicChange) => Effect.Effect<void, Failure>
+
+/**
+ * Runs `use` while all topics are held, and then lifts the hold, except from the topics that `use` has sealed. The
+ * result is `contested` if another command holds or has changed one of the topics, and `expired` if `use` took too long.
+ */
+export const withHold = Effect.fnUntraced(function* <A>(
+  { log, entropy }: Services,
+  { topics, durationMs, isDue }: HoldRequest,
+  use: (changeHeld: ChangeHeld) => Effect.Effect<A, Failure>
+): Effect.fn.Return<A | "contested" | "expired", Failure> {
+  const hold = { id: entropy.uuid(), untilMs: Math.ceil(log.databaseMs() + durationMs) }
+  const isOwn = (topic: TopicState): boolean => holdOf(topic)?.id === hold.id
+  const isFree = (topic: TopicState): boolean => holdOf(topic) === undefined && isDue(topic)
+  if (!topics.every(isFree)) return "contested"
+  const held = Effect.gen(function* () {
+    yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_HOLD_CONFIG, holdText(hold)), isFree)
+    return topics.every(isOwn) ? yield* use((change) => changeTopics(log, topics, change, isOwn)) : "contested"
+  })
+  return yield* held.pipe(
+    Effect.timeoutOrElse({ duration: durationMs, orElse: () => Effect.succeed("expired" as const) }),
+    // If this fails, the hold is lifted when it expires.
+    Effect.ensuring(Effect.ignore(liftHolds(log, topics, isOwn)))
+  )
+})
+
+const liftHolds = (
+  log: Services["log"],
+  topics: ReadonlyArray<TopicState>,
+  isDue: (topic: TopicState) => boolean
+): Effect.Effect<void, Failure> =>
+  changeTopics(
+    log,
+    topics,
+    (configs) => {
+      // Without this mark, the configs would be the same as before the hold. A late duplicate of the command that
+      // placed the hold could then restore it, after writes have been forwarded.
+      if (configs.has(MIRROR_CONFIG)) configs.set(MIRROR_LIFTED_CONFIG, holdOf({ configs })!.id)
+      configs.delete(MIRROR_HOLD_CONFIG)
+    },
+    (topic) => isDue(topic) && !isSealed(topic)
+  )
+
+/**
+ * Lifts the holds that have expired, or that expire before the next check. Returns the sealed topics whose hold has
+ * expired. The caller must release those, because a seal is permanent.
+ */
+export const liftExpiredHolds = Effect.fnUntraced(function* (
+  log: Services["log"]
+): Effect.fn.Return<ReadonlyArray<TopicState>, Failure> {
+  const leftMsOf = (topic: TopicState): number => {
+    const leftMs = (holdOf(topic)?.untilMs ?? Infinity) - log.databaseMs()
+    // A clock that was set back must not prolong a hold.
+    return leftMs < Infinity && leftMs > 2 * mirrorLimits.mirrorRollbackHoldMs ? 0 : leftMs
+  }
+  const held = log.state.topics().filter(({ configs }) => configs.has(MIRROR_HOLD_CONFIG))
+  const firstMs = held.reduce((first, topic) => Math.min(first, leftMsOf(topic)), Infinity)
+  if (firstMs > mirrorLimits.mirrorWorkCheckMs) return []
+  yield* Effect.sleep(Math.max(0, firstMs) + mirrorLimits.mirrorGatherMs)
+  const isExpired = (topic: TopicState): boolean => leftMsOf(topic) <= 0
+  yield* liftHolds(log, held, isExpired)
+  return held.filter((topic) => isSealed(topic) && isExpired(topic))
+})
+
+/** Waits until this agent's log state meets the condition. The caller limits the wait. */
+export const awaitCondition = Effect.fnUntraced(function* (isMet: () => boolean): Effect.fn.Return<void> {
+  while (!isMet()) yield* Effect.sleep(mirrorLimits.mirrorGatherMs)
+})

@@ -1,0 +1,106 @@
+/**
+ * Writes the records of promotions (core/log/state/topic-ownership.ts). The reverse feed and a rollback
+ * depend on them, so a promotion is refused beforehand if the log has no room for them.
+ */
+import { Effect } from "effect"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { type Configure } from "#core/log/format/command.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import {
+  encodePromotion,
+  lastPromotionOf,
+  promotionResourceOf,
+  shiftOf,
+  termOf
+} from "#core/log/state/topic-ownership.ts"
+import { limits } from "#core/model/limits.ts"
+import { MIRROR_CONFIG, MIRROR_SOURCE_ID_CONFIG } from "#core/model/mirror-config.ts"
+import { sizeProblem } from "#core/log/change-configs.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type MirrorDocument } from "../mirror-document.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
+import { isSealed, sourceNameOf } from "../mirrored-topic.ts"
+import { type Precondition, submitWhile } from "../precondition.ts"
+import { namesText } from "../problems.ts"
+
+type Document = Pick<MirrorDocument, "forward" | "reverse">
+
+/** If this cluster has never written to the source, the note of the promotion is enough (promoted-topics.ts). */
+const needsRecord = ({ forward, reverse }: Document, topic: TopicState): boolean =>
+  forward === true || reverse === true || termOf(topic) > 0
+
+export const recordRefusals = (
+  state: LogState,
+  document: Document,
+  topics: ReadonlyArray<TopicState>
+): ReadonlyArray<string> => {
+  const recorded = topics.filter((topic) => needsRecord(document, topic))
+  const added = recorded.filter(({ topicId }) => lastPromotionOf(state, topicId) === undefined).length
+  const used = (["broker", "group", "quota"] as const).reduce((sum, type) => sum + state.configured(type).length, 0)
+  const fix = "promote them after you have removed `forward` and `reverse` from the mirror"
+  const tooLarge = recorded.filter((topic) => isTooLarge(state, topic)).map(({ name }) => name)
+  const excess = Math.min(added, used + added - limits.configResourcesMax)
+  return [
+    ...(tooLarge.length > 0 ? [`these topics have too many partitions: ${namesText(tooLarge)}: ${fix}`] : []),
+    ...(excess > 0 ? [`the commit log has no room to record ${excess} of the topics: ${fix}`] : [])
+  ]
+}
+
+/** The offsets of all partitions must fit into one config resource, even if each grows by a digit before the seal. */
+const isTooLarge = (state: LogState, topic: TopicState): boolean => {
+  const { after } = buildPromotionRecord(state, topic, { isFedBack: false })
+  return sizeProblem([...after, ["", "0".repeat(topic.partitions.length)]]) !== undefined
+}
+
+/**
+ * Records the promotion of sealed topics. It must complete before their abort markers are written, because an agent
+ * that takes over the release cannot tell those markers from copied ones.
+ */
+export const recordPromotions = (
+  log: CommitLog["Service"],
+  document: Document,
+  topics: ReadonlyArray<TopicState>
+): Effect.Effect<void, Failure> =>
+  Effect.forEach(
+    topics.filter((topic) => needsRecord(document, topic)),
+    Effect.fnUntraced(function* (topic) {
+      const { topicId } = topic
+      const term = termOf(topic)
+      const isDue: Precondition = (state) =>
+        isSealed(topic) && termOf(topic) === term && lastPromotionOf(state, topicId)?.term !== term
+          ? [{ type: "topic", name: topicId }]
+          : undefined
+      if (isDue(log.state) === undefined) return
+      yield* submitWhile(log, isDue, buildPromotionRecord(log.state, topic, { isFedBack: document.reverse === true }))
+      if (isDue(log.state) === undefined || log.state.topicById(topicId) === undefined) return
+      return yield* new MirrorError({
+        message: `the promotion of ${topic.name} could not be recorded in the commit log`
+      })
+    }),
+    { concurrency: mirrorLimits.mirrorRecordsAtOnce, discard: true }
+  )
+
+/** Builds the command that records the promotion of a mirror topic at its current end offsets. */
+export const buildPromotionRecord = (
+  state: Pick<LogState, "configsOf">,
+  topic: TopicState,
+  { isFedBack }: { readonly isFedBack: boolean }
+): Configure => {
+  const { topicId, name, configs, partitions } = topic
+  const aborted = partitions.map(({ transactions }) => transactions?.open.size ?? 0)
+  const record = encodePromotion({
+    topicId,
+    mirror: configs.get(MIRROR_CONFIG)!,
+    topic: name,
+    sourceTopic: sourceNameOf(topic),
+    sourceTopicId: configs.get(MIRROR_SOURCE_ID_CONFIG),
+    term: termOf(topic),
+    isFedBack,
+    offsets: partitions.map(({ partition, highWatermark }) => highWatermark + aborted[partition]!),
+    sourceOffsets: partitions.map((each) => each.highWatermark - shiftOf(each)),
+    aborted
+  })
+  const resource = promotionResourceOf(topicId)
+  return { kind: "configure", resource, before: sortedConfigs(state.configsOf(resource)), after: sortedConfigs(record) }
+}
