@@ -19,7 +19,7 @@ import { type RangeKeys, readKeys } from "./deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument } from "./mirror-document.ts"
-import { type Failure, failureText, MirrorError, requireDone } from "./mirror-error.ts"
+import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem, foreignReadProblem } from "./mirror-placement.ts"
 import { type TopicProblem, MirrorReport } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
@@ -37,6 +37,7 @@ import {
 } from "./mirrors-in-log.ts"
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
+import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
 import { buildPreview, type SourcePreview } from "./preview.ts"
 import { forgetPromotions, promotedOf } from "./promoted-topics.ts"
@@ -64,6 +65,7 @@ export interface MirrorResponses {
   readonly pause: MirrorSummary
   readonly resume: MirrorSummary
   readonly promote: Promotion
+  readonly rollback: Rollback
   readonly topics: ReadonlyArray<{
     readonly name: string
     readonly topicId: string
@@ -75,7 +77,8 @@ export interface MirrorResponses {
   readonly keys: RangeKeys
   readonly "record-key-check": { readonly isUnverified: boolean }
   readonly restart: void
-  readonly delete: void
+  /** The topics whose reverse feed has ended. Older agents respond with nothing. */
+  readonly delete: { readonly endedFeeds: ReadonlyArray<string> } | undefined
 }
 
 export class MirrorCommand extends Context.Service<
@@ -191,15 +194,10 @@ const isSince = Schema.is(Schema.UndefinedOr(Schema.Union([Schema.Literal("now")
 
 const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)
-  const { state } = cluster.log
-  const names = [
-    ...topicsOfMirror(state, document.name).map(({ name }) => name),
-    ...Array.from(promotedOf(state, document.name).values(), ({ topic }) => topic)
-  ]
   const { since } = args
   if (!isSince(since)) return yield* invalid('since: must be "now", or the baseline of the previous response')
   const options = {
-    topics: yield* patternsOf(args, names),
+    topics: yield* patternsOf(args, topicNamesOf(cluster, document.name)),
     since,
     allowsActiveClients: args["allowsActiveClients"] === true,
     allowsTransactional: args["allowsTransactional"] === true,
@@ -213,6 +211,23 @@ const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args
   )
   return isPaused ? { ...promotion, refusals: [paused, ...promotion.refusals] } : promotion
 })
+
+const rollBackTopics: Act<Rollback> = Effect.fnUntraced(function* (cluster, args) {
+  const { document, isPaused } = yield* findMirror(cluster, args)
+  const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
+  if (isPaused)
+    return yield* invalid(`mirror ${document.name} is paused: resume it, so that the source gets the last records`)
+  return yield* rollBack(yield* cluster.open(document, "rollback"), {
+    topics: patterns,
+    isDryRun: args["isDryRun"] === true
+  })
+})
+
+/** Returns the names of the mirror topics and of the promoted topics. */
+const topicNamesOf = ({ log: { state } }: Cluster, mirror: string): ReadonlyArray<string> => [
+  ...topicsOfMirror(state, mirror).map(({ name }) => name),
+  ...Array.from(promotedOf(state, mirror).values(), ({ topic }) => topic)
+]
 
 const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
   const all = yield* mirrorTopicsOf(cluster, args)
@@ -315,7 +330,7 @@ const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
  * Deletes a mirror. A paused mirror creates no mirror topics. The deletion therefore pauses the mirror, and then checks
  * that it has no mirror topics. Each step of the deletion has the precondition that the mirror was not resumed.
  */
-const remove: Act<void> = Effect.fnUntraced(function* (cluster, args) {
+const remove: Act<MirrorResponses["delete"]> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
   const { name } = (yield* findMirror(cluster, args)).document
   const own = mirrorResource(name)
@@ -323,6 +338,7 @@ const remove: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   yield* pausing("paused")(cluster, args)
   const pause = pauseIn(log.state.configsOf(own))
   yield* requireNoMirrorTopics(cluster, name)
+  const endedFeeds = fedBackTopicsOf(log.state, name).map(({ topic }) => topic.name)
   if (pause !== undefined) {
     const precondition = isStillPaused({ mirror: name, pause })
     const clear = (resource: ConfigResource) =>
@@ -338,7 +354,7 @@ const remove: Act<void> = Effect.fnUntraced(function* (cluster, args) {
     yield* clear(own)
   }
   yield* log.barrier
-  if (log.state.configsOf(own).size === 0) return
+  if (log.state.configsOf(own).size === 0) return { endedFeeds }
   return yield* invalid(`mirror ${name} was resumed or recreated meanwhile: run the command again to delete it`)
 })
 
@@ -362,6 +378,7 @@ const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses
   pause: pausing("paused"),
   resume: pausing("running"),
   promote: promoteTopics,
+  rollback: rollBackTopics,
   topics,
   uncopied,
   verify,

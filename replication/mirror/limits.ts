@@ -48,10 +48,11 @@ export const mirrorLimits = {
    * not wait longer than 5 s in total.
    */
   mirrorPromotionHoldMs: 3_500,
-  /** The longest hold of a rollback. It includes the wait for open transactions. */
+  /** The longest hold of a rollback, and the part of it in which open transactions must end. */
   mirrorRollbackHoldMs: 10_000,
+  mirrorRollbackTransactionsMs: 5_000,
   /** Writes are held only after the other cluster has received a backlog within this time. */
-  mirrorCatchUpMs: 2_000,
+  mirrorCatchUpMs: 2_500,
   /** The time that the search for direct writes may read, and the bytes of a partition in each of its requests. */
   mirrorDirectSearchMs: 5_000,
   mirrorDirectSearchBytes: 1 * MiB,

@@ -91,6 +91,7 @@ const advance = Effect.fnUntraced(function* (
     ...formatLevelRefusals(log.state, topics, options),
     ...recordRefusals(log.state, document, topics)
   ]
+  const isDue = inPresentTerm(unsealed)
   const mayChange = !options.isDryRun && refusalsOf(unsealed).length === 0
   // If all selected topics are already sealed or promoted, only a dry run contacts the source. If the mirror has no
   // topics at all, the source is contacted, because the mirror may not have created its topics yet.
@@ -100,7 +101,11 @@ const advance = Effect.fnUntraced(function* (
     "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(document, unsealed)
   const refusals = [...found.refusals, ...refusalsOf(topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
-  if (isReady) refusals.push(...(yield* seal(mirror, topics, options)))
+  if (isReady && topics.length > 0) {
+    if ("source" in mirror && document.forward === true)
+      refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
+    else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"), isDue)
+  }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
   const promoted = new Map([
     ...released.map((each) => [each.sourceTopic, each] as const),
@@ -122,19 +127,13 @@ const advance = Effect.fnUntraced(function* (
   }
 })
 
-/** Returns the reasons why the topics were not sealed. */
-const seal = (
-  mirror: Mirror | OpenMirror,
-  topics: ReadonlyArray<TopicState>,
-  options: DrainOptions
-): Effect.Effect<ReadonlyArray<string>, Failure> => {
-  if ("source" in mirror && mirror.document.forward === true && topics.length > 0) {
-    return sealUnderHold(mirror, topics, options)
-  }
-  return Effect.as(
-    changeTopics(mirror.log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true")),
-    []
-  )
+/**
+ * Returns a test for mirror topics that are still in their present term. An agent that is frozen during a promotion
+ * must not continue it after another agent has promoted the topics and rolled them back.
+ */
+const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) => boolean) => {
+  const terms = new Map(topics.map((topic) => [topic.topicId, termOf(topic)]))
+  return (topic) => topic.configs.has(MIRROR_CONFIG) && termOf(topic) === (terms.get(topic.topicId) ?? 0)
 }
 
 const WITHOUT_SOURCE = {
@@ -177,9 +176,7 @@ export const release = Effect.fnUntraced(function* (
     aborted: topic.partitions.map(({ transactions }) => transactions?.open.size ?? 0)
   }))
   const notes = promoted.map((each, index) => ({ ...each, topicId: topics[index]!.topicId }))
-  // An agent that is frozen here must not continue in a later term, in which the source owns the topics again.
-  const terms = new Map(topics.map((topic) => [topic.topicId, termOf(topic)]))
-  const isDue = (topic: TopicState): boolean => isSealed(topic) && termOf(topic) === terms.get(topic.topicId)
+  const isDue = inPresentTerm(topics)
   yield* Effect.all(
     [
       recordPromoted(log, document.name, notes),

@@ -75,6 +75,20 @@ const promote = command(
   (flags) => lazily(async () => (await import("./promote.ts")).promote(flags))
 )
 
+const rollback = command(
+  "rollback",
+  "Makes the source the owner of promoted topics again, and resumes mirroring; needs `reverse: true`",
+  {
+    name,
+    topics,
+    excludedTopics,
+    dryRun: toggle("dry-run", "Show what the rollback would wait for or refuse, without changing anything"),
+    verbose,
+    ...clusterFlags
+  },
+  (flags) => lazily(async () => (await import("./rollback.ts")).rollback(flags))
+)
+
 const verify = command(
   "verify",
   "Compares the mirror topics with their source, while both stay in use",
@@ -121,6 +135,7 @@ export const mirror = Command.make("mirror").pipe(
     verify,
     restart,
     promote,
+    rollback,
     remove
   ])
 )

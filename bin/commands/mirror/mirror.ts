@@ -12,7 +12,7 @@ import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/mirror-document.ts"
 import { type SendMirrorCommand } from "#replication/mirror/partition-check.ts"
-import { lossesOf, problemsOf } from "#replication/mirror/problems.ts"
+import { lossesOf, namesText, problemsOf } from "#replication/mirror/problems.ts"
 import { EXCLUDING } from "#replication/mirror/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -128,7 +128,14 @@ export const deleteMirror = Effect.fnUntraced(function* (
     linesText(listed("warning: these records are missing here, and this is the last report of them", losses))
   )
   if (deleteTopics) yield* Effect.andThen(send("pause", { name }), deleteCopies(send, name, []))
-  yield* send("delete", { name })
+  const endedFeeds = (yield* send("delete", { name }))?.endedFeeds ?? []
+  if (endedFeeds.length > 0) {
+    yield* print(
+      linesText([
+        `these topics are no longer written to the source, and cannot be rolled back: ${namesText(endedFeeds)}`
+      ])
+    )
+  }
   yield* print(`mirror ${name} is deleted\n`)
 })
 

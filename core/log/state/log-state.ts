@@ -70,6 +70,8 @@ export interface LogState {
   readonly holder: EpochHolder | undefined
   /** The cluster id, or undefined before the genesis entry is applied. */
   readonly clusterId: Uuid | undefined
+  /** The lowest producer id that has not been allocated. */
+  readonly nextProducerId: number
   /**
    * The segments that were committed within the last `limits.orphanHorizonMs`. Any other segment that was created at or
    * before `forgottenMs` can no longer be committed.

@@ -34,6 +34,7 @@ import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
 import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
+import { termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">
@@ -124,8 +125,9 @@ const runOnce = Effect.fnUntraced(function* (state: State) {
   const logState = state.state()
   const nowMs = state.steadyMs()
   for (const topic of logState.topics()) {
-    // A mirror topic's log start follows that of its source.
-    const bounds = topic.configs.has(MIRROR_CONFIG) ? undefined : limitsOf(logState, topic, nowMs)
+    // A mirror topic's log start follows that of its source, except for the records from before a rollback.
+    const bounds =
+      topic.configs.has(MIRROR_CONFIG) && termOf(topic) === 0 ? undefined : limitsOf(logState, topic, nowMs)
     if (bounds === undefined) continue
     for (const partition of topic.partitions) {
       if (++ordinal % PARTITIONS_PER_SLICE === 0) yield* Effect.yieldNow
@@ -199,7 +201,8 @@ const checkTogether = Effect.fnUntraced(function* (state: State, source: PageSou
 const logStartMaxOf = ({ state }: State, partition: PartitionState): number =>
   Math.min(
     state().snapshots.logStartMaxOf(partition.topic.topicId, partition.partition),
-    firstUnfedOffsetOf(state(), partition)
+    firstUnfedOffsetOf(state(), partition),
+    termOf(partition.topic) > 0 ? termStartOf(partition) : Infinity
   )
 
 /** Returns whether the partition may have exceeded a limit since the last check. */

@@ -1,0 +1,57 @@
+/** `meridian mirror rollback`: repeats the rollback request until the source owns the topics again, or the agent refuses. */
+import { Effect } from "effect"
+import { plural } from "#regions/status/words.ts"
+import { isRollbackInProgress, type Rollback, type RollbackTopic } from "#replication/mirror/ownership/rollback.ts"
+import { programLimits } from "../../limits.ts"
+import { failed } from "../../process/command-failed.ts"
+import { linesText, listed, print } from "../shared/output.ts"
+import { DRY_RUN, patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import { type Detail, shortened } from "./text.ts"
+
+export interface RollbackFlags extends Pick<TopicFlags, "name" | "topics" | "excludedTopics">, Detail {
+  readonly dryRun: boolean
+}
+
+export const rollback = (flags: TopicFlags & RollbackFlags) => withCluster(flags, (send) => rollBackTopics(send, flags))
+
+export const rollBackTopics = Effect.fnUntraced(function* (send: Send, flags: RollbackFlags) {
+  const { name, dryRun } = flags
+  const request = { name, topics: patternsOf(flags), isDryRun: dryRun }
+  let [response, printed] = [yield* send("rollback", request), ""]
+  while (isRollbackInProgress(response, dryRun)) {
+    const progress = progressText(response)
+    if (progress !== printed) yield* print(`${progress}\n`)
+    printed = progress
+    yield* Effect.sleep(programLimits.mirrorPromoteCheckMs)
+    response = yield* send("rollback", request)
+  }
+  const { pending, rolledBack, refusals } = response
+  yield* print(rollbackText(response, flags))
+  if (refusals.length > 0) {
+    const heading = dryRun ? "the rollback would be refused" : "the rollback is refused"
+    return yield* failed(linesText(listed(heading, refusals)).trimEnd())
+  }
+  if (pending.length + rolledBack.length === 0)
+    yield* print("no selected topic is promoted, so the source owns them all\n")
+  if (dryRun) yield* print(DRY_RUN)
+})
+
+const progressText = ({ pending }: Rollback): string => {
+  const behind = pending.reduce((sum, topic) => sum + topic.behind, 0)
+  return behind === 0
+    ? "waiting for another command that holds the topics"
+    : `waiting for ${plural(behind, "record")} to reach the source`
+}
+
+const rollbackText = ({ pending, rolledBack, warnings }: Rollback, detail: Detail): string => {
+  const lines = [
+    ...pending.map((each) => `${each.topic}: ${plural(each.behind, "record")} to wait for; ${offsetsText(each)}`),
+    ...rolledBack.map((each) => `${each.topic} is a mirror topic again; ${offsetsText(each)}`)
+  ]
+  return linesText(shortened(lines, detail), listed("warnings", shortened(warnings, detail)))
+}
+
+const offsetsText = ({ isShifted }: RollbackTopic): string =>
+  isShifted
+    ? "its offsets differ at the source, so committed offsets are translated"
+    : "its offsets are the same at the source"

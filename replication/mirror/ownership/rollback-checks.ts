@@ -1,0 +1,138 @@
+/**
+ * Checks whether promoted topics can become mirror topics again without a loss. A mirror topic takes its partitions,
+ * its configs and its log start from the source, and all of those may have changed since the promotion.
+ */
+import { Effect } from "effect"
+import { type TopicConfig } from "#core/client/topic-configs.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
+import { isMirrorConfig } from "#core/model/mirror-config.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { followedSettings } from "../followed-settings.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { namesText } from "../problems.ts"
+import { feedStopText } from "../reverse/stop-text.ts"
+import { listSourceTopics, readSourceConfigs, type SourceTopic } from "../source-cluster.ts"
+
+type Configs = ReadonlyMap<string, string>
+type Lines = ReadonlyArray<string>
+
+export interface FedTopic {
+  readonly topic: TopicState
+  readonly promotion: PromotionRecord
+}
+
+export interface Findings {
+  readonly refusals: Lines
+  readonly warnings: Lines
+}
+
+export const checkRollback = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  fed: ReadonlyArray<FedTopic>
+): Effect.fn.Return<Findings, Failure> {
+  const { source, log, document } = mirror
+  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const names = fed.map(({ promotion }) => promotion.sourceTopic).filter((name) => there.has(name))
+  const described = yield* readSourceConfigs(source, names)
+  const found = fed.map((each): Findings => {
+    const { topic, promotion } = each
+    const configs = described?.get(promotion.sourceTopic)
+    const problem = sourceProblem(each, there.get(promotion.sourceTopic)) ?? snapshotProblem(log.state, topic)
+    const { refusals, warnings } =
+      problem === undefined
+        ? checkConfigs(mirror, topic, configs === undefined || "_tag" in configs ? undefined : configs)
+        : { refusals: [problem], warnings: [] }
+    const named = (lines: Lines): Lines => lines.map((line) => `topic ${topic.name}: ${line}`)
+    return { refusals: named(refusals), warnings: named(warnings) }
+  })
+  return {
+    refusals: [...stoppedFeedsOf(mirror, fed), ...found.flatMap(({ refusals }) => refusals)],
+    warnings: [
+      document.forward === true ? TRANSACTIONAL_WRITES : ALL_WRITES,
+      ...(document.acls === undefined ? [] : [ACLS]),
+      ...found.flatMap(({ warnings }) => warnings)
+    ]
+  }
+})
+
+const TRANSACTIONAL_WRITES =
+  "after a rollback, transactional producers must use the source, and the writes of other producers are forwarded to it"
+const ALL_WRITES =
+  "after a rollback, all producers must use the source, because the mirror does not have `forward: true`"
+const ACLS =
+  "after a rollback, the mirror copies the source's ACLs again: if you locked clients out of the source, let them in first"
+
+export const stoppedFeedsOf = ({ log, document }: OpenMirror, fed: ReadonlyArray<FedTopic>): Lines =>
+  fed
+    .flatMap(({ topic }) => topic.partitions)
+    .flatMap((state) => {
+      const progress = feedProgressOf(log.state, state)
+      const why = progress === undefined ? "its reverse feed has ended" : feedStopText(document.name, state, progress)
+      return why === undefined ? [] : [`${state.topic.name}/${state.partition}: ${why}`]
+    })
+    .slice(0, mirrorLimits.mirrorProblemsShown)
+
+const sourceProblem = ({ topic, promotion }: FedTopic, source: SourceTopic | undefined): string | undefined => {
+  const excluding = "leave it out with --exclude-topic"
+  if (source === undefined) return `the source has deleted the topic, or hides it from the mirror's user: ${excluding}`
+  if (source.topicId !== UUID_ZERO && source.topicId !== (promotion.sourceTopicId ?? source.topicId)) {
+    return `the source has recreated the topic since the promotion: ${excluding}`
+  }
+  return source.partitions < topic.partitions.length
+    ? `it has ${topic.partitions.length} partitions here and ${source.partitions} at the source: add the missing partitions there`
+    : undefined
+}
+
+/** A pending snapshot holds back transactions too, so it and the rollback could wait for each other. */
+const snapshotProblem = ({ snapshots }: LogState, { topicId }: TopicState): string | undefined =>
+  snapshots.isPendingFor(topicId)
+    ? `snapshot ${snapshots.pending!.name} is being taken: try again in a few seconds`
+    : undefined
+
+const checkConfigs = (
+  { log, document }: OpenMirror,
+  { configs }: TopicState,
+  described: ReadonlyArray<TopicConfig> | undefined
+): Findings => {
+  const defaults = log.state.configsOf(ALL_BROKERS)
+  const { settings } = followedSettings(document, described ?? [], defaults, configs)
+  const atSource = new Map(described?.flatMap(({ name, value }) => (value === null ? [] : [[name, value]])))
+  const inSource = described === undefined ? [] : lossyConfigs(configs, atSource, defaults)
+  const inMirror = lossyConfigs(configs, settings, defaults)
+  const risk = "would delete records that the topic keeps now"
+  const changed = [...new Set([...configs.keys(), ...settings.keys()])].filter(
+    (name) => !isMirrorConfig(name) && configs.get(name) !== settings.get(name)
+  )
+  const refusal =
+    inSource.length > 0
+      ? `the source's ${inSource.join(" and ")} ${risk}: set the same value in both clusters`
+      : `the mirror's ${inMirror.join(" and ")} ${risk}: set the topic's value under \`settings\` in the mirror file`
+  return {
+    refusals: inSource.length + inMirror.length === 0 ? [] : [refusal],
+    warnings: [
+      ...(described === undefined ? [UNKNOWN_RETENTION] : []),
+      ...(changed.length === 0 ? [] : [`the mirror will replace these configs: ${namesText(changed.toSorted())}`])
+    ]
+  }
+}
+
+const UNKNOWN_RETENTION =
+  "its retention at the source is unknown, and records are deleted here when the source deletes them"
+
+/** Returns the names of the configs by which `after` keeps fewer records than `before`. */
+const lossyConfigs = (before: Configs, after: Configs, defaults: Configs): Lines => {
+  const [now, next] = [effectiveTopicConfig(before, defaults), effectiveTopicConfig(after, defaults)]
+  if ((next.isDeletedFrom && !now.isDeletedFrom) || (next.isCompacted && !now.isCompacted)) return ["cleanup.policy"]
+  const isLower = (field: "retentionMs" | "retentionBytes"): boolean =>
+    next.isDeletedFrom && next[field] >= 0 && (now[field] < 0 || next[field] < now[field])
+  return [
+    ...(isLower("retentionMs") ? ["retention.ms"] : []),
+    ...(isLower("retentionBytes") ? ["retention.bytes"] : [])
+  ]
+}

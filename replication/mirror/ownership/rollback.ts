@@ -1,0 +1,231 @@
+/**
+ * Makes the source the owner of promoted topics again, and resumes mirroring. The command repeats its request until the
+ * reverse feed has no backlog. One request then does the rest:
+ *
+ *     hold --> open transactions end --> the feed drains --> the source's end offsets are verified --> mirror topics
+ *
+ * The sequencer enforces the hold, and accepts the last step only if the topics still end where this agent saw them
+ * end. This cluster stops accepting records in the same entry in which it starts to forward them, so a topic never has
+ * two owners.
+ */
+import { Effect } from "effect"
+import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { type FeedProgress } from "#core/log/format/feed.ts"
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { fedBackTopicsOf, promotionOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import {
+  MIRROR_CONFIG,
+  MIRROR_CREATED_CONFIG,
+  MIRROR_HOLD_CONFIG,
+  MIRROR_RESUMED_CONFIG,
+  MIRROR_SHIFT_CONFIG,
+  MIRROR_SOURCE_ID_CONFIG,
+  MIRROR_SOURCE_NAME_CONFIG,
+  MIRROR_TERM_CONFIG
+} from "#core/model/mirror-config.ts"
+import { numbersText } from "#core/model/number-list.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { placesOf, placeText } from "../mirrored-topic.ts"
+import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { isRunning } from "../precondition.ts"
+import { namesText } from "../problems.ts"
+import { promotedOf } from "../promoted-topics.ts"
+import { type TopicChange } from "../topic-changes.ts"
+import { isSelected } from "../topic-patterns.ts"
+import { awaitCondition, withHold } from "./holds.ts"
+import { checkRollback, type FedTopic, type Findings, stoppedFeedsOf } from "./rollback-checks.ts"
+
+type Lines = ReadonlyArray<string>
+
+export interface RollbackOptions {
+  /** Topic patterns. An empty list selects all promoted topics of the mirror. */
+  readonly topics: ReadonlyArray<string>
+  readonly isDryRun: boolean
+}
+
+export interface RollbackTopic {
+  readonly topic: string
+  /** Whether the topic's offsets in this cluster differ from those at the source, in any partition. */
+  readonly isShifted: boolean
+}
+
+/** No topic is rolled back unless `refusals` is empty. */
+export interface Rollback extends Findings {
+  /** The topics that are still promoted. `behind` is the number of offsets that the reverse feed has yet to pass. */
+  readonly pending: ReadonlyArray<RollbackTopic & { readonly behind: number }>
+  /** The topics that are mirror topics again, including those that earlier requests rolled back. */
+  readonly rolledBack: ReadonlyArray<RollbackTopic>
+}
+
+/** Returns whether the caller must repeat its request. */
+export const isRollbackInProgress = ({ pending, refusals }: Rollback, isDryRun: boolean): boolean =>
+  !isDryRun && pending.length > 0 && refusals.length === 0
+
+export const rollBack = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  { topics: patterns, isDryRun }: RollbackOptions
+): Effect.fn.Return<Rollback, Failure> {
+  const { state } = mirror.log
+  const { name } = mirror.document
+  const selectFed = () => fedBackTopicsOf(state, name).filter(({ topic }) => isSelected(patterns, topic.name))
+  const fed = selectFed()
+  const checked = fed.length === 0 ? { refusals: [], warnings: [] } : yield* checkRollback(mirror, fed)
+  const refusals = [...withoutWayBack(state, name, patterns), ...checked.refusals]
+  if (!isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))) {
+    refusals.push(...(yield* returnUnderHold(mirror, fed)))
+  }
+  const open = isDryRun ? openTransactionsOf(state, fed) : []
+  return {
+    refusals,
+    warnings: [
+      ...(open.length === 0 ? [] : [`the rollback will wait for the open ${transactionsText(open)}`]),
+      ...checked.warnings
+    ],
+    pending: selectFed().map(({ topic }) => pendingOf(state, topic)),
+    rolledBack: topicsOfMirror(state, name)
+      .filter((topic) => termOf(topic) > 0 && isSelected(patterns, topic.name))
+      .map((topic) => ({ topic: topic.name, isShifted: topic.partitions.some((each) => shiftOf(each) !== 0) }))
+  }
+})
+
+/** Returns a refusal if the patterns select promoted topics whose new records the source does not have. */
+const withoutWayBack = (state: LogState, mirror: string, patterns: ReadonlyArray<string>): Lines => {
+  const names = [...promotedOf(state, mirror).values()].flatMap(({ topic: name }) => {
+    const topic = isSelected(patterns, name) ? state.topicByName(name) : undefined
+    return topic === undefined || topic.configs.has(MIRROR_CONFIG) || promotionOf(state, topic)?.isFedBack ? [] : [name]
+  })
+  const why = "they were promoted without `reverse: true`, or their reverse feed was ended"
+  return names.length === 0
+    ? []
+    : [
+        `these topics have no way back, because ${why}: ${namesText(names.toSorted())}: leave them out with --exclude-topic`
+      ]
+}
+
+const pendingOf = (state: LogState, { name, partitions }: TopicState): Rollback["pending"][number] => {
+  const all = partitions.map((each) => ({ ...feedProgressOf(state, each)!, endOffset: each.highWatermark }))
+  return {
+    topic: name,
+    behind: all.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0),
+    isShifted: all.some(({ offset, sourceOffset }) => offset !== sourceOffset)
+  }
+}
+
+/** Waits until the feed has passed the partitions' present last stable offsets, or has stopped before them. */
+const awaitFed = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<void> =>
+  Effect.forEach(
+    fed.flatMap(({ topic }) => topic.partitions.map((each) => [each, lastStableOffsetOf(each)] as const)),
+    ([partition, endOffset]) =>
+      awaitCondition(() => {
+        const progress = feedProgressOf(state, partition)
+        return progress === undefined || progress.stop !== undefined || progress.offset >= endOffset
+      }),
+    { discard: true }
+  )
+
+/** Returns whether the feed is so close behind that it can drain while writes are held. */
+const awaitBacklog = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<boolean> =>
+  Effect.map(Effect.timeoutOption(awaitFed(state, fed), mirrorLimits.mirrorCatchUpMs), ({ _tag }) => _tag === "Some")
+
+/** Returns the transactional ids whose open transactions include one of the topics. */
+const openTransactionsOf = ({ transactions }: LogState, fed: ReadonlyArray<FedTopic>): Lines => {
+  const topicIds = new Set(fed.map(({ topic }) => topic.topicId))
+  return transactions
+    .openValues()
+    .filter(({ open }) => open.partitions().some(({ topicId }) => topicIds.has(topicId)))
+    .map(({ transactionalId }) => transactionalId)
+}
+
+const transactionsText = (transactionalIds: Lines): string =>
+  `transactions of ${namesText(transactionalIds.toSorted())}`
+
+/** Returns the reasons why the topics were not rolled back. The list is also empty if the request should be repeated. */
+const returnUnderHold = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  fed: ReadonlyArray<FedTopic>
+): Effect.fn.Return<Lines, Failure> {
+  const { log, document } = mirror
+  const { mirrorRollbackHoldMs: durationMs, mirrorRollbackTransactionsMs } = mirrorLimits
+  const terms = new Map(fed.map(({ topic, promotion }) => [topic, promotion.term]))
+  const isDue = (topic: TopicState): boolean => promotionOf(log.state, topic)?.term === terms.get(topic)
+  let awaited = "the commit log did not confirm the hold"
+  const outcome = yield* withHold(
+    mirror,
+    { topics: [...terms.keys()], durationMs, isDue },
+    Effect.fnUntraced(function* (changeHeld) {
+      // `mirror delete` pauses the mirror before it looks for holds, so one of the two commands sees the other.
+      if (isRunning(document)(log.state) === undefined) return ["the mirror was paused or changed meanwhile: try again"]
+      const areEnded = awaitCondition(() => openTransactionsOf(log.state, fed).length === 0)
+      yield* Effect.timeoutOption(areEnded, mirrorRollbackTransactionsMs)
+      const open = openTransactionsOf(log.state, fed)
+      if (open.length > 0) return [stillOpenText(open)]
+      awaited = "the reverse feed did not write the last records to the source"
+      yield* awaitFed(log.state, fed)
+      const stopped = stoppedFeedsOf(mirror, fed)
+      if (stopped.length > 0) return stopped
+      const ends = new Map(
+        fed.flatMap(({ topic }) => topic.partitions.map((each) => [each, feedProgressOf(log.state, each)!]))
+      )
+      awaited = "the source did not report its end offsets"
+      const unexpected = yield* findUnexpectedEnds(mirror, fed, ends)
+      if (unexpected.length > 0) return unexpected
+      awaited = "the commit log did not accept the rollback"
+      yield* changeHeld(resumeMirroring(mirror, ends))
+      return "expired"
+    })
+  )
+  if (outcome === "contested" || !terms.keys().some(isDue)) return []
+  if (outcome !== "expired") return outcome
+  return [`writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`]
+})
+
+const stillOpenText = (transactionalIds: Lines): string =>
+  `the ${transactionsText(transactionalIds)} did not end within ${mirrorLimits.mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`
+
+type Ends = ReadonlyMap<PartitionState, FeedProgress>
+
+const findUnexpectedEnds = Effect.fnUntraced(function* (
+  { source, document }: OpenMirror,
+  fed: ReadonlyArray<FedTopic>,
+  ends: Ends
+): Effect.fn.Return<Lines, Failure> {
+  const places = fed.flatMap(({ topic, promotion }) => placesOf(promotion.sourceTopic, topic.partitions.length))
+  const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
+  const actual = new Map(found.map((end) => [placeText(end), end.offset]))
+  return fed
+    .flatMap(({ topic, promotion }) =>
+      topic.partitions.flatMap((state) => {
+        const { partition } = state
+        const [offset, expected] = [
+          actual.get(placeText({ topic: promotion.sourceTopic, partition })),
+          ends.get(state)?.sourceOffset
+        ]
+        return offset === expected
+          ? []
+          : [
+              `${topic.name}/${partition}: the source ends at offset ${offset} instead of ${expected}: see \`meridian mirror status ${document.name}\``
+            ]
+      })
+    )
+    .slice(0, mirrorLimits.mirrorProblemsShown)
+})
+
+/** Returns the change that turns a promoted topic into a mirror topic of the next term. */
+const resumeMirroring =
+  ({ log }: OpenMirror, ends: Ends): TopicChange =>
+  (configs, topic) => {
+    const { mirror, sourceTopic, sourceTopicId, term } = promotionOf(log.state, topic)!
+    const positions = topic.partitions.flatMap((state) => ends.get(state) ?? [])
+    configs.delete(MIRROR_HOLD_CONFIG)
+    configs.set(MIRROR_CONFIG, mirror)
+    configs.set(MIRROR_CREATED_CONFIG, String(Math.floor(log.databaseMs())))
+    if (sourceTopicId !== undefined) configs.set(MIRROR_SOURCE_ID_CONFIG, sourceTopicId)
+    if (sourceTopic !== topic.name) configs.set(MIRROR_SOURCE_NAME_CONFIG, sourceTopic)
+    configs.set(MIRROR_TERM_CONFIG, String(term + 1))
+    configs.set(MIRROR_RESUMED_CONFIG, numbersText(positions.map(({ offset }) => offset)))
+    configs.set(MIRROR_SHIFT_CONFIG, numbersText(positions.map(({ offset, sourceOffset }) => offset - sourceOffset)))
+  }
