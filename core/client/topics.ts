@@ -1,6 +1,7 @@
 /** Creates and deletes a cluster's topics, and looks up their offsets. */
 import { Effect } from "effect"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
+import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster, type View } from "./cluster.ts"
@@ -41,6 +42,29 @@ export const createTopic = (
       if (refusal === undefined) return
       const message = result?.errorMessage ?? ""
       yield* message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
+    })
+  )
+}
+
+/**
+ * Increases the number of a topic's partitions. The call also succeeds if the topic already has that many, because an
+ * earlier attempt may have added them.
+ */
+export const createPartitions = (
+  cluster: Cluster,
+  { name, count }: { readonly name: string; readonly count: number },
+  timeoutMs: number
+): Effect.Effect<void, ClusterError> => {
+  const operation = `CreatePartitions ${name}`
+  const body = { topics: [{ name, count, assignments: null }], timeoutMs, validateOnly: false }
+  return retrying(
+    cluster,
+    { operation, timeoutMs },
+    Effect.fnUntraced(function* (view) {
+      const controller = yield* findController(view, operation)
+      const { results } = yield* cluster.request(controller, { api: CreatePartitions, body })
+      const code = results[0]?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+      if (code !== errorCodes.INVALID_PARTITIONS) yield* checkErrorCode(code, operation)
     })
   )
 }

@@ -104,6 +104,13 @@ export class RecordCursor {
     return this.#at
   }
 
+  /** The index in `bytes` after the current record's offset delta, where its key, value and headers start. */
+  get contentIndex(): number {
+    let at = this.#timestampDeltaAt
+    for (let varints = 0; varints < 2; at++) if (this.bytes[at]! < 0x80) varints++
+    return at
+  }
+
   /** Advances to the next record, and returns false after the last one. Throws RecordError if a record is invalid. */
   next(): boolean {
     if (this.#recordsRead === this.recordCount) return false

@@ -57,6 +57,17 @@ export const setProducer = (bytes: Buffer, at: number, fields: ProducerFields): 
     bytes.writeInt32BE(fields.baseSequence, at + batchHeader.AT_BASE_SEQUENCE)
   })
 
+/**
+ * Turns a stored batch into one that a producer outside a transaction may send. It clears what a broker has set, and
+ * the mark of a transaction.
+ */
+export const unstampBatch = (bytes: Buffer, at: number): void => {
+  stampBatch(bytes, at, { baseOffset: 0, leaderEpoch: -1 })
+  const codec = batchHeader.codec(bytes, at)
+  if (batchHeader.attributes(bytes, at) === codec) return
+  changeHeader(bytes, at, () => bytes.writeInt16BE(codec, at + batchHeader.AT_ATTRIBUTES))
+}
+
 const changeHeader = (bytes: Buffer, at: number, change: () => void): void => {
   const changed = bytes.subarray(at + batchHeader.AT_ATTRIBUTES, at + batchHeader.AT_RECORD_COUNT)
   const crcBefore = crc32c(changed)

@@ -1,5 +1,6 @@
 /**
- * Enforces a mirror's `limits.bytesPerSecond`, which applies to all agents together.
+ * Enforces a mirror's `limits.bytesPerSecond`, which applies to all agents together. The records that are copied and
+ * those that are fed back each have their own limit.
  *
  * The agents do not need to agree on shares. Each agent has a token bucket with the full rate. It charges that bucket
  * for its own writes, and for the other agents' writes that it sees in the log. One agent can therefore use the whole
@@ -7,8 +8,7 @@
  * partition can starve another.
  */
 import { Effect, type Scope } from "effect"
-import { type PartitionState } from "#core/log/state/log-state.ts"
-import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { paced } from "#core/runtime/limiting.ts"
@@ -21,21 +21,18 @@ export interface ByteLimit {
   readonly waitFor: (bytes: number) => Effect.Effect<void>
 }
 
+/** `othersBytesIn` returns the bytes that other agents have written, according to an effect in the log. */
 export const makeByteLimit = Effect.fnUntraced(function* (
   { document, log, clock }: OpenMirror,
-  isOwn: (partition: PartitionState) => boolean
+  othersBytesIn: (effect: LogEffect) => number
 ): Effect.fn.Return<ByteLimit, never, Scope.Scope> {
   const bytesPerSecond = document.limits?.bytesPerSecond
   if (bytesPerSecond === undefined) return { turnBytes: Number.POSITIVE_INFINITY, waitFor: () => Effect.void }
   const rate = new TokenBucket(bytesPerSecond)
   const stop = log.onApplied(({ effects }) => {
     for (const effect of effects) {
-      if (effect.kind !== "segment-committed") continue
-      for (const { copied, topicId, partition, byteLength } of effect.runs) {
-        const state = copied === undefined ? undefined : log.state.topicById(topicId)?.partitions[partition]
-        if (state?.topic.configs.get(MIRROR_CONFIG) !== document.name || isOwn(state)) continue
-        rate.take(byteLength, monotonicMsOf(clock))
-      }
+      const bytes = othersBytesIn(effect)
+      if (bytes > 0) rate.take(bytes, monotonicMsOf(clock))
     }
   })
   yield* Effect.addFinalizer(() => Effect.sync(stop))

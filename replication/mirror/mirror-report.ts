@@ -80,6 +80,21 @@ const ControlReport = Schema.Struct({
 })
 export type ControlReport = typeof ControlReport.Type
 
+/** The feed's progress is in the log, so an agent reports only which partitions it feeds, and its own failures. */
+const FeedReport = Schema.Struct({
+  partitions: Schema.Array(
+    Schema.Struct({
+      topic: Schema.String,
+      partition: Count,
+      lagSeconds: Schema.optional(Count),
+      failure: Schema.optional(Schema.String)
+    })
+  ),
+  /** The bytes fed since the mirror started on this agent. */
+  bytesFed: Count
+})
+export type FeedReport = typeof FeedReport.Type
+
 export const MirrorReport = Schema.Struct({
   mirror: Schema.String,
   /** The reason why this agent cannot authenticate to the source or read from it. */
@@ -87,6 +102,7 @@ export const MirrorReport = Schema.Struct({
   partitions: Schema.Array(PartitionReport),
   /** The bytes copied since the mirror started on this agent. */
   bytesCopied: Count,
+  feed: Schema.optional(FeedReport),
   /** Only the mirror's controller reports this part (mirror-controller.ts). */
   control: Schema.optional(ControlReport)
 })

@@ -10,6 +10,7 @@ import { type Mirror, missedOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { type MissedRange, type MissedSums } from "./missed-offsets.ts"
 import { secondsLeftOf, sumOfLags } from "./partition-lag.ts"
 import { promotedOf } from "./promoted-topics.ts"
+import { buildFeedStatus, type FedTopicStatus } from "./reverse/feed-status.ts"
 
 export interface Progress {
   /** Undefined if the lag is unknown, because no agent is reading the partition or the source does not respond. */
@@ -44,6 +45,8 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly atMs: number
   readonly topics: ReadonlyArray<TopicStatus>
   readonly promoted: ReadonlyArray<string>
+  /** The promoted topics that are fed back to the source. Older agents omit this field. */
+  readonly fedBack?: ReadonlyArray<FedTopicStatus>
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
   /** Offsets that the source had deleted before they were copied. */
@@ -85,6 +88,7 @@ export const buildStatus = (
     ...progressOf(topics),
     topics,
     promoted: Array.from(promotedOf(state, name).values(), ({ topic }) => topic).toSorted(),
+    fedBack: buildFeedStatus(state, name, reports),
     acls: acls === undefined ? undefined : aclsOfMirror(state, name).length,
     groups: control?.groups ?? [],
     lateWrites: control?.lateWrites ?? [],

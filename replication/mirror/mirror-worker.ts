@@ -16,6 +16,8 @@ import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { makeByteLimit } from "./byte-limit.ts"
 import { repeatOnChanges } from "./config-watch.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -88,7 +90,7 @@ export const makeWorker = Effect.fnUntraced(function* (
     ...mirror,
     reader,
     followers,
-    limit: yield* makeByteLimit(mirror, (state) => followers.has(placeText(sourcePlaceOf(state)))),
+    limit: yield* makeByteLimit(mirror, (effect) => bytesCopiedByOthers(worker, effect)),
     missed: new MissedNotes(log, document.name),
     bytesCopied: 0,
     assignedBy: ""
@@ -107,6 +109,13 @@ export const makeWorker = Effect.fnUntraced(function* (
     })
   }
 })
+
+const bytesCopiedByOthers = ({ log, document, followers }: Worker, effect: LogEffect): number =>
+  (effect.kind === "segment-committed" ? effect.runs : []).reduce((sum, { copied, topicId, partition, byteLength }) => {
+    const state = copied === undefined ? undefined : log.state.topicById(topicId)?.partitions[partition]
+    if (state?.topic.configs.get(MIRROR_CONFIG) !== document.name) return sum
+    return followers.has(placeText(sourcePlaceOf(state))) ? sum : sum + byteLength
+  }, 0)
 
 const check = Effect.fnUntraced(function* (worker: Worker) {
   const { log, followers, clock } = worker

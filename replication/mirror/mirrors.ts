@@ -31,6 +31,7 @@ import { resolveCredentials, openSource, SourceSecurity } from "./mirror-source.
 import { makeWorker } from "./mirror-worker.ts"
 import { mirrorsOf } from "./mirrors-in-log.ts"
 import { endExpiredHolds } from "./promotion.ts"
+import { makeFeeder } from "./reverse/feeder.ts"
 
 export class Mirrors extends Context.Service<
   Mirrors,
@@ -93,7 +94,9 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     if (login._tag === "Failure" || running.key === keyOf(document, login.success)) return
     yield* stop(running)
     running.key = keyOf(document, login.success)
-    running.fiber = yield* Effect.forkScoped(Effect.forever(run(running, open(document, login.success))))
+    running.fiber = yield* Effect.forkScoped(
+      Effect.forever(run(running, (purpose) => open(document, login.success, purpose)))
+    )
   })
   const check = Effect.gen(function* () {
     // A failure is ignored, because the next check finds the same holds.
@@ -123,12 +126,16 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
  * Runs one mirror. After a defect, it reports the defect, waits and returns, and the caller restarts it. An unexpected
  * response from the source must neither crash the agent nor stop a mirror silently.
  */
-const run = (running: Running, open: Effect.Effect<OpenMirror, never, Scope.Scope>): Effect.Effect<unknown> =>
+const run = (
+  running: Running,
+  open: (purpose?: string) => Effect.Effect<OpenMirror, never, Scope.Scope>
+): Effect.Effect<unknown> =>
   Effect.gen(function* () {
-    const mirror = yield* open
+    const mirror = yield* open()
+    const feeder = mirror.document.reverse === true ? yield* makeFeeder(yield* open("feed")) : undefined
     const [worker, controller] = [yield* makeWorker(mirror), makeController(mirror)]
-    running.report = () => ({ ...worker.report(), control: controller.report() })
-    return yield* Effect.raceFirst(worker.run, controller.run)
+    running.report = () => ({ ...worker.report(), feed: feeder?.report(), control: controller.report() })
+    return yield* Effect.raceAllFirst([worker.run, controller.run, feeder?.run ?? Effect.never])
   }).pipe(
     Effect.scoped,
     Effect.catchDefect((defect) => {

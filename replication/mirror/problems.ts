@@ -10,6 +10,7 @@ export const problemsOf = (status: MirrorStatus): Lines => [
   ...unknownLagLines(status),
   ...status.troubles,
   ...status.topics.flatMap((topic) => partitionProblems(topic, status.troubles)),
+  ...feedLines(status),
   ...failedGroupLines(status),
   ...lossesOf(status)
 ]
@@ -70,6 +71,19 @@ const partitionProblems = ({ topic, partitions }: TopicStatus, known: Lines): Li
       ? []
       : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${trouble}`]
   )
+
+const feedLines = ({ fedBack = [], isPaused }: MirrorStatus): Lines =>
+  fedBack.flatMap(({ topic, partitions }) => {
+    const problemOf = ({ problem, agent, lagRecords }: (typeof partitions)[number]): string | undefined => {
+      const why =
+        problem ??
+        (agent === undefined && !isPaused ? `the reverse feed's state is unknown: ${NO_CONTACT.agent}` : undefined)
+      return why === undefined || lagRecords === 0 ? why : `${why} (retention and compaction wait for the feed)`
+    }
+    return [...Map.groupBy(partitions, problemOf)].flatMap(([why, some]) =>
+      why === undefined ? [] : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${why}`]
+    )
+  })
 
 const failedGroupLines = ({ groups }: MirrorStatus): Lines => {
   const failed = groups.filter(({ state }) => state === "failed").map(({ group }) => group)

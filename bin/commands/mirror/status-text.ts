@@ -5,6 +5,7 @@ import { problemsOf } from "#replication/mirror/problems.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 import { groupsText, summaryText, TRANSACTIONAL } from "./text.ts"
+import { type FedTopicStatus } from "#replication/mirror/reverse/feed-status.ts"
 
 export interface StatusDetail {
   readonly partitions: boolean
@@ -20,6 +21,7 @@ export const mirrorStatusText = (status: MirrorStatus, detail: StatusDetail): st
   return linesText(
     [summaryText({ ...status, topics: topics.length, promoted: promoted.length })],
     rows.length === 0 ? [] : textTable(COLUMNS, rows),
+    feedLines(status, detail),
     status.isPaused || topics.length === 0 ? [] : groupLines(status, detail),
     acls === undefined ? [] : [`ACLs: ${acls} from the source`],
     listed("skipped", status.skipped),
@@ -53,6 +55,26 @@ const progressCells = ({ lag, secondsLeft }: Progress): Lines => {
   // The mirror of a busy topic always has a small lag, which is shown as caught up.
   const isLevel = lag.seconds * 1_000 < programLimits.mirrorCaughtUpMs
   return [countText(lag.records), bytesText(lag.bytes), durationText(lag.seconds * 1_000), rate, isLevel ? "-" : left]
+}
+
+const feedLines = ({ fedBack = [] }: MirrorStatus, detail: StatusDetail): Lines => {
+  const cells = (partitions: FedTopicStatus["partitions"]): Lines => {
+    const seconds = partitions.reduce((most, { lagSeconds = Infinity }) => Math.max(most, lagSeconds), 0)
+    const stopped = partitions.filter(({ stop }) => stop !== undefined).length
+    return [
+      countText(partitions.reduce((sum, { lagRecords }) => sum + lagRecords, 0)),
+      seconds === Infinity ? "unknown" : durationText(seconds * 1_000),
+      stopped === 0 ? "-" : String(stopped)
+    ]
+  }
+  const rows = fedBack.flatMap(({ topic, sourceTopic, partitions }) => [
+    [topic, String(partitions.length), ...cells(partitions), topic === sourceTopic ? "" : `to ${sourceTopic}`],
+    ...(detail.partitions ? partitions : []).map((each) => {
+      const note = `at offset ${each.offset}, ${each.sourceOffset} at the source${each.agent === undefined ? "" : `, by ${each.agent}`}`
+      return [`  ${topic}/${each.partition}`, "", ...cells([each]), note]
+    })
+  ])
+  return rows.length === 0 ? [] : textTable(["fed back", "partitions", "lag: records", "time", "stopped", ""], rows)
 }
 
 const STATES = ["failed", "waiting", "moved", "synced"]

@@ -62,8 +62,7 @@ export interface PartitionFeed {
 export interface FeedUpdate extends PartitionFeed {
   /**
    * The points since the previous revision at which the difference between the two offsets changes, in ascending
-   * order. The offsets that were skipped just before a jump correspond to its source offset. A jump replaces an earlier
-   * one at the same offset.
+   * order. Each jump skips offsets in only one of the two clusters, and follows them.
    */
   readonly jumps: ReadonlyArray<OffsetPair>
   /** The bytes that were fed since the previous revision. Other agents charge them to the mirror's rate limit. */

@@ -118,6 +118,8 @@ export const STORAGE_EVENTS = {
   "mirror.source_diverged": error("the source cluster has lost records that the mirror has already copied"),
   "mirror.records_missed": error("the source cluster deleted records before the mirror copied them"),
   "mirror.records_expired": warning("records expired in the source cluster before the mirror copied them"),
+  "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),
+  "mirror.feed_resumed": info("the reverse feed of a partition has resumed"),
   "mirror.source_still_written": warning(
     "a mirror topic was promoted, but clients still write to the original topic in the source cluster"
   )

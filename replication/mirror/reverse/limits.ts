@@ -16,7 +16,7 @@ export const feedLimits = {
   gatherMs: 10,
   /** The number of batches of one partition in flight. Kafka recognizes a retry of only the last five. */
   batchesInFlight: 5,
-  /** The size of a Produce request. It is halved after each timeout, down to the minimum, and doubled after a success. */
+  /** The size of a Produce request. Each timeout halves it, down to the minimum, and each success adds that minimum. */
   requestBytesMax: 4 * MiB,
   requestBytesMin: 64 * KiB,
   /**

@@ -1,6 +1,7 @@
 /** Explains why the feed of a partition has stopped, and how to fix it [pure]. */
 import { type FeedProgress } from "#core/log/format/feed.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 
 /** Returns undefined if the feed has not stopped. */
 export const feedStopText = (
@@ -23,3 +24,24 @@ export const feedStopText = (
       return `the reverse feed has stopped, and retries until the cause is fixed: ${stop.detail}`
   }
 }
+
+/** Describes an error with which the source rejects the feed, and its fix. `topic` is the name at the source. */
+export const refusalText = (errorCode: number, topic: string): string =>
+  `the source responds with ${errorName(errorCode)} for ${topic}: ${FIXES.get(errorCode) ?? "see the log of the source's broker"}`
+
+const FIXES = new Map<number, string>([
+  [errorCodes.TOPIC_AUTHORIZATION_FAILED, "grant the mirror's user Write on the topic"],
+  [errorCodes.CLUSTER_AUTHORIZATION_FAILED, "grant the mirror's user IdempotentWrite on the cluster"],
+  [errorCodes.MESSAGE_TOO_LARGE, "increase max.message.bytes there"],
+  [errorCodes.RECORD_LIST_TOO_LARGE, "increase segment.bytes there"],
+  [errorCodes.INVALID_TIMESTAMP, "increase message.timestamp.before.max.ms and message.timestamp.after.max.ms there"],
+  [
+    errorCodes.INVALID_RECORD,
+    "a compacted topic rejects records without a key, so compare cleanup.policy in both clusters"
+  ],
+  [errorCodes.UNKNOWN_PRODUCER_ID, "the source has forgotten the feed's producer, and must be upgraded to Kafka 2.5"],
+  [
+    errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
+    "if the topic was deleted, there is no way back, so run `meridian mirror end-feed`"
+  ]
+])

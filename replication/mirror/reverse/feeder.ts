@@ -1,0 +1,227 @@
+/**
+ * Feeds this agent's share of a mirror's promoted partitions back to the source. README.md explains the design.
+ *
+ * Partitions are assigned like those that the mirror copies. It is harmless if two agents feed the same partition,
+ * because the source accepts each sequence number once, and the log accepts each revision of the progress once.
+ */
+import { Effect, FiberSet, Latch, type Scope } from "effect"
+import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
+import { fedBackTopicsOf, isHeldForRollback, lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { Budget } from "#core/model/budget.ts"
+import { isOwner } from "#core/model/rendezvous.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { type ByteLimit, makeByteLimit } from "../byte-limit.ts"
+import { repeatOnChanges } from "../config-watch.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type FeedReport } from "../mirror-report.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { copiersOf } from "../mirrored-topic.ts"
+import { feedIdOf } from "../source-producer-ids.ts"
+import { loadRunAt } from "../verify.ts"
+import { type CommittedRead, readCommitted } from "./committed-reads.ts"
+import { FedPartition } from "./fed-partition.ts"
+import { type Feeding, notify } from "./feeding.ts"
+import { feedLimits } from "./limits.ts"
+import { buildOutgoing } from "./outgoing-batches.ts"
+import { sendForever } from "./sender.ts"
+import { checkForever } from "./source-check.ts"
+import { feedStopText } from "./stop-text.ts"
+import { submitFeedUpdates } from "./stored-progress.ts"
+
+export interface Feeder {
+  /** Runs forever, unless it hits a defect. */
+  readonly run: Effect.Effect<unknown>
+  /** Returns undefined if this agent has fed nothing, and has no partition to feed. */
+  readonly report: () => FeedReport | undefined
+}
+
+/** The feed needs a client of its own, because its large requests would delay those of the mirror's other work. */
+export const makeFeeder = Effect.fnUntraced(function* (
+  mirror: OpenMirror
+): Effect.fn.Return<Feeder, never, Scope.Scope> {
+  const { log, document, clock } = mirror
+  const [fibers, byState] = [yield* FiberSet.make<unknown, never>(), new Map<PartitionState, FedPartition>()]
+  const feeding: Feeding = {
+    ...mirror,
+    fetchBudget: new Budget(feedLimits.readBudgetBytes),
+    partitions: new Set(),
+    ready: new Set(),
+    wake: { read: Latch.makeUnsafe(), send: Latch.makeUnsafe(), check: Latch.makeUnsafe(), store: Latch.makeUnsafe() },
+    fork: (work) => FiberSet.run(fibers, work),
+    nowMs: () => monotonicMsOf(clock),
+    fed: { bytes: 0 }
+  }
+  const limit = yield* makeByteLimit(mirror, (effect) => {
+    const updates = effect.kind === "feed-advanced" ? effect.updates : []
+    return updates.reduce((sum, { topicId, partition, bytes }) => {
+      const state = log.state.topicById(topicId)?.partitions[partition]
+      return state === undefined || byState.has(state) || lastPromotionOf(log.state, topicId)?.mirror !== document.name
+        ? sum
+        : sum + bytes
+    }, 0)
+  })
+  const stop = log.onApplied(() => void (byState.size > 0 && feeding.wake.read.openUnsafe()))
+  yield* Effect.addFinalizer(() => Effect.sync(stop))
+  // A feed that is paused leaves little that its successor has to find at the source.
+  yield* Effect.addFinalizer(() => Effect.timeoutOption(Effect.interruptible(store(feeding)), feedLimits.storeMs))
+  const loops = [
+    FiberSet.join(fibers),
+    repeatOnChanges(log, Effect.sync(makeAssigner(feeding, byState))),
+    checkForever(feeding),
+    sendForever(feeding),
+    storeForever(feeding),
+    Effect.forever(Effect.andThen(Effect.sleep(feedLimits.checkMs), measureLags(feeding))),
+    ...Array.from({ length: feedLimits.readers }, () => readForever(feeding, limit))
+  ]
+  return {
+    run: Effect.raceAllFirst(loops),
+    report: () => {
+      if (byState.size === 0 && feeding.fed.bytes === 0) return undefined
+      const partitions = Array.from(byState, ([{ topic, partition }, each]) => {
+        const lagSeconds = Math.max(0, log.databaseMs() - (each.waitingSinceMs ?? Infinity)) / 1_000
+        return { topic: topic.name, partition, lagSeconds, failure: each.lastingFailure(feeding.nowMs()) }
+      })
+      return { partitions, bytesFed: feeding.fed.bytes }
+    }
+  }
+})
+
+/** Returns a function that starts the partitions that are newly assigned to this agent, and drops those that are not. */
+const makeAssigner = (feeding: Feeding, byState: Map<PartitionState, FedPartition>): (() => void) => {
+  const { document, log, directory, partitions, wake } = feeding
+  let assignedBy = ""
+  return () => {
+    const [members, topics] = [directory.members(), fedBackTopicsOf(log.state, document.name)]
+    if (topics.some(({ topic }) => isHeldForRollback(topic))) wake.store.openUnsafe()
+    const fingerprint = [
+      ...members.map(({ session }) => session),
+      ...topics.map(({ topic, promotion }) =>
+        [topic.topicId, topic.partitions.length, promotion.term, pinnedRegionOf(topic.configs)].join("/")
+      )
+    ].join()
+    const isCurrent = byState.keys().every(({ topic }) => log.state.topicById(topic.topicId) === topic)
+    if (fingerprint === assignedBy && isCurrent) return
+    assignedBy = fingerprint
+    const before = new Map(byState)
+    byState.clear()
+    for (const { topic, promotion } of topics) {
+      const agents = copiersOf(topic, members)
+      const producerId = feedIdOf({ clusterId: log.state.clusterId!, term: promotion.term })
+      for (const state of topic.partitions) {
+        if (!isOwner(directory.self, agents, topic.topicId, state.partition)) continue
+        const known = before.get(state)
+        const isKept = known?.promotion.term === promotion.term && before.delete(state)
+        const stored = progressSince(log.state, promotion, state.partition)
+        byState.set(state, isKept ? known : new FedPartition(state, promotion, producerId, stored))
+      }
+    }
+    for (const dropped of before.values()) {
+      dropped.loseSync()
+      partitions.delete(dropped)
+    }
+    for (const partition of byState.values()) partitions.add(partition)
+    wake.check.openUnsafe()
+    wake.store.openUnsafe()
+  }
+}
+
+const readForever = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit): Effect.fn.Return<never> {
+  const { partitions, wake } = feeding
+  for (;;) {
+    const queuedBytes = partitions.values().reduce((sum, each) => sum + each.queuedBytes, 0)
+    const due = queuedBytes < feedLimits.queuedBytesMax ? [...partitions].filter(({ wantsRead }) => wantsRead) : []
+    if (due.length === 0) {
+      wake.read.closeUnsafe()
+      yield* wake.read.await
+      continue
+    }
+    const bytes = yield* read(feeding, limit, due)
+    yield* bytes < Math.min(feedLimits.smallReadBytes, limit.turnBytes)
+      ? Effect.sleep(feedLimits.gatherMs)
+      : Effect.yieldNow
+  }
+})
+
+/** Reads the partitions, and queues their batches as soon as the rate limit allows. Returns the size of the batches. */
+const read = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit, due: ReadonlyArray<FedPartition>) {
+  const from = due.map(({ queuedPosition }) => queuedPosition)
+  const starts = due.map(({ state }, index) => ({ state, offset: from[index]!.offset }))
+  for (const partition of due) partition.isReading = true
+  const convert = (committed: CommittedRead, index: number) =>
+    committed.problem ?? buildOutgoing(committed, from[index]!, due[index]!)
+  const bytesMax = Math.min(feedLimits.readBytes, limit.turnBytes)
+  const all = yield* readCommitted(feeding, starts, bytesMax, (reads) => reads.map(convert))
+  const batches = all.flatMap((outgoing) => (typeof outgoing === "string" ? [] : outgoing))
+  const bytes = batches.reduce((sum, each) => sum + (each.bytes?.length ?? 0), 0)
+  yield* limit.waitFor(bytes)
+  for (const [index, partition] of due.entries()) {
+    const outgoing = all[index]!
+    partition.isReading = false
+    const isCurrent = partition.route !== undefined && partition.queuedPosition === from[index]
+    if (!isCurrent || outgoing.length === 0 || !feeding.partitions.delete(partition)) continue
+    feeding.partitions.add(partition)
+    if (typeof outgoing === "string") partition.fail(outgoing, feeding.nowMs())
+    else partition.enqueue(outgoing)
+    notify(feeding, partition)
+  }
+  return bytes
+})
+
+const measureLags = Effect.fnUntraced(function* (feeding: Feeding) {
+  for (const partition of Array.from(feeding.partitions)) {
+    const { state, position } = partition
+    if (position.offset >= lastStableOffsetOf(state)) partition.waitingSinceMs = undefined
+    else {
+      // IndexPages logs a failure, and the previous value stays.
+      const run = yield* Effect.result(loadRunAt(feeding, state, position.offset))
+      if (run._tag === "Success") partition.waitingSinceMs = run.success.segment.appendTimeMs
+    }
+  }
+})
+
+const storeForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never> {
+  const { partitions, wake } = feeding
+  for (;;) {
+    const isHeld = partitions.values().some(({ state }) => isHeldForRollback(state.topic))
+    if (partitions.size === 0) yield* wake.store.await
+    else if (!isHeld) yield* Effect.timeoutOption(wake.store.await, feedLimits.storeMs)
+    wake.store.closeUnsafe()
+    yield* store(feeding)
+    yield* Effect.sleep(feedLimits.heldStoreMs)
+  }
+})
+
+/** A failure is ignored. If the command took effect nevertheless, the next call sees a newer revision in the log. */
+const store = Effect.fnUntraced(function* (feeding: Feeding) {
+  const { log, document } = feeding
+  const due = [...feeding.partitions].flatMap((partition) => {
+    const current = feedProgressOf(log.state, partition.state)
+    if (current?.term !== partition.stored.term) return []
+    if (current.revision > partition.stored.revision) {
+      partition.reset(current)
+      notify(feeding, partition)
+    }
+    const update = partition.update()
+    return update === undefined ? [] : [{ partition, update }]
+  })
+  const updates = due.map(({ update }) => update)
+  const areStored = yield* Effect.orElseSucceed(submitFeedUpdates(log, updates), () => [])
+  const stored = due.filter((_, index) => areStored[index])
+  const changed = stored.filter(({ partition, update }) => partition.stored.stop?.kind !== update.progress.stop?.kind)
+  for (const { partition, update } of stored) partition.noteStored(update)
+  feeding.wake.read.openUnsafe()
+  for (const {
+    partition: { state },
+    update
+  } of changed.slice(0, mirrorLimits.mirrorProblemsShown)) {
+    const facts = { mirror: document.name, topic: state.topic.name, partition: state.partition }
+    const why = feedStopText(document.name, state, update.progress)
+    yield* why === undefined
+      ? logEvent("mirror.feed_resumed", facts)
+      : logEvent("mirror.feed_stopped", { ...facts, why })
+  }
+})

@@ -1,0 +1,144 @@
+/** Sends the queued batches to the source's leaders, with several Produce requests in flight to each broker. */
+import { Effect } from "effect"
+import { type ClientError } from "#core/client/client-error.ts"
+import { type Address, addressText } from "#core/client/address-book.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { Produce } from "#core/protocol/api/00-produce.ts"
+import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
+import { type ResponseOf } from "#core/protocol/schema.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { failureText } from "../mirror-error.ts"
+import { type FedPartition } from "./fed-partition.ts"
+import { type Feeding, notify } from "./feeding.ts"
+import { feedLimits } from "./limits.ts"
+import { refusalText } from "./stop-text.ts"
+
+interface Broker {
+  readonly address: Address
+  requestsInFlight: number
+  /** It shrinks after timeouts, so that a slow link or a quota cannot make every request time out. */
+  requestBytes: number
+}
+
+interface Sent {
+  readonly partition: FedPartition
+  readonly topicId: Uuid
+  readonly batch: Buffer
+}
+
+type PartitionResponse = ResponseOf<typeof Produce>["responses"][number]["partitionResponses"][number]
+
+const ACKS_ALL = -1
+
+export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never> {
+  const brokers = new Map<string, Broker>()
+  const brokerAt = (address: Address): Broker => {
+    const key = addressText(address)
+    if (!brokers.has(key)) brokers.set(key, { address, requestsInFlight: 0, requestBytes: feedLimits.requestBytesMax })
+    return brokers.get(key)!
+  }
+  for (;;) {
+    yield* feeding.wake.send.await
+    feeding.wake.send.closeUnsafe()
+    for (const [broker, sent] of takeRequests(feeding, brokerAt)) {
+      broker.requestsInFlight += 1
+      feeding.wake.send.openUnsafe()
+      yield* feeding.fork(send(feeding, broker, sent))
+    }
+  }
+})
+
+/** Takes one request for each broker that has room. Partitions that do not fit are the first in the next request. */
+const takeRequests = ({ ready, nowMs }: Feeding, brokerAt: (address: Address) => Broker) => {
+  const [requests, bytes, atMs] = [new Map<Broker, Array<Sent>>(), new Map<Broker, number>(), nowMs()]
+  for (const partition of Array.from(ready)) {
+    const batch = partition.nextBatch(atMs)
+    if (batch === undefined) {
+      ready.delete(partition)
+      continue
+    }
+    const { leader, topicId } = partition.route!
+    const broker = brokerAt(leader)
+    const taken = bytes.get(broker) ?? 0
+    if (broker.requestsInFlight >= feedLimits.batchesInFlight || taken >= broker.requestBytes) continue
+    if (taken === 0) requests.set(broker, [])
+    requests.get(broker)!.push({ partition, topicId, batch })
+    bytes.set(broker, taken + batch.length)
+    partition.sent += 1
+    ready.delete(partition)
+    ready.add(partition)
+  }
+  return requests
+}
+
+const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effect.Effect<void> => {
+  const { source } = feeding
+  // From version 13 on, a request identifies its topics by id, so it cannot reach a topic that has been recreated.
+  const topicData = Array.from(
+    Map.groupBy(all, ({ partition }) => partition.place.topic),
+    ([name, some]) => ({
+      name,
+      topicId: some[0]!.topicId,
+      partitionData: some.map(({ partition, batch }) => ({ index: partition.place.partition, records: batch }))
+    })
+  )
+  const body = { transactionalId: null, acks: ACKS_ALL, timeoutMs: source.requestTimeoutMs, topicData }
+  const settle = (handle: (sent: Sent) => void): void => {
+    broker.requestsInFlight -= 1
+    for (const sent of all) {
+      if (sent.partition.awaits(sent.batch)) handle(sent)
+      notify(feeding, sent.partition)
+    }
+    feeding.wake.send.openUnsafe()
+  }
+  // A held request has a connection of its own, so the checks of other partitions do not wait behind it.
+  return Effect.match(source.request(broker.address, { api: Produce, body, isHeld: true }), {
+    onFailure: (error: ClientError) => {
+      if (error.reason === "TimedOut")
+        broker.requestBytes = Math.max(broker.requestBytes / 2, feedLimits.requestBytesMin)
+      settle(({ partition }) => partition.fail(failureText(error), feeding.nowMs()))
+    },
+    onSuccess: ({ responses }) => {
+      broker.requestBytes = Math.min(broker.requestBytes + feedLimits.requestBytesMin, feedLimits.requestBytesMax)
+      const byPlace = new Map(
+        responses.flatMap(({ name, topicId, partitionResponses }) =>
+          partitionResponses.map((each) => [`${name === "" ? topicId : name}/${each.index}`, each])
+        )
+      )
+      settle((sent) => {
+        const { topic, partition } = sent.partition.place
+        handleResponse(
+          feeding,
+          sent,
+          byPlace.get(`${topic}/${partition}`) ?? byPlace.get(`${sent.topicId}/${partition}`)
+        )
+      })
+    }
+  })
+}
+
+/** Another agent has fed the same records, or an earlier batch has failed. */
+const OUT_OF_SEQUENCE = new Set<number>([errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER, errorCodes.DUPLICATE_SEQUENCE_NUMBER])
+const TOO_LARGE = new Set<number>([errorCodes.MESSAGE_TOO_LARGE, errorCodes.RECORD_LIST_TOO_LARGE])
+
+const handleResponse = (
+  feeding: Feeding,
+  { partition, batch }: Sent,
+  response: PartitionResponse | undefined
+): void => {
+  const nowMs = feeding.nowMs()
+  if (response === undefined) return partition.fail("the source's response lacks the partition", nowMs)
+  const { errorCode, baseOffset } = response
+  if (errorCode === errorCodes.NONE) {
+    if (partition.acknowledge(batch, baseOffset, nowMs)) feeding.fed.bytes += batch.length
+    else partition.fail(`the source wrote a batch at the unexpected offset ${baseOffset}`, nowMs)
+    return
+  }
+  partition.fail(`Produce at the source: ${errorName(errorCode)}`, nowMs)
+  if (isRetriable(errorCode) || OUT_OF_SEQUENCE.has(errorCode)) return
+  if (TOO_LARGE.has(errorCode) && batchHeader.recordCount(batch, 0) > 1) {
+    partition.batchBytesMax = Math.floor(Math.min(batch.length, partition.batchBytesMax) / 2)
+  } else {
+    partition.halt({ kind: "refused", detail: refusalText(errorCode, partition.place.topic) })
+  }
+}
