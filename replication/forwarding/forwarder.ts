@@ -39,7 +39,7 @@ interface ForwarderOptions extends ForwardingOptions {
 }
 
 export const layer = (options: ForwarderOptions) =>
-  Layer.effect(QuorumLanePath, options.isEnabled ? make(options) : Effect.undefined)
+  Layer.effect(QuorumLanePath, make(options))
 
 interface Forwarder extends ForwarderOptions {
   readonly store: SegmentStore["Service"]
@@ -74,6 +74,7 @@ export const make = Effect.fnUntraced(function* (options: ForwarderOptions) {
     avoided: undefined
   }
   yield* observe(forwarder)
+  if (!options.isEnabled) return undefined
   yield* Effect.forkScoped(Effect.forever(Effect.delay(keepConnected(forwarder), forwardingLimits.forwardingPingMs)))
   const path: CommitPath = {
     submit: (yield* SegmentCommits).submit,

@@ -137,7 +137,7 @@ describe("the sequencer's agent", () => {
   )
 })
 
-const startAuthor = Effect.fnUntraced(function* () {
+const startAuthor = Effect.fnUntraced(function* (isEnabled = true) {
   const remote = yield* startServer()
   const storeOf = (name: string) => remote.world.buckets.find((each) => each.name === name)!.inner
   const world = yield* makeWorld({ region: "r2", zone: "r2", storeOf })
@@ -158,7 +158,7 @@ const startAuthor = Effect.fnUntraced(function* () {
       return Effect.timeoutOrElse(response, { duration: timeoutMs, orElse: () => Effect.fail(timedOut) })
     }
   }
-  const options = { buckets: [], bucketSets: new Map([["quorum", SET]]), region: "r2", isEnabled: true, shard: 0 }
+  const options = { buckets: [], bucketSets: new Map([["quorum", SET]]), region: "r2", isEnabled, shard: 0 }
   const path = yield* Forwarder.make(options).pipe(
     Effect.provideService(SegmentStore, world.store),
     Effect.provideService(QuorumStatus, world.status),
@@ -184,8 +184,8 @@ const startAuthor = Effect.fnUntraced(function* () {
     return { isEarly: pendingQuorum !== undefined, sentMs, quorumMs: tookMs, quorum: yield* exit, missing }
   })
   // The first write measures the buckets.
-  assert.isFalse((yield* write()).isEarly)
-  return { remote, world, state, link, write }
+  if (path !== undefined) assert.isFalse((yield* write()).isEarly)
+  return { remote, world, state, link, path, write }
 })
 
 describe("an author outside the sequencer's region", () => {
@@ -244,6 +244,10 @@ describe("an author outside the sequencer's region", () => {
       Object.assign(state, { formatLevel: 5, holder: { ...SEQUENCER, region: "r2" } })
       assert.isFalse((yield* write()).isEarly)
     })
+  )
+
+  it.effect("has no faster path if forwarding is turned off", () =>
+    Effect.map(startAuthor(false), ({ path }) => assert.isUndefined(path))
   )
 
   it.effect("writes directly while it has no connection, and opens one", () =>
