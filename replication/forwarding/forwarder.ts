@@ -38,8 +38,7 @@ interface ForwarderOptions extends ForwardingOptions {
   readonly shard: number
 }
 
-export const layer = (options: ForwarderOptions) =>
-  Layer.effect(QuorumLanePath, make(options))
+export const layer = (options: ForwarderOptions) => Layer.effect(QuorumLanePath, make(options))
 
 interface Forwarder extends ForwarderOptions {
   readonly store: SegmentStore["Service"]

@@ -4,7 +4,7 @@
  * One connection to the agent of each region sends one record of 1 KiB at a time. The floor is the distance to the second
  * nearest bucket and to the sequencer, and a bare commit of the same database. Then a region is lost and comes back while the
  * others' clients go on. Last, a reader in another region waits for a writer's records: the time counts from the produce call to
- * the answer that has them.
+ * the answer that has them. PUTs are not forwarded, as for large segments. placement-latency.bench.ts measures forwarding.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -190,7 +190,11 @@ async function main({ dir, openDir, quick }: Options): Promise<Figures> {
   const started = async (name: string, settings: Readonly<Record<string, number>>): Promise<DistantRegions> => {
     const own = join(dir, name)
     mkdirSync(own)
-    const regions = await startDistantRegions({ dir: own, openDir, settings })
+    const regions = await startDistantRegions({
+      dir: own,
+      openDir,
+      settings: { ...settings, "put.forwarding.enable": false }
+    })
     await regions.createTopic(topic, 10)
     return regions
   }
