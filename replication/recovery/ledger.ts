@@ -135,10 +135,9 @@ export class RecoveryLedger {
   }
 
   topicPinned(topicId: Uuid, region: string): void {
-    this.#topics.set(`${topicId} pinned`, (isDryRun) => {
-      const fate = `${isDryRun ? "will be" : "is"} pinned to it. Check its placement`
-      return `topic ${this.#state.topicById(topicId)!.name} has records that are stored only in ${region}, and ${fate}`
-    })
+    this.#topics.set(`${topicId} pinned`, (isDryRun) =>
+      pinnedText(this.#state.topicById(topicId)!.name, region, isDryRun)
+    )
   }
 
   summary(isDryRun: boolean): string {
@@ -188,3 +187,6 @@ const refusalsIn = (counts: ReadonlyMap<Verdict, number>): ReadonlyArray<string>
       ? []
       : [`${count} batches are ${REFUSALS[verdict]}`]
   )
+
+export const pinnedText = (topic: string, region: string, isDryRun: boolean): string =>
+  `topic ${topic} has records that are stored only in ${region}, and ${isDryRun ? "will be" : "is"} pinned to it. Check its placement`

@@ -119,20 +119,21 @@ export const ensurePartition = Effect.fnUntraced(function* (
 /**
  * Pins a topic that has records in the region's local set. Otherwise the agents would move those records to all
  * regions. The recovery never unpins a topic, because a segment of another set may be older than the topic's placement.
+ * Returns whether the placement has changed.
  */
 export const ensurePinned = Effect.fnUntraced(function* (
-  { state, recovery, ledger }: TopicParts,
+  { state, recovery }: Pick<TopicParts, "state" | "recovery">,
   topicId: Uuid,
   region: string
-): Effect.fn.Return<void, RecoveryFailed> {
+): Effect.fn.Return<boolean, RecoveryFailed> {
   const configs = state.topicById(topicId)?.configs
-  if (configs === undefined || pinnedRegionOf(configs) === region) return
+  if (configs === undefined || pinnedRegionOf(configs) === region) return false
   const pinned = new Map(configs).set(PLACEMENT_CONFIG, placementText({ kind: "local", region }))
   pinned.delete(INLINE_CONFIG)
   const [before, after] = [sortedConfigs(configs), sortedConfigs(pinned)]
   yield* recovery.submit({ kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
   yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
-  ledger.topicPinned(topicId, region)
+  return true
 })
 
 /** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */

@@ -19,7 +19,7 @@ import { type MutableLogState, type PartitionState } from "#core/log/state/log-s
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { bucketSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -36,8 +36,10 @@ import { OutputBuilder } from "../rewrite/output-builder.ts"
 import { deleteHiddenPages, pagesOfRewrite, writeVerifiedPages } from "../rewrite/swap-pages.ts"
 import { AbortScan, findMissingAbortPages } from "./abort-pages.ts"
 import { type IndexPart, makeIndexWalker, type OffsetRange, overlap } from "./index-walk.ts"
+import { pinnedText } from "./ledger.ts"
 import { readRunBatches, type LaterRun } from "./later-outputs.ts"
 import { isAnyCompacted, type Source, sourcesOf } from "./output-search.ts"
+import { ensurePinned } from "./recovered-topics.ts"
 import { putOrReplace } from "./segment-loader.ts"
 import { type PartitionLoss } from "./survey.ts"
 
@@ -49,6 +51,7 @@ export interface RefillParts {
   /** The available buckets. */
   readonly buckets: ReadonlyArray<Bucket>
   readonly entropy: Entropy["Service"]
+  readonly report: (text: string) => Effect.Effect<void>
 }
 
 type Refilling<A = void> = Effect.fn.Return<A, RecoveryFailed | MetadataError | ObjectStoreError>
@@ -70,6 +73,7 @@ export const refillAll = Effect.fnUntraced(function* (
   const losses = found.losses.filter(({ unreadable }) => unreadable.length > 0)
   if (losses.length === 0 && !(found.isOld && state.formatLevel >= LEVEL_OF_STORAGE)) return
   yield* recovery.flush
+  for (const loss of losses) yield* restorePin(parts, loss)
   for (const loss of losses) yield* refill(parts, loss)
   // Update the garbage lists now. Otherwise a scrub would report the deleted segments as lost until the agents' first
   // garbage collection.
@@ -274,11 +278,15 @@ const failure = ({ topic, partition }: PartitionState, { baseOffset, nextOffset 
     message: `${topic.name}/${partition} offsets ${baseOffset} to ${nextOffset - 1} cannot be rewritten: ${why}`
   })
 
-/** Returns the topic's set, unless the lost log's newest output shows that the topic was pinned after the backup. */
-const refillSetOf = ({ partition, later: [newest] }: PartitionLoss): string => {
-  const laterSet = newest?.segment.bucketSet ?? QUORUM_SET
-  return regionOfLocalSet(laterSet) === undefined ? bucketSetOf(placementOf(partition.topic.configs)) : laterSet
-}
+/** Pins the topic if the lost log's newest output shows that it was pinned after the backup. */
+const restorePin = Effect.fnUntraced(function* (
+  parts: RefillParts,
+  { partition: { topic }, later: [newest] }: PartitionLoss
+): Refilling {
+  const region = regionOfLocalSet(newest?.segment.bucketSet ?? QUORUM_SET)
+  if (region === undefined || !(yield* ensurePinned(parts, topic.topicId, region))) return
+  yield* parts.report(`${pinnedText(topic.name, region, false)}\n`)
+})
 
 /**
  * Writes the piece as the output of a new plan, and completes that plan. Unavailable buckets get their copies from a
@@ -294,7 +302,7 @@ const swapIn = Effect.fnUntraced(function* (refiller: Refiller, open: OpenPiece)
   const plan = {
     kind: "merge",
     createdAtMs: state.timeMs,
-    bucketSet: refillSetOf(refiller.loss),
+    bucketSet: bucketSetOfTopic(topic.configs),
     parameters: [],
     outputs: [output]
   } as const

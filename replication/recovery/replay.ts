@@ -257,7 +257,10 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     if (partitionOf(replay, run) === undefined) yield* ensurePartition(replay, run, found.stored.key)
   }
   const region = regionOfLocalSet(found.stored.address.bucketSet)
-  if (region !== undefined) for (const { topicId } of found.runs) yield* ensurePinned(replay, topicId, region)
+  for (const { topicId } of found.runs) {
+    if (region !== undefined && (yield* ensurePinned(replay, topicId, region)))
+      replay.ledger.topicPinned(topicId, region)
+  }
   const segment = yield* resolveAuthor(replay, found)
   // These runs are not in the source, so a mirror that continued after them would diverge from it.
   const ownRuns = segment.author === "producers" ? segment.runs : (segment.promotionRuns ?? [])

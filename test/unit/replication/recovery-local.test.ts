@@ -1,6 +1,7 @@
 /** Goal: a recovery restores the records of local topics without storing any of them in another region. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { outputIdOf } from "#core/log/format/rewrite.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"
@@ -65,6 +66,19 @@ it.live("an old backup's rewrite of a pinned topic is stored only in the topic's
     const { key } = yield* world.backup.lay({ bucketSet: "local=b2", missing: ["b1", "b3"] })
     yield* world.storeOf("b2").deleteMany([key])
     assert.include(yield* world.recover({ accept: true, acceptGaps: true, freeDelayMs: 1 }), "agents can start now")
+    assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
+  })
+)
+
+it.live("a topic is pinned again if its records come back from a rewrite in a local set", () =>
+  Effect.gen(function* () {
+    const world = yield* makeRecoveryWorld()
+    const { key } = yield* world.backup.lay()
+    for (const { store } of world.buckets) yield* store.deleteMany([key])
+    yield* world.put(1, [produced("moved")], { ...IN_B2, segmentId: outputIdOf(idOf("segment", 5)) })
+    const printed = yield* world.recover({ accept: true, acceptGaps: true, freeDelayMs: 1 })
+    assert.match(printed, /topic orders has records that are stored only in b2, and is pinned[^]*agents can start now/)
+    assert.deepStrictEqual(yield* world.read(), ["0 moved"])
     assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
   })
 )
