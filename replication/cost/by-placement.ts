@@ -1,6 +1,9 @@
 /** Adds the cost of each placement to an estimate (estimate.ts) [pure]. */
 import { type OrProblem } from "#core/model/problem.ts"
 import { placementText, type TopicPlacement } from "#core/model/topic-placement.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { MiB } from "#core/model/byte-units.ts"
+import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { type Basis, type CostReport, estimateMeasured, estimatePlanned, priceLoad } from "./estimate.ts"
 import { type Measured } from "./measured-load.ts"
 import { chosenPlacement, loadOfWrites, possiblePlacements, topologyOfPlacement } from "./placements.ts"
@@ -21,6 +24,9 @@ export interface PlacedReport extends CostReport {
   readonly placements: ReadonlyArray<PlacementCost>
 }
 
+const INLINE = "inline"
+const INLINE_NOTE =
+  "health probes and other background requests add about $1 a month for each agent, and the database is not included"
 const LOCAL_NOTE = "all agents and consumers of a local topic are in its region: clients elsewhere add transfer"
 
 export const planByPlacement = ({ options, topology, prices }: Basis): OrProblem<PlacedReport> => {
@@ -28,16 +34,42 @@ export const planByPlacement = ({ options, topology, prices }: Basis): OrProblem
   if (typeof chosen === "string") return chosen
   const plan = (placement: TopicPlacement) =>
     estimatePlanned(options, topologyOfPlacement(topology, placement)!, prices)
-  const report = plan(chosen)
+  const report = options.inline === true ? planInline({ options, topology, prices }, chosen) : plan(chosen)
   if (typeof report === "string") return report
   const placements = possiblePlacements(topology).flatMap((placement): ReadonlyArray<PlacementCost> => {
     const other = plan(placement)
-    if (typeof other === "string") return []
-    const { producedBytesPerSecond: bytesPerSecond, cost } = other
-    return [{ placement: placementText(placement), bytesPerSecond, dollarsPerHour: cost.totalPerHour }]
+    return typeof other === "string" ? [] : [costOf(placementText(placement), other)]
   })
+  const inline = options.inline === true ? [costOf(INLINE, report)] : []
   const warnings = chosen.kind === "local" ? [...report.warnings, LOCAL_NOTE] : report.warnings
-  return { ...report, warnings, placement: placementText(chosen), placements }
+  return {
+    ...report,
+    warnings,
+    placement: options.inline === true ? INLINE : placementText(chosen),
+    placements: [...placements, ...inline]
+  }
+}
+
+const costOf = (placement: string, { producedBytesPerSecond, cost }: CostReport): PlacementCost => ({
+  placement,
+  bytesPerSecond: producedBytesPerSecond,
+  dollarsPerHour: cost.totalPerHour
+})
+
+/** Only the sequencer's agent writes, namely packs, and consumers at the end of the log read no bucket. */
+const planInline = ({ options, topology, prices }: Basis, placement: TopicPlacement): OrProblem<CostReport> => {
+  if (placement.kind === "local") return "--inline cannot be combined with a local placement: remove one of the flags"
+  const agents = options.agents ?? agentRegions(topology.regions).length
+  const mibMax = (agents * topology.settings.inlineBytesPerSecond) / MiB
+  if (options.produceMibPerSecond! > mibMax) {
+    return `--inline: ${agents} agents write at most ${mibMax} MiB/s inline (inline.bytes.per.second): plan this load without the flag`
+  }
+  const packs = { ...options, agents: 1, consumersFanout: 0, flushIntervalMs: logLimits.recordPackIntervalMs }
+  const settings = { ...topology.settings, segmentBytes: logLimits.packBytes }
+  const report = estimatePlanned(packs, { ...topology, settings }, prices)
+  return typeof report === "string"
+    ? report
+    : { ...report, agents, basis: "planned, with inline writes", warnings: [...report.warnings, INLINE_NOTE] }
 }
 
 export const measureByPlacement = (measured: Measured, basis: Basis): OrProblem<PlacedReport> => {

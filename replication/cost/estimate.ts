@@ -42,6 +42,7 @@ export interface CostOptions {
   readonly agents: number | undefined
   readonly partitions?: number | undefined
   readonly placement?: string | undefined
+  readonly inline?: boolean
   readonly consumersFanout: number | undefined
   readonly flushIntervalMs: number | undefined
   readonly retentionHours: number

@@ -62,8 +62,8 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
     return "--from measures a load and --produce-mib-per-second plans one: give only one of them"
   }
   if (produced !== undefined) return undefined
-  const planned = (["agents", "partitions", "consumersFanout", "flushIntervalMs", "placement"] as const).find(
-    (field) => flags[field] !== undefined
+  const planned = (["agents", "partitions", "consumersFanout", "flushIntervalMs", "placement", "inline"] as const).find(
+    (field) => flags[field] !== undefined && flags[field] !== false
   )
   if (planned === undefined) return undefined
   const flag = {
@@ -71,7 +71,8 @@ export const flagProblem = (flags: CostFlags): string | undefined => {
     partitions: "--partitions",
     consumersFanout: "--consumers-fanout",
     flushIntervalMs: "--flush-interval-ms",
-    placement: "--placement"
+    placement: "--placement",
+    inline: "--inline"
   }
   return `${flag[planned]} applies only to a planned load: add --produce-mib-per-second, or remove the flag to measure the load`
 }

@@ -22,6 +22,7 @@ export const cost = command(
       "For a planned load: number of busy partitions, which determines the requests of merging (default: few enough for one merge)"
     ),
     placement: optional(text("placement"), "For a planned load: quorum, async or local:REGION (default quorum)"),
+    inline: toggle("inline", "For a planned load: the topics have meridian.inline=true"),
     consumersFanout: optional(
       Flag.Finite("consumers-fanout"),
       "For a planned load: how many times each byte is read in total (default: once in each region)"

@@ -22,7 +22,7 @@ export const textReport = (report: PlacedReport): string => {
       ? "nothing is produced, so there is no price per GiB"
       : `${dollars(cost.perGibProduced)} per GiB produced, of which storage for ${report.retentionHours} h is ${dollars((cost.perHour.storage / cost.totalPerHour || 0) * cost.perGibProduced)}`,
     ...wayTexts(report),
-    savingText(report),
+    ...(report.placement === "inline" ? [] : [savingText(report)]),
     "",
     ...usedKinds.map((kind) => {
       const { title, source, asOf, toBeChecked } = report.prices[kind]

@@ -513,6 +513,14 @@ describe("the cost by placement", () => {
     assert.include(flagProblem({ ...FLAGS, placement: "async" }), "--placement applies only to a planned load")
   })
 
+  it("plans inline writes as one pack every 10 s, and refuses a load above their budget", () => {
+    const inline = plan({ inline: true, produceMibPerSecond: 0.003, retentionHours: 0.01 })
+    assert.closeTo(inline.cost.buckets[0].requests.puts, 0.1, 1e-9)
+    assert.match(textReport(inline), /inline \(above\) +\d\.\d\d +(99|100) %/)
+    assert.include(plan({ inline: true }), "6 agents write at most 3 MiB/s inline")
+    assert.include(plan({ inline: true, placement: "local:west" }), "cannot be combined")
+  })
+
   it("divides a measured load", () => {
     const withLocal = (segments) =>
       `${metricsOf("e1", "east", 4 * segments)}meridian_local_segments_written_total ${segments}\n` +
