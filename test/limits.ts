@@ -27,6 +27,7 @@ import { bucketLimits } from "#replication/buckets/limits.ts"
 import { copyLimits } from "#replication/copies/limits.ts"
 import { forwardingLimits } from "#replication/forwarding/limits.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
+import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { quorumLimits } from "#replication/quorum/limits.ts"
 import { recoveryLimits } from "#replication/recovery/limits.ts"
@@ -65,6 +66,7 @@ const ALL = [
   copyLimits,
   forwardingLimits,
   gcLimits,
+  forwardLimits,
   mirrorLimits,
   quorumLimits,
   recoveryLimits,

@@ -38,6 +38,7 @@ import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
 import * as SnapshotCommand from "#replication/snapshots/snapshot-command.ts"
 import * as StorageCommand from "#replication/garbage-collection/storage-command.ts"
 import * as MirrorCommand from "#replication/mirror/commands.ts"
+import * as WriteForwarding from "#replication/mirror/forward/forwarding.ts"
 import * as Mirrors from "#replication/mirror/mirrors.ts"
 import * as Quorum from "#replication/quorum/quorum.ts"
 import * as WriteCheck from "#replication/quorum/write-check.ts"
@@ -98,7 +99,7 @@ export const layer = (given: AgentParts) => {
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),
     andThen(Repair.layer({ ...copies, ...repairBudgetOf(settings) })),
-    andThen(LogCheck.layer),
+    andThen(Layer.merge(LogCheck.layer, WriteForwarding.layer(settings))),
     // These three layers are merged so that they stop at the same time. Background work therefore ends while the agent
     // is still redirecting its clients.
     andThen(Layer.provide(Layer.mergeAll(Fencing.layer, backgroundWork(parts), kafkaListeners(parts)), pageCache)),
@@ -243,6 +244,7 @@ const kafkaListeners = ({
     commands
   }).pipe(
     Layer.provide(Forwarder.layer({ ...forwarding, shard: SHARD })),
+    Layer.provide(WriteForwarding.portLayer),
     andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
   )
 

@@ -21,11 +21,21 @@ export const isMirrored = (topic: Pick<TopicState, "configs"> | undefined): bool
  */
 export const mirroredWriteRefusal = (
   topic: Pick<TopicState, "name" | "configs">,
-  { certainty, databaseMs }: { readonly certainty: Certainty; readonly databaseMs: number }
+  { certainty, databaseMs, isForwarded = false }: WriteCircumstances
 ): readonly [errorCode: number, text: string] =>
   certainty === "unconfirmed" || isSwitching(topic.configs, databaseMs)
     ? [
         errorCodes.NOT_ENOUGH_REPLICAS,
         `${topic.name} has not been promoted yet (mirror ${topic.configs.get(MIRROR_CONFIG)})`
       ]
-    : [errorCodes.POLICY_VIOLATION, mirrorProblem(topic)!]
+    : [errorCodes.POLICY_VIOLATION, isForwarded ? transactionProblem(topic) : mirrorProblem(topic)!]
+
+interface WriteCircumstances {
+  readonly certainty: Certainty
+  readonly databaseMs: number
+  /** True if the mirror forwards writes, and this one is refused because it is transactional. */
+  readonly isForwarded?: boolean
+}
+
+const transactionProblem = ({ name, configs }: Pick<TopicState, "name" | "configs">): string =>
+  `transactional writes to ${name} are not forwarded: a transactional producer stays at the source, and moves at the promotion (\`meridian mirror promote ${configs.get(MIRROR_CONFIG)}\`)`

@@ -145,6 +145,7 @@ const admitTopic = (admission: Admission, data: TopicData): Array<PartitionRespo
       batch: verdict.batch,
       crc: deriveCrcOfBatches(verdict.batch),
       summary: summaryOf(verdict, rules, admission),
+      sender: context,
       state,
       partitionResponses,
       slot: partitionResponses.length
@@ -192,9 +193,10 @@ const admissionRefusal = (
     buffer.refuse(batch)
     return [errorCodes.NOT_LEADER_OR_FOLLOWER, isPinnedElsewhere(cluster, topic) ? PINNED : FENCED]
   }
-  if (isMirrored(topic)) {
+  const isForwarded = buffer.isForwarded(topic)
+  if (isMirrored(topic) && (!isForwarded || transaction !== undefined)) {
     buffer.refuse(batch)
-    return mirroredWriteRefusal(topic, { certainty, databaseMs: log.databaseMs() })
+    return mirroredWriteRefusal(topic, { certainty, databaseMs: log.databaseMs(), isForwarded })
   }
   if (transaction !== undefined && !isProducerOf(log.state, transactionalId, producerId)) {
     if (certainty === "unconfirmed") buffer.refuse(batch)

@@ -9,6 +9,7 @@ import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type BatchRefused } from "#core/records/validate-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { NO_RESPONSE, type Reply } from "#core/server/reply.ts"
+import { ForwardError } from "#core/produce/forward-error.ts"
 import { type AgentServices } from "./handler.ts"
 
 type Response = ResponseInput<typeof Produce>
@@ -78,6 +79,10 @@ const toPartitionResponse = (
 ): PartitionResponse => {
   const { counters } = services.metrics
   const { state, partition } = accepted
+  // Clients need the log start offset to recover from the source's UNKNOWN_PRODUCER_ID.
+  if (outcome instanceof ForwardError) {
+    return { ...refused(partition, outcome.errorCode, outcome.message), logStartOffset: state.logStartOffset }
+  }
   if ("_tag" in outcome) return refused(partition, errorOfBatchFailure(outcome), outcome.message)
   if (outcome.result === "accepted") {
     counters.produceBatches++

@@ -79,6 +79,8 @@ export interface BrokerRequest<A extends Api> {
    * brokers process the requests of a connection one at a time.
    */
   readonly isHeld?: boolean
+  /** Selects one of several connections to the broker, for a caller that needs requests to be processed in parallel. */
+  readonly connection?: number
   /**
    * How many topics, partitions or groups the request covers, or `all` if that depends on the cluster. By default the
    * request counts as small.
@@ -185,7 +187,10 @@ const makeSender = (pool: ConnectionPool) =>
   Effect.fnUntraced(function* <A extends Api>(address: Address, call: BrokerRequest<A>, timeoutMs: number) {
     const { items = 0, isHeld = false } = call
     const isLarge = items === "all" || items > clientLimits.clientSmallRequestItemsMax
-    const connection = yield* pool.connectionTo(address, isHeld ? "held" : isLarge ? "large" : "quick")
+    const connection = yield* pool.connectionTo(
+      address,
+      call.connection ?? (isHeld ? "held" : isLarge ? "large" : "quick")
+    )
     const version = yield* versionOf(address, connection.apiVersions, call)
     const body = typeof call.body === "function" ? call.body(version) : call.body
     if (!isLarge) return yield* connection.request(call.api, version, body, { timeoutMs })

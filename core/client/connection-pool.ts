@@ -7,8 +7,8 @@ import { connect, type Connection } from "./connection.ts"
 import { clientLimits } from "./limits.ts"
 import { type ClientSecurity } from "./security.ts"
 
-/** `held` is for long polls. `large` is for requests that may take the broker a long time to process. */
-type Use = "quick" | "held" | "large"
+/** `held` is for long polls. `large` is for requests that may take the broker a long time to process. A number selects one of the caller's own connections. */
+type Use = "quick" | "held" | "large" | number
 
 export interface ConnectionPool {
   /** Returns a connection, or fails within `clientAttemptMs`. Concurrent callers share one connection attempt. */

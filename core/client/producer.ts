@@ -46,8 +46,8 @@ export interface ProducerOptions {
 }
 
 /** Versions from 13 on identify topics by id. */
-const PRODUCE_BY_NAME = 12
-const ACKS_ALL = -1
+export const PRODUCE_BY_NAME = 12
+export const ACKS_ALL = -1
 const SEQUENCES = 2 ** 31
 const EPOCH_MAX = 32_767
 

@@ -20,7 +20,7 @@ import { REFUSED, type SegmentBatch, SegmentBuilder } from "#core/segment/segmen
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { limits } from "#core/model/limits.ts"
-import { type BatchOutcome, type Lane, type OnResolved, PendingAppend, type Waiting } from "./lanes.ts"
+import { type BatchOutcome, DECLINED, type Lane, type OnResolved, PendingAppend, type Waiting } from "./lanes.ts"
 import { produceLimits } from "./limits.ts"
 import { behindLost, type LaneServices, trackDeferred } from "./segment-lane.ts"
 
@@ -33,8 +33,6 @@ interface Commit extends SealedInline {
   /** The result, while it waits for the results of earlier commands. */
   result?: CommitSegmentResult | CommitLogError
 }
-
-const DECLINED: BatchCommitResult = { result: "declined", baseOffset: -1, appendTimeMs: -1 }
 
 export class InlineLane implements Lane {
   readonly #services: Services

@@ -18,9 +18,12 @@ import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { type ForwardError } from "./forward-error.ts"
 
-export type BatchFailure = QuorumNotReached | CommitLogError
+export type BatchFailure = QuorumNotReached | CommitLogError | ForwardError
 export type BatchOutcome = BatchCommitResult | BatchFailure
+
+export const DECLINED: BatchCommitResult = { result: "declined", baseOffset: -1, appendTimeMs: -1 }
 
 /** Called once, with an outcome for each batch. */
 export type OnResolved = (outcomes: ReadonlyArray<BatchOutcome>) => void

@@ -1,7 +1,8 @@
 /**
  * The entrance to an agent's write path. It sends each batch to the lane for its topic's placement
  * (core/model/topic-placement.ts). Each placement has its own open segment, PUT budget and commit order.
- * The small batches of an inline topic take a lane without segments instead (inline-route.ts).
+ * The small batches of an inline topic take a lane without segments instead (inline-route.ts). So do the batches
+ * for a mirror's source (write-forwarding.ts).
  *
  * All lanes draw on one request budget, and a connection's responses are sent in order. A lane whose buckets hang would
  * therefore slow down the other placements. Once several lanes are in use, such a lane refuses new batches at once,
@@ -16,6 +17,7 @@ import { type InlineOptions, makeInlineRoute } from "./inline-route.ts"
 import { type Lane, LaneRouter } from "./lanes.ts"
 import { type ProducedBatch } from "./lost-batches.ts"
 import { makeLaneServices, makeSegmentLane, type SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
+import { withForwarding, WriteForwarding } from "./write-forwarding.ts"
 
 export class SegmentBuffer extends Context.Service<
   SegmentBuffer,
@@ -25,6 +27,7 @@ export class SegmentBuffer extends Context.Service<
      * See lost-batches.ts.
      */
     readonly refuse: (batch: ProducedBatch) => void
+    readonly isForwarded: WriteForwarding["isForwarded"]
   }
 >()("meridian/core/produce/SegmentBuffer") {
   /** Without `inline`, all batches are written to segments. */
@@ -51,18 +54,25 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, inline: I
   }
   const inlineLaneOf = inline && makeInlineRoute(services, inline, fork)
   // The sequencer refuses the batch of a topic that has just been deleted, whichever lane the batch takes.
-  const laneOf = (batch: SegmentBatch): Lane => {
+  const localLaneOf = (batch: SegmentBatch): Lane => {
     const configs = log.state.storedTopicById(batch.topicId)?.configs
     if (configs === undefined) return segmentLaneOf(QUORUM_PLACEMENT)
     const inlineLane = inlineLaneOf?.(batch, configs)
     usesInline ||= inlineLane !== undefined
     return inlineLane ?? segmentLaneOf(placementOf(configs))
   }
-  const router = new LaneRouter(laneOf)
+  const forwarding = yield* WriteForwarding
+  const router = new LaneRouter(
+    forwarding === undefined ? localLaneOf : withForwarding(forwarding, services, localLaneOf)
+  )
   yield* Effect.addFinalizer(() => Effect.sync(() => router.close()))
 
   const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight())
   yield* metrics.observe("segmentsInFlight", () => [{ value: inFlight().reduce((sum, count) => sum + count, 0) }])
   yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
-  return SegmentBuffer.of({ append: router.append, refuse: (batch) => lost.add(batch, monotonicMsOf(clock)) })
+  return SegmentBuffer.of({
+    append: router.append,
+    refuse: (batch) => lost.add(batch, monotonicMsOf(clock)),
+    isForwarded: forwarding?.isForwarded ?? (() => false)
+  })
 })

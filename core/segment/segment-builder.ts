@@ -18,7 +18,13 @@ import { AssertionFailed, assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
 // oxlint-disable-next-line no-restricted-imports -- types only: plain data that the commit log's contract defines
-import { type BatchSummary, type CopiedRun, type RunSummary, type TransactionStep } from "#core/log/format/command.ts"
+import {
+  type BatchSummary,
+  type CopiedRun,
+  type ForwardedBatch,
+  type RunSummary,
+  type TransactionStep
+} from "#core/log/format/command.ts"
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader, encodeSegmentTail } from "./segment-format.ts"
 
 export interface SegmentBatch {
@@ -35,6 +41,8 @@ export interface SegmentBatch {
    * partition has a gap.
    */
   readonly copied?: CopiedRun
+  /** The client that produced the batch. It is not stored. */
+  readonly sender?: { readonly principal: string; readonly clientId: string | null; readonly peer: string }
 }
 
 /** The index of a batch's run, and the index of the batch within that run. */
@@ -95,7 +103,7 @@ export class SegmentBuilder {
     if (ticket > 0 && this.#byteLength + batch.length > limits.segmentBytesMax) return REFUSED
     const run = this.#getOrCreateRun(entry)
     if (run.timestampType !== entry.timestampType || !isNextCopy(run, entry)) return REFUSED
-    if (entry.copied !== undefined) run.copied!.transactions.push(...entry.copied.transactions)
+    if (entry.copied !== undefined) addCopied(run.copied!, entry.copied)
     this.#ticketRun.push(run)
     this.#ticketBatch.push(run.batchCount)
     run.batchCount++
@@ -197,7 +205,17 @@ interface OpenRun {
   offsetCount: number
   maxTimestampMs: number
   crc: number
-  readonly copied: { readonly expectedOffset: number; readonly transactions: Array<TransactionStep> } | undefined
+  readonly copied: OpenCopy | undefined
+}
+
+interface OpenCopy extends CopiedRun {
+  readonly transactions: Array<TransactionStep>
+  forwarded?: Array<ForwardedBatch>
+}
+
+const addCopied = (open: OpenCopy, { transactions, forwarded = [] }: CopiedRun): void => {
+  open.transactions.push(...transactions)
+  for (const batch of forwarded) (open.forwarded ??= []).push(batch)
 }
 
 /** Most runs have one batch, but the first `push` to an empty array allocates room for 17. */

@@ -59,6 +59,29 @@ export const MIRROR_METRICS = {
     "mirror"
   ),
   mirrorBytes: counter("meridian_mirror_copied_bytes", "By", "Bytes of batches that this agent has copied.", "mirror"),
+  mirrorForwardedRecords: counter(
+    "meridian_mirror_forwarded_records",
+    "{record}",
+    "Records that this agent has forwarded to the source and acknowledged.",
+    "mirror"
+  ),
+  mirrorForwardedBytes: counter(
+    "meridian_mirror_forwarded_bytes",
+    "By",
+    "Bytes of batches that this agent has forwarded to the source and acknowledged.",
+    "mirror"
+  ),
+  mirrorForwardFailures: counter(
+    "meridian_mirror_forward_failed_batches",
+    "{batch}",
+    "Batches that this agent could not forward. Producers retry most of them.",
+    "mirror"
+  ),
+  mirrorWaitingBytes: gauge(
+    "meridian_mirror_waiting_write_bytes",
+    "By",
+    "Bytes of batches on this agent that are waiting for a mirror's source, or for the end of a promotion or a rollback."
+  ),
   mirrorLost: gauge(
     "meridian_mirror_lost_records",
     "{record}",

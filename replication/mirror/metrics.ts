@@ -34,6 +34,9 @@ export const observeMirrors = Effect.gen(function* () {
     "mirrorBytes",
     each(({ bytesCopied }) => [{ value: bytesCopied }])
   )
+  yield* observe("mirrorForwardedRecords", each(forwardedIn("records")))
+  yield* observe("mirrorForwardedBytes", each(forwardedIn("bytes")))
+  yield* observe("mirrorForwardFailures", each(forwardedIn("failedBatches")))
   yield* observe("mirrorLost", missed("lost"))
   yield* observe("mirrorExpired", missed("expired"))
   yield* observe("mirrorGroups", controlled(groupStates))
@@ -60,6 +63,11 @@ const lagIn =
     const lags = partitions.flatMap(({ lag }) => lag ?? [])
     return lags.length < partitions.length ? [] : [{ value: sumOfLags(lags)[field] }]
   }
+
+const forwardedIn =
+  (field: "records" | "bytes" | "failedBatches") =>
+  ({ forwarded }: MirrorReport): Observations =>
+    forwarded === undefined ? [] : [{ value: forwarded[field] }]
 
 const unknownLags = ({ partitions }: MirrorReport): Observations => [
   { value: partitions.filter(({ lag }) => lag === undefined).length }
@@ -92,8 +100,10 @@ const lateRecords = ({ lateWrites }: ControlReport): Observations => [
   { value: lateWrites.reduce((sum, { records }) => sum + records, 0) }
 ]
 
-const problemCount = ({ problem, partitions, control }: MirrorReport): Observations => {
-  const own = [problem, ...partitions.map(({ trouble }) => trouble)].filter((why) => why !== undefined)
+const problemCount = ({ problem, partitions, control, forwarded }: MirrorReport): Observations => {
+  const own = [problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
+    (why) => why !== undefined
+  )
   const failed = control?.groups.filter(({ state }) => state === "failed") ?? []
   return [{ value: own.length + failed.length + (control?.troubles.length ?? 0) }]
 }

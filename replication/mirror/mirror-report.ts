@@ -95,6 +95,30 @@ const FeedReport = Schema.Struct({
 })
 export type FeedReport = typeof FeedReport.Type
 
+const ForwardedWriter = Schema.Struct({
+  /** The topic's name in this cluster. */
+  topic: Schema.String,
+  principal: Schema.String,
+  clientId: Schema.String,
+  records: Count,
+  bytes: Count,
+  /** The time of the last forwarded write, by the database's clock. */
+  lastAtMs: Count
+})
+export type ForwardedWriter = typeof ForwardedWriter.Type
+
+/** The writes that an agent has forwarded since it started. */
+const ForwardReport = Schema.Struct({
+  records: Count,
+  bytes: Count,
+  failedBatches: Count,
+  /** The reason why writes have recently failed. */
+  problem: Schema.optional(Schema.String),
+  /** The most recently active writers. */
+  writers: Schema.Array(ForwardedWriter)
+})
+export type ForwardReport = typeof ForwardReport.Type
+
 export const MirrorReport = Schema.Struct({
   mirror: Schema.String,
   /** The reason why this agent cannot authenticate to the source or read from it. */
@@ -103,6 +127,8 @@ export const MirrorReport = Schema.Struct({
   /** The bytes copied since the mirror started on this agent. */
   bytesCopied: Count,
   feed: Schema.optional(FeedReport),
+  /** Present if the mirror has `forward`. */
+  forwarded: Schema.optional(ForwardReport),
   /** Only the mirror's controller reports this part (mirror-controller.ts). */
   control: Schema.optional(ControlReport)
 })

@@ -47,3 +47,11 @@ export const resolveCredentials = (
     (problem) => new MirrorError({ message: `source.security.${problem}` })
   )
 }
+
+/**
+ * Returns a fingerprint of the settings and the credentials of a client, which must be replaced when the fingerprint
+ * changes. It omits tokens and cloud keys, because the client requests those again for each authentication.
+ */
+export const loginKeyOf = (settings: MirrorDocument | MirrorDocument["source"], login: ClientSecurity): string =>
+  JSON.stringify(settings) +
+  JSON.stringify(login, (name, value: unknown) => (name === "token" || name === "keys" ? undefined : value))

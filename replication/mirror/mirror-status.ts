@@ -95,7 +95,9 @@ export const buildStatus = (
     skipped: control?.skipped ?? [],
     warnings: control?.warnings ?? [],
     troubles: [
-      ...[...reports].flatMap(([agent, { problem }]) => (problem === undefined ? [] : [`agent ${agent}: ${problem}`])),
+      ...[...reports].flatMap(([agent, { problem, forwarded }]) =>
+        [problem, forwarded?.problem].flatMap((why) => (why === undefined ? [] : [`agent ${agent}: ${why}`]))
+      ),
       ...(control?.troubles ?? (isPaused ? [] : ["no agent reports on topics and groups: see `meridian status`"]))
     ],
     missed: {

@@ -39,7 +39,15 @@ export const missedOf = (state: Pick<LogState, "configsOf" | "topicById">, name:
 export const notesOf = (state: Pick<LogState, "configured">, name: string): ReadonlyArray<ConfigResource> =>
   state.configured("broker").filter((resource) => resource.name.startsWith(`${PREFIX}${name}/`))
 
+/** The produce path looks up mirrors, and the log state replaces a resource's configs instead of modifying them. */
+const decoded = new WeakMap<Configs, Mirror | undefined>()
+
 export const mirrorIn = (configs: Configs): Mirror | undefined => {
+  if (!decoded.has(configs)) decoded.set(configs, decodeMirror(configs))
+  return decoded.get(configs)
+}
+
+const decodeMirror = (configs: Configs): Mirror | undefined => {
   const written = configs.get(DOCUMENT)
   if (written === undefined) return undefined
   const document = checkedMirrorDocument(JSON.parse(written))

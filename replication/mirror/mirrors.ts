@@ -19,15 +19,16 @@ import { Entropy } from "#core/ports/entropy.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { Forwarding } from "./forward/forwarding.ts"
 import { repeatOnChanges } from "./config-watch.ts"
 import { CopyBuffer } from "./copy-buffer.ts"
 import { mirrorLimits } from "./limits.ts"
 import { makeController } from "./mirror-controller.ts"
 import { type MirrorDocument } from "./mirror-document.ts"
 import { type MirrorError } from "./mirror-error.ts"
-import { type MirrorReport } from "./mirror-report.ts"
+import { type ForwardReport, type MirrorReport } from "./mirror-report.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
-import { resolveCredentials, openSource, SourceSecurity } from "./mirror-source.ts"
+import { loginKeyOf, resolveCredentials, openSource, SourceSecurity } from "./mirror-source.ts"
 import { makeWorker } from "./mirror-worker.ts"
 import { mirrorsOf } from "./mirrors-in-log.ts"
 import { endExpiredHolds } from "./promotion.ts"
@@ -75,6 +76,7 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     checkPlacement
   }
   const connector = yield* Connector
+  const forwarding = yield* Forwarding
   const secrets = { allowed: settings.mirrorSecrets, resolve: yield* SourceSecurity }
   const open = (document: MirrorDocument, login: ClientSecurity, purpose?: string) =>
     openSource(document, login, purpose).pipe(
@@ -91,9 +93,9 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
       yield* logEvent("mirror.login_unavailable", { mirror: document.name, why })
     }
     running.loginProblem = why
-    if (login._tag === "Failure" || running.key === keyOf(document, login.success)) return
+    if (login._tag === "Failure" || running.key === loginKeyOf(document, login.success)) return
     yield* stop(running)
-    running.key = keyOf(document, login.success)
+    running.key = loginKeyOf(document, login.success)
     running.fiber = yield* Effect.forkScoped(
       Effect.forever(run(running, (purpose) => open(document, login.success, purpose)))
     )
@@ -114,13 +116,21 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     services,
     open: (document, purpose) =>
       Effect.flatMap(resolveCredentials(document, secrets), (login) => open(document, login, purpose)),
-    reports: () =>
-      Array.from(all, ([mirror, { report, loginProblem }]) => {
-        const known = report()
-        return { ...known, mirror, problem: loginProblem ?? known.problem }
-      })
+    reports: () => reportsOf(all, forwarding.reports())
   })
 })
+
+/** An agent of an agent group runs no mirrors, but it forwards writes. */
+const reportsOf = (
+  all: ReadonlyMap<string, Running>,
+  forwarded: ReadonlyMap<string, ForwardReport>
+): ReadonlyArray<MirrorReport> =>
+  Array.from(new Set([...all.keys(), ...forwarded.keys()]), (mirror) => {
+    const running = all.get(mirror)
+    const known: Omit<MirrorReport, "mirror"> = running?.report() ?? NOT_RUNNING
+    const report = { ...known, mirror, problem: running?.loginProblem ?? known.problem }
+    return forwarded.has(mirror) ? { ...report, forwarded: forwarded.get(mirror) } : report
+  })
 
 /**
  * Runs one mirror. After a defect, it reports the defect, waits and returns, and the caller restarts it. An unexpected
@@ -146,8 +156,3 @@ const run = (
   )
 
 const stop = ({ fiber }: Running): Effect.Effect<void> => (fiber === undefined ? Effect.void : Fiber.interrupt(fiber))
-
-/** The fingerprint omits tokens and cloud keys, because the client requests those again for each authentication. */
-const keyOf = (document: MirrorDocument, login: ClientSecurity): string =>
-  JSON.stringify(document) +
-  JSON.stringify(login, (name, value: unknown) => (name === "token" || name === "keys" ? undefined : value))

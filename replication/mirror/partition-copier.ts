@@ -9,15 +9,21 @@
  *   log state.
  */
 import { Effect, Latch } from "effect"
+import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { termOf } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type Copy, buildCopy, buildGapFiller, type SourceBatches } from "./copied-batches.ts"
 import { type CopyBuffer } from "./copy-buffer.ts"
+import { withForwardedBatches } from "./forward/copied-sequences.ts"
 import { mirrorLimits } from "./limits.ts"
+import { type MirrorServices } from "./mirror-services.ts"
 
 export class PartitionCopier {
   readonly state: PartitionState
   readonly #buffer: CopyBuffer
+  readonly #logState: LogState
   readonly #onCopied: (copy: Copy) => void
   /** The offset at which the next write starts. */
   #nextOffset: number
@@ -28,7 +34,12 @@ export class PartitionCopier {
   #failure: string | undefined
 
   /** `onCopied` is called when batches from the source have been committed. */
-  constructor(state: PartitionState, buffer: CopyBuffer, onCopied: (copy: Copy) => void) {
+  constructor(
+    state: PartitionState,
+    { buffer, log }: Pick<MirrorServices, "buffer" | "log">,
+    onCopied: (copy: Copy) => void
+  ) {
+    this.#logState = log.state
     this.#onCopied = onCopied
     this.state = state
     this.#buffer = buffer
@@ -51,7 +62,7 @@ export class PartitionCopier {
   take({ fromOffset, batches }: SourceBatches): Effect.Effect<void> {
     const write = (): void => {
       if (fromOffset !== this.#nextOffset) this.#failure ??= "reading was restarted meanwhile"
-      if (this.#failure === undefined) this.#write(buildCopy(this.#place(), batches), this.#onCopied)
+      if (this.#failure === undefined) this.#write(this.#build(batches), this.#onCopied)
     }
     const isQuiet = this.#bytesInFlight + batches.length <= mirrorLimits.mirrorQuietBytes
     return Effect.andThen(isQuiet ? Effect.sync(write) : this.#buffer.inTurn(write), this.#hasRoom.await)
@@ -87,6 +98,13 @@ export class PartitionCopier {
   /** Completes when every accepted batch is committed or has failed. */
   get settled(): Effect.Effect<void> {
     return this.#isIdle.await
+  }
+
+  #build(batches: Buffer): Copy {
+    const copy = buildCopy(this.#place(), batches)
+    const { clusterId, formatLevel } = this.#logState
+    if (formatLevel < LEVEL_OF_SOURCE_WRITES) return copy
+    return withForwardedBatches(copy, { clusterId: clusterId!, term: termOf(this.state.topic) })
   }
 
   #place() {

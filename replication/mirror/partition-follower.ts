@@ -89,7 +89,7 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     startOffset,
     term: termOf(state.topic),
     shift: shiftOf(state),
-    copier: new PartitionCopier(state, following.buffer, ({ batch: { batch, summary }, nextOffset }) => {
+    copier: new PartitionCopier(state, following, ({ batch: { batch, summary }, nextOffset }) => {
       const { offsetCount: offsets, maxTimestampMs: timestampMs } = summary
       follower.lag.copied({ nextOffset, offsets, bytes: batch.length, timestampMs })
       follower.failures = 0

@@ -6,6 +6,7 @@
  * 2. Worker threads validate the batches of a heavy request (core/produce/request-validator.ts).
  * 3. In the order of the connection's requests, the batches are admitted (produce-admission.ts) and join the open
  *    segment, without a wait in between. A pending snapshot may first delay a transactional request (snapshot-holds.ts).
+ *    The batches of a mirror with `forward` go to its source instead (core/produce/write-forwarding.ts).
  * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts).
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
@@ -30,6 +31,7 @@ import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { confirmState, findTopic } from "#core/server/topic-lookup.ts"
+import { type TopicState } from "#core/log/state/topic-state.ts"
 import { confirmIfMissingOrDenied } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { defineHandler } from "../handler.ts"
@@ -45,7 +47,7 @@ export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (reque
   if (acks !== 0 && acks !== 1 && acks !== -1) {
     return Effect.succeed({ responses: allRefused(request, errorCodes.INVALID_REQUIRED_ACKS), throttleTimeMs: 0 })
   }
-  const { log, clock } = services
+  const { log, clock, buffer } = services
   const producerIds = transactionalProducerIdsOf(request)
   const denial = () =>
     Effect.succeed(respond(services, acks, allRefused(request, errorCodes.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)))
@@ -56,10 +58,12 @@ export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (reque
     ...referenceOf(data, apiVersion),
     partitions: data.partitionData.map(({ index }) => index)
   }))
+  const isRefusedAsMirrored = (topic: TopicState | undefined): boolean =>
+    isMirrored(topic) && (producerIds.length > 0 || !buffer.isForwarded(topic))
   // Wait for a log barrier before a refusal that another agent may just have made wrong: it may have promoted the
   // mirror topic, granted the permission, or initialized the producer.
   const isInDoubt =
-    references.some((reference) => isMirrored(findTopic(log.state, reference))) ||
+    references.some((reference) => isRefusedAsMirrored(findTopic(log.state, reference))) ||
     (isAuthorizedById && !access.allows("Write", resource)) ||
     producerIds.some((producerId) => !isProducerOf(log.state, transactionalId, producerId))
   const known = isInDoubt ? confirmState(log) : confirmIfMissingOrDenied(log, access, "Write", references)

@@ -5,7 +5,14 @@
  * These bytes are stored in log entries, so the format must never change. It is described in entry.ts.
  */
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type BatchSummary, type ConfigResource, type Configs, type TransactionStep } from "./command.ts"
+import {
+  type BatchSummary,
+  type ConfigResource,
+  type Configs,
+  type CopiedRun,
+  type ForwardedBatch,
+  type TransactionStep
+} from "./command.ts"
 import { type ExcludedBatch } from "./effect.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "./batch-result.ts"
@@ -120,8 +127,39 @@ export const readExcluded = (reader: EntryReader, batchCount: number): ReadonlyA
 /** The array index is the stored number, so an index must never be reused. */
 const STEP_KINDS = ["begun", "committed", "aborted"] as const
 
+/** A flag of the run says whether it has forwarded batches. */
+export const writeCopied = (writer: EntryWriter, { expectedOffset, transactions, forwarded }: CopiedRun): void => {
+  writer.varint(expectedOffset)
+  writeTransactions(writer, transactions, expectedOffset)
+  if (forwarded === undefined) return
+  writer.varint(forwarded.length)
+  for (const batch of forwarded) {
+    writer.varint(batch.producerId)
+    writer.varint(batch.producerEpoch)
+    writer.varint(batch.baseSequence)
+    writer.varint(batch.offsetCount)
+    writer.signed(batch.baseOffset - expectedOffset)
+    writer.varint(batch.appendTimeMs + 1)
+  }
+}
+
+export const readCopied = (reader: EntryReader, hasForwarded: boolean): CopiedRun => {
+  const expectedOffset = reader.varint("run's expected offset")
+  const copied = { expectedOffset, transactions: readTransactions(reader, expectedOffset) }
+  if (!hasForwarded) return copied
+  const readForwarded = (): ForwardedBatch => ({
+    producerId: reader.varint("forwarded batch's producer id"),
+    producerEpoch: reader.varint("forwarded batch's epoch"),
+    baseSequence: reader.varint("forwarded batch's sequence"),
+    offsetCount: reader.varint("forwarded batch's offset count"),
+    baseOffset: expectedOffset + reader.signed("forwarded batch's offset"),
+    appendTimeMs: reader.varint("forwarded batch's append time") - 1
+  })
+  return { ...copied, forwarded: reader.list("forwarded batches", 6, readForwarded) }
+}
+
 /** `baseOffset` is the first offset of the run that contains the transactions. */
-export const writeTransactions = (
+const writeTransactions = (
   writer: EntryWriter,
   transactions: ReadonlyArray<TransactionStep>,
   baseOffset: number
@@ -136,7 +174,7 @@ export const writeTransactions = (
   }
 }
 
-export const readTransactions = (reader: EntryReader, baseOffset: number): ReadonlyArray<TransactionStep> => {
+const readTransactions = (reader: EntryReader, baseOffset: number): ReadonlyArray<TransactionStep> => {
   let before = baseOffset
   return reader.list("transactions", 3, () => {
     const number = reader.u8("transaction's step")

@@ -52,12 +52,12 @@ import {
   readBlockOffsets,
   readConfigs,
   readResource,
-  readTransactions,
+  readCopied,
   writeBatches,
   writeBlockOffsets,
   writeConfigs,
   writeResource,
-  writeTransactions
+  writeCopied
 } from "./batch-bytes.ts"
 import { assertCommand } from "./command-check.ts"
 import {
@@ -320,11 +320,13 @@ const writeRuns = (writer: EntryWriter, command: Pick<CommitSegment, "runs" | "c
     writer.varint(run.byteLength)
     writer.u32(run.crc)
     const { copied } = run
-    writer.u8((run.timestampType === "append" ? RUN_APPEND_TIME : 0) | (copied === undefined ? 0 : RUN_COPIED))
+    writer.u8(
+      (run.timestampType === "append" ? RUN_APPEND_TIME : 0) |
+        (copied === undefined ? 0 : RUN_COPIED) |
+        (copied?.forwarded === undefined ? 0 : RUN_FORWARDED)
+    )
     writeBatches(writer, run.batches, command.createdAtMs)
-    if (copied === undefined) continue
-    writer.varint(copied.expectedOffset)
-    writeTransactions(writer, copied.transactions, copied.expectedOffset)
+    if (copied !== undefined) writeCopied(writer, copied)
   }
 }
 
@@ -344,6 +346,7 @@ const readFlag = (reader: EntryReader): boolean => {
 const RUN_BYTES_MIN = 13
 const RUN_APPEND_TIME = 1
 const RUN_COPIED = 2
+const RUN_FORWARDED = 4
 
 const readCommit = (reader: EntryReader): CommitSegment => {
   const segmentId = reader.uuid("segment id")
@@ -392,11 +395,11 @@ const readRun = (
   const byteLength = reader.varint("run's byte length")
   const crc = reader.u32("run's crc")
   const flags = reader.u8("run's flags")
-  if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED)) !== 0) reader.fail(`run's flags ${flags} are unknown to this release`)
+  if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED | RUN_FORWARDED)) !== 0)
+    reader.fail(`run's flags ${flags} are unknown to this release`)
   const timestampType = (flags & RUN_APPEND_TIME) === 0 ? "create" : "append"
   const batches = readBatches(reader, before.createdAtMs)
   const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches } as const
   if ((flags & RUN_COPIED) === 0) return run
-  const expectedOffset = reader.varint("run's expected offset")
-  return { ...run, copied: { expectedOffset, transactions: readTransactions(reader, expectedOffset) } }
+  return { ...run, copied: readCopied(reader, (flags & RUN_FORWARDED) !== 0) }
 }

@@ -159,6 +159,7 @@ export const commandBytesMax = (command: Command): number => {
       for (const run of command.runs) {
         bytes += RUN_BYTES_MAX + run.batches.length * (BATCH_BYTES_MAX + EXCLUDED_BYTES_MAX)
         if (run.copied !== undefined) bytes += VARINT_BYTES_MAX + run.copied.transactions.length * STEP_BYTES_MAX
+        if (run.copied?.forwarded !== undefined) bytes += (1 + 6 * run.copied.forwarded.length) * VARINT_BYTES_MAX
       }
       return bytes
     }
@@ -393,7 +394,13 @@ const assertRun = (run: RunSummary): void => {
 /** The largest offset. The offset after it must also be a safe integer. */
 const OFFSET_MAX = Number.MAX_SAFE_INTEGER - 1
 
-const assertCopied = ({ batches, timestampType }: RunSummary, { expectedOffset, transactions }: CopiedRun): void => {
+const assertCopied = ({ batches, timestampType }: RunSummary, copied: CopiedRun): void => {
+  const { expectedOffset, transactions, forwarded = [] } = copied
+  for (const batch of forwarded) {
+    assertBatch({ ...batch, maxTimestampMs: batch.appendTimeMs }, SEQUENCE_MAX)
+    assertCount(batch.producerId, "producerId")
+    assertCount(batch.baseOffset, "baseOffset")
+  }
   assertCount(expectedOffset, "expectedOffset")
   assert(timestampType === "create", "a mirrored run must keep its timestamps")
   assert(

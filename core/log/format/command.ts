@@ -75,6 +75,18 @@ export interface CopiedRun {
   readonly expectedOffset: number
   /** The transaction steps, in offset order. */
   readonly transactions: ReadonlyArray<TransactionStep>
+  /** The batches that this cluster had forwarded, in order for each producer. It is never empty, and requires format level 5. */
+  readonly forwarded?: ReadonlyArray<ForwardedBatch>
+}
+
+/** Consecutive sequences of one of this cluster's producers, which a mirror has copied back from its source. */
+export interface ForwardedBatch extends Pick<
+  BatchSummary,
+  "producerId" | "producerEpoch" | "baseSequence" | "offsetCount"
+> {
+  readonly baseOffset: number
+  /** The source's append time for LogAppendTime topics, otherwise -1. */
+  readonly appendTimeMs: number
 }
 
 /** Either the first record of a transaction in the partition, or its commit or abort marker. */

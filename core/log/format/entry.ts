@@ -49,8 +49,9 @@
  *     67      feed-advanced (feed.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
- *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored), base offset + 1, [batch],
- *                  with flag 2: [excluded], with flag 4: expected offset, [transaction]
+ *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored, 8: has forwarded batches),
+ *                  base offset + 1, [batch], with flag 2: [excluded], with flag 4: expected offset, [transaction],
+ *                  with flag 8: [forwarded]
  *     batch        offset count, max timestamp ms - segment's created at ms (signed), producer id + 1,
  *                  if producer id >= 0: epoch (plus 2^15 if the owner follows, plus 2^16 if a role follows), owner,
  *                  role, base sequence (absent for a marker)
@@ -59,6 +60,8 @@
  *     excluded     index - previous index - 1, result u8 (batch-result.ts), base offset + 1, append time ms + 1
  *     transaction  step u8 (0 begun, 1 committed, 2 aborted), producer id,
  *                  offset - previous offset (for the first step: offset - expected offset)
+ *     forwarded    producer id, epoch, base sequence, offset count, base offset - expected offset (signed),
+ *                  append time ms + 1
  *
  * Numbers without a size are varints (entry-bytes.ts). A string is its length in bytes, followed by UTF-8. A run with
  * one batch takes about 28 bytes.
@@ -75,13 +78,13 @@ import {
   readConfigs,
   readExcluded,
   readResource,
-  readTransactions,
+  readCopied,
   writeBatches,
   writeBlockOffsets,
   writeConfigs,
   writeExcluded,
   writeResource,
-  writeTransactions
+  writeCopied
 } from "./batch-bytes.ts"
 import { type OffsetToCommit, SECURITY_TABLES } from "./command.ts"
 import { type CommittedRun, type LogEffect, type SegmentCommitted } from "./effect.ts"
@@ -155,7 +158,8 @@ const KINDS = {
 const FLAG_APPEND_TIME = 1
 const FLAG_EXCLUDED = 2
 const FLAG_COPIED = 4
-const FLAGS_KNOWN = FLAG_APPEND_TIME | FLAG_EXCLUDED | FLAG_COPIED
+const FLAG_FORWARDED = 8
+const FLAGS_KNOWN = FLAG_APPEND_TIME | FLAG_EXCLUDED | FLAG_COPIED | FLAG_FORWARDED
 
 /** Encodes an entry and asserts that it is at most portLimits.entryBytesMax. The caller owns the buffer. */
 export const encodeEntry = (effects: ReadonlyArray<LogEffect>): Buffer => {
@@ -376,14 +380,13 @@ const writeRun = (writer: EntryWriter, run: CommittedRun, createdAtMs: number): 
   writer.u8(
     (run.timestampType === "append" ? FLAG_APPEND_TIME : 0) |
       (run.excluded.length > 0 ? FLAG_EXCLUDED : 0) |
-      (copied === undefined ? 0 : FLAG_COPIED)
+      (copied === undefined ? 0 : FLAG_COPIED) |
+      (copied?.forwarded === undefined ? 0 : FLAG_FORWARDED)
   )
   writer.varint(run.baseOffset + 1)
   writeBatches(writer, run.batches, createdAtMs)
   if (run.excluded.length > 0) writeExcluded(writer, run.excluded)
-  if (copied === undefined) return
-  writer.varint(copied.expectedOffset)
-  writeTransactions(writer, copied.transactions, copied.expectedOffset)
+  if (copied !== undefined) writeCopied(writer, copied)
 }
 
 const KIND_BY_NUMBER = new Map<number, LogEffect["kind"]>(
@@ -453,6 +456,5 @@ const readRun = (
   const excluded = (flags & FLAG_EXCLUDED) === 0 ? [] : readExcluded(reader, batches.length)
   const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, baseOffset, excluded } as const
   if ((flags & FLAG_COPIED) === 0) return run
-  const expectedOffset = reader.varint("run's expected offset")
-  return { ...run, copied: { expectedOffset, transactions: readTransactions(reader, expectedOffset) } }
+  return { ...run, copied: readCopied(reader, (flags & FLAG_FORWARDED) !== 0) }
 }

@@ -89,6 +89,7 @@ const levelOf = (effect: LogEffect): number =>
     : (LEVEL_OF_KIND[effect.kind] ?? 1)
 
 const levelOfRun = ({ batches, copied, excluded }: CommittedRun): number => {
+  if (copied?.forwarded !== undefined) return LEVEL_OF_SOURCE_WRITES
   let level = copied === undefined ? 1 : LEVEL_OF_COPIES
   for (const { owner, transaction } of batches) {
     if (transaction !== undefined) return LEVEL_OF_TRANSACTIONS

@@ -165,6 +165,9 @@ export class PartitionLog implements PartitionState {
       nextOffset += offsetCount
     }
     assert(excludedAt === run.excluded.length, "excluded batches must be in ascending order")
+    run.copied?.forwarded?.forEach((batch) =>
+      this.producersToChange().acceptForwarded(batch, producerTimeMs, at.totals)
+    )
     this.expireProducers(producerTimeMs, at.expirationMs, at.totals)
     this.runs ??= new RunTable()
     // The bytes of an inline run have only the accepted batches, which already carry their append time.

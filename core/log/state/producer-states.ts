@@ -55,6 +55,12 @@ const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>
 
 export const nextSequenceOf = (lastSequence: number): number => (lastSequence === SEQUENCE_MAX ? 0 : lastSequence + 1)
 
+/** Returns the first sequence of the batch that follows this one. */
+export const sequenceAfter = ({
+  baseSequence,
+  offsetCount
+}: Pick<BatchSummary, "baseSequence" | "offsetCount">): number => (baseSequence + offsetCount) % SEQUENCES
+
 /** Returns the distance from one sequence to another, allowing for wraparound. */
 const stepsBetween = (from: number, to: number): number => (to - from + SEQUENCES) % SEQUENCES
 
@@ -127,7 +133,7 @@ export const raiseEpoch = (state: ProducerState, epoch: number): void => {
   if (epoch > state.epoch) startEpoch(state, epoch)
 }
 
-const startEpoch = (state: ProducerState, epoch: number): void => {
+export const startEpoch = (state: ProducerState, epoch: number): void => {
   state.epoch = epoch
   state.acceptedCount = 0
   state.batches.length = 0

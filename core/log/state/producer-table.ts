@@ -10,7 +10,7 @@
  */
 import { Tally } from "#core/model/tally.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type BatchSummary } from "#core/log/format/command.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "./log-state.ts"
 import {
@@ -18,7 +18,9 @@ import {
   copyOfProducerState,
   newProducerState,
   type ProducerState,
+  expectedSequence,
   raiseEpoch,
+  startEpoch,
   rememberBatch
 } from "./producer-states.ts"
 
@@ -58,6 +60,19 @@ export class ProducerTable {
     const known = this.find(producerId)
     if (known !== undefined) this.touch(known)
     rememberBatch(known ?? this.create(producerId, batch, totals), batch, seenMs)
+  }
+
+  /**
+   * Applies a batch that a mirror's source has accepted. Compaction at the source can leave a gap before it. The
+   * producer's earlier batches are then forgotten, because its accepted sequences must be contiguous.
+   */
+  acceptForwarded(batch: ForwardedBatch, seenMs: number, totals: Tally<ProducerOwner>): void {
+    const known = this.find(batch.producerId)
+    if (known !== undefined && known.epoch > batch.producerEpoch) return
+    if (known !== undefined && expectedSequence(known, batch.producerEpoch) !== batch.baseSequence) {
+      startEpoch(known, batch.producerEpoch)
+    }
+    this.accept(batch.producerId, batch, seenMs, totals)
   }
 
   /** Applies a transaction marker. A marker does not create a producer. */

@@ -43,6 +43,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
   }
   const buffer: SegmentBuffer["Service"] = {
     refuse: () => {},
+    isForwarded: () => false,
     append: (batches, resolved) => {
       const runs = batches.map(({ summary, partition }) => runOf([summary], { partition }))
       submitted.push("commit-segment")

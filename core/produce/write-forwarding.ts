@@ -1,0 +1,65 @@
+/**
+ * The port through which writes to a mirror topic reach the mirror's source (replication/mirror/forward).
+ *
+ * Forwarding is a lane (lanes.ts). That lane also has the batches that wait while a topic changes its owner. If this
+ * cluster turns out to be the owner, the lane declines them, and the router writes them here in their order.
+ */
+import { Context } from "effect"
+import { isDeferred } from "#core/log/format/batch-result.ts"
+import { isHeldForRollback, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { type TopicState } from "#core/log/state/topic-state.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { type BatchOutcome, DECLINED, type Lane } from "./lanes.ts"
+import { type LostBatches } from "./lost-batches.ts"
+import { type LaneServices } from "./segment-lane.ts"
+
+export interface WriteForwarding {
+  /** Returns whether the topic is a mirror topic of a mirror with `forward: true`. */
+  readonly isForwarded: (topic: Pick<TopicState, "configs"> | undefined) => boolean
+  /** The lane shares `lost` with the other lanes, because a producer's next batch may take another lane. */
+  readonly makeLane: (lost: LostBatches) => Lane
+}
+
+/** Without this service, all writes to mirror topics are rejected. */
+export const WriteForwarding = Context.Reference<WriteForwarding | undefined>("meridian/core/produce/WriteForwarding", {
+  defaultValue: () => undefined
+})
+
+type LaneOf = (batch: SegmentBatch) => Lane
+
+/** Extends the choice of a batch's lane. Transactional batches are never forwarded, and only the sequencer holds them. */
+export const withForwarding = (
+  forwarding: WriteForwarding,
+  { log: { state }, lost }: Pick<LaneServices, "log" | "lost">,
+  localLaneOf: LaneOf
+): LaneOf => {
+  const forwardingLane = forwarding.makeLane(lost)
+  const declining = new Map<Lane, Lane>()
+  return (batch) => {
+    const topic = state.topicById(batch.topicId)
+    if (topic === undefined || batch.summary.transaction !== undefined) return localLaneOf(batch)
+    if (forwarding.isForwarded(topic) || isHeldForRollback(topic)) return forwardingLane
+    const lane = localLaneOf(batch)
+    if (promotionOf(state, topic)?.isFedBack !== true) return lane
+    if (!declining.has(lane)) declining.set(lane, decliningHeld(lane))
+    return declining.get(lane)!
+  }
+}
+
+/**
+ * Wraps a lane for topics that can be rolled back. A batch that reaches the sequencer after the rollback's hold is
+ * declined instead of failing, so the wrapper keeps its bytes until the outcome is known.
+ */
+const decliningHeld = (lane: Lane): Lane => ({
+  append: (batches, onResolved) => {
+    const release = bufferPool.hold(batches.map(({ batch }) => batch))
+    lane.append(batches, (outcomes) => {
+      onResolved(outcomes.map((outcome) => (isHeld(outcome) ? DECLINED : outcome)))
+      release()
+    })
+  }
+})
+
+/** Only a hold defers a batch that is not transactional. */
+const isHeld = (outcome: BatchOutcome): boolean => "result" in outcome && isDeferred(outcome.result)

@@ -1,0 +1,161 @@
+/**
+ * One connection to a broker of the source, on which the batches of many producers share pipelined Produce requests.
+ *
+ * The channel has no queue of batches. It takes them from their streams at the moment at which it writes a request, so
+ * a batch that has waited for a slow broker is checked against the holds and the lease once more. It never resends.
+ */
+import { Cause, Effect, Exit } from "effect"
+import { type ClientError } from "#core/client/client-error.ts"
+import { type Cluster } from "#core/client/cluster.ts"
+import { ACKS_ALL, PRODUCE_BY_NAME } from "#core/client/producer.ts"
+import { type Address } from "#core/client/address-book.ts"
+import { causeText } from "#core/model/cause-text.ts"
+import { type ForwardError } from "#core/produce/forward-error.ts"
+import { Produce } from "#core/protocol/api/00-produce.ts"
+import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
+import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
+import { placeText } from "../mirrored-topic.ts"
+import { forwardLimits } from "./limits.ts"
+import { notSent, sourceErrorOf, unconfirmed } from "./source-errors.ts"
+
+/** The source has the batch. `baseOffset` is the source's offset, or -1 for a duplicate whose offset it has forgotten. */
+export interface SourceAck {
+  readonly baseOffset: number
+  readonly appendTimeMs: number
+}
+
+export type SourceResponse = SourceAck | ForwardError
+
+export interface Outgoing {
+  readonly records: Buffer
+  /** Called exactly once. */
+  readonly onResponse: (response: SourceResponse) => void
+}
+
+/** A stream of batches for one partition, as a channel sees it. */
+export interface Sender {
+  /** The topic's name at the source. */
+  readonly topic: string
+  readonly partition: number
+  /** Returns the next batch, or undefined if none may be sent on this channel now. */
+  readonly take: (channel: Channel) => Outgoing | undefined
+}
+
+export interface ChannelOptions {
+  readonly mirror: string
+  readonly source: Cluster
+  readonly broker: Address
+  readonly connection: number
+  readonly fork: (effect: Effect.Effect<void>) => void
+  /** Called if the broker did not respond. */
+  readonly onBrokerFailed: (error: ForwardError) => void
+  /** Called if a response suggests that a leader has changed. */
+  readonly onStaleView: () => void
+}
+
+/** The batches of one request, by `placeText`. */
+type Taken = Map<string, Outgoing & Pick<Sender, "topic" | "partition">>
+
+export class Channel {
+  readonly #options: ChannelOptions
+  /** The senders that have offered a batch, in the order in which they are served. */
+  readonly #ready = new Set<Sender>()
+  #requestsInFlight = 0
+  /** True while a request is waiting for the connection, and has not taken its batches yet. */
+  #isStarting = false
+
+  constructor(options: ChannelOptions) {
+    this.#options = options
+  }
+
+  offer(sender: Sender): void {
+    this.#ready.add(sender)
+    this.#start()
+  }
+
+  #start(): void {
+    if (this.#isStarting || this.#ready.size === 0) return
+    if (this.#requestsInFlight >= forwardLimits.forwardRequestsInFlight) return
+    this.#isStarting = true
+    this.#requestsInFlight += 1
+    const { source, broker, connection, fork } = this.#options
+    let taken: Taken | undefined
+    const body = (): RequestInput<typeof Produce> => {
+      taken = this.#take()
+      this.#isStarting = false
+      this.#start()
+      return requestOf(taken)
+    }
+    const request = source.request(broker, { api: Produce, versionMax: PRODUCE_BY_NAME, connection, body })
+    // Batches that arrive in the same turn of the event loop share the request.
+    const sent = Effect.andThen(Effect.yieldNow, request)
+    fork(Effect.ignore(Effect.onExit(sent, (exit) => Effect.sync(() => this.#finish(taken, exit)))))
+  }
+
+  /** Takes one batch for each partition, because a Produce request cannot have more. */
+  #take(): Taken {
+    const taken: Taken = new Map()
+    let bytes = 0
+    // A sender that has another batch offers it during `take`, and so moves to the end of the set.
+    for (const sender of Array.from(this.#ready)) {
+      const key = placeText(sender)
+      if (taken.has(key)) continue
+      this.#ready.delete(sender)
+      const outgoing = sender.take(this)
+      if (outgoing === undefined) continue
+      taken.set(key, { ...outgoing, topic: sender.topic, partition: sender.partition })
+      bytes += outgoing.records.length
+      if (bytes >= forwardLimits.forwardRequestBytes) break
+    }
+    return taken
+  }
+
+  #finish(taken: Taken | undefined, exit: Exit.Exit<ResponseOf<typeof Produce>, ClientError>): void {
+    const { mirror, onBrokerFailed } = this.#options
+    this.#requestsInFlight -= 1
+    if (taken === undefined) {
+      this.#isStarting = false
+      this.#ready.clear()
+    }
+    if (Exit.isSuccess(exit)) this.#deliver(taken!, exit.value)
+    const why = Exit.isSuccess(exit) ? "the response omits the partition" : failureTextOf(exit.cause)
+    const message = `mirror ${mirror} cannot write to its source: ${why}`
+    if (Exit.isFailure(exit)) onBrokerFailed(notSent(message))
+    for (const { onResponse } of taken?.values() ?? []) onResponse(unconfirmed(message))
+    this.#start()
+  }
+
+  /** Removes the batches that the response covers from `taken`. */
+  #deliver(taken: Taken, { responses }: ResponseOf<typeof Produce>): void {
+    const { mirror, onStaleView } = this.#options
+    for (const { name: topic, partitionResponses } of responses) {
+      for (const { index, errorCode, errorMessage, baseOffset, logAppendTimeMs } of partitionResponses) {
+        const key = placeText({ topic, partition: index })
+        const outgoing = taken.get(key)
+        taken.delete(key)
+        if (isRetriable(errorCode)) onStaleView()
+        if (errorCode === errorCodes.NONE) outgoing?.onResponse({ baseOffset, appendTimeMs: logAppendTimeMs })
+        else if (errorCode === errorCodes.DUPLICATE_SEQUENCE_NUMBER) outgoing?.onResponse(OLD_DUPLICATE)
+        else outgoing?.onResponse(sourceErrorOf({ mirror, sourceTopic: topic }, errorCode, errorMessage))
+      }
+    }
+  }
+}
+
+const OLD_DUPLICATE: SourceAck = { baseOffset: -1, appendTimeMs: -1 }
+
+const failureTextOf = (cause: Cause.Cause<ClientError>): string =>
+  Cause.hasInterruptsOnly(cause) ? "the connection is being replaced" : causeText(Cause.squash(cause))
+
+const requestOf = (taken: Taken): RequestInput<typeof Produce> => ({
+  transactionalId: null,
+  acks: ACKS_ALL,
+  timeoutMs: forwardLimits.forwardReplicationMs,
+  topicData: Array.from(
+    Map.groupBy(taken.values(), ({ topic }) => topic),
+    ([name, batches]) => ({
+      name,
+      partitionData: batches.map(({ partition, records }) => ({ index: partition, records }))
+    })
+  )
+})

@@ -1,0 +1,175 @@
+/**
+ * Forwards the writes of this agent's clients to the sources of mirrors (README.md).
+ *
+ * Unlike copying, forwarding runs on every agent that clients can write to, and continues while the agent redirects its
+ * clients before it stops. It therefore has its own layer, and its own client for each source.
+ */
+import { Clock, Context, Effect, Exit, FiberSet, Layer, Scope } from "effect"
+import { type Settings } from "#core/config/settings.ts"
+import { CommitLog } from "#core/log/commit-log.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { type Connector } from "#core/ports/connector.ts"
+import { type BatchOutcome } from "#core/produce/lanes.ts"
+import { ForwardError } from "#core/produce/forward-error.ts"
+import { WriteForwarding } from "#core/produce/write-forwarding.ts"
+import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
+import { repeatOnChanges } from "../config-watch.ts"
+import { type MirrorDocument } from "../mirror-document.ts"
+import { type ForwardReport } from "../mirror-report.ts"
+import { loginKeyOf, openSource, resolveCredentials, SourceSecurity } from "../mirror-source.ts"
+import { divergedOf, divergedText } from "../mirrored-topic.ts"
+import { type Mirror, mirrorIn, mirrorResource, mirrorsOf } from "../mirrors-in-log.ts"
+import { ForwardingLane } from "./lane.ts"
+import { Lease } from "./lease.ts"
+import { forwardLimits } from "./limits.ts"
+import { notSent } from "./source-errors.ts"
+import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
+import { ForwardTally } from "./tally.ts"
+
+export class Forwarding extends Context.Service<
+  Forwarding,
+  WriteForwarding & {
+    /** Returns a report for each mirror with `forward` that is not paused, by name. */
+    readonly reports: () => ReadonlyMap<string, ForwardReport>
+  }
+>()("meridian/replication/mirror/Forwarding") {}
+
+export const layer = (settings: Settings) => Layer.effect(Forwarding, make(settings))
+
+/** Provides the port to the agent's produce path. */
+export const portLayer = Layer.effect(WriteForwarding, Forwarding)
+
+/** This agent's state for one mirror with `forward`. */
+interface Forwarder {
+  readonly tally: ForwardTally
+  isPaused: boolean
+  client?: { readonly key: string; readonly routes: SourceRoutes; readonly scope: Scope.Closeable }
+  /** The reason why the secrets cannot be read. An existing client continues with the secrets that it has. */
+  loginFailure?: ForwardError
+}
+
+type Forwarders = Map<string, Forwarder>
+
+const make = Effect.fnUntraced(function* (settings: Settings) {
+  const log = yield* CommitLog
+  const clock = yield* Clock.Clock
+  const fork = yield* FiberSet.makeRuntime<never, void, never>()
+  const { state } = log
+  const nowMs = (): number => monotonicMsOf(clock)
+  const forwarders: Forwarders = new Map()
+  const isForwarded: WriteForwarding["isForwarded"] = (topic) => mirrorOf(state, topic)?.document.forward === true
+
+  const onOutcome = ({ topic }: PartitionState, batch: SegmentBatch, outcome: BatchOutcome): void => {
+    const mirror = topic.configs.get(MIRROR_CONFIG) ?? ""
+    const tally = forwarders.get(mirror)?.tally
+    if (outcome instanceof ForwardError) {
+      const fields = { mirror, topic: topic.name, why: outcome.message }
+      if (tally?.addFailed(problemOf(outcome), nowMs()) === true) fork(logEvent("mirror.forwarding_failed", fields))
+    } else if ("result" in outcome && outcome.result === "accepted") {
+      tally?.addForwarded(topic.name, batch, log.databaseMs())
+    }
+  }
+  const lease = new Lease(nowMs)
+  const lane = new ForwardingLane({
+    state,
+    nowMs,
+    lease,
+    isForwarded,
+    onOutcome,
+    routeOf: (partition, connection) => routeOf(state, forwarders, partition, connection),
+    bytesMax: settings.requestBytesInFlight * forwardLimits.forwardBudgetPart
+  })
+  const keepClients = yield* makeClientKeeper(settings, forwarders, lane.wake)
+  fork(repeatOnChanges(log, Effect.map(keepClients, lane.wake)))
+  fork(lease.run(log, lane.wake))
+  fork(lane.run)
+  yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
+    forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
+  )
+  return Forwarding.of({
+    isForwarded,
+    makeLane: (lost) => lane.entranceFor(lost),
+    reports: () => {
+      const running = [...forwarders].filter(([, { isPaused }]) => !isPaused)
+      return new Map(running.map(([name, { tally }]) => [name, tally.report(nowMs())]))
+    }
+  })
+})
+
+const mirrorOf = (state: LogState, topic: Pick<TopicState, "configs"> | undefined): Mirror | undefined => {
+  const name = topic?.configs.get(MIRROR_CONFIG)
+  return name === undefined ? undefined : mirrorIn(state.configsOf(mirrorResource(name)))
+}
+
+/** Batches are refused while the mirror would not copy them back. */
+const routeOf = (state: LogState, forwarders: Forwarders, partition: PartitionState, connection: number): Route => {
+  const { topic } = partition
+  const { document, isPaused } = mirrorOf(state, topic)!
+  const { name } = document
+  if (isPaused) return notSent(`mirror ${name} is paused: run \`meridian mirror resume ${name}\``)
+  if (divergedOf(topic).includes(partition.partition)) return notSent(divergedText(name, topic.name))
+  const forwarder = forwarders.get(name)
+  return forwarder?.client?.routes.routeOf(partition, connection) ?? forwarder?.loginFailure ?? "wait"
+}
+
+/** Returns the error's message if an operator may have to act, and undefined if the producer's batch is at fault. */
+const problemOf = ({ errorCode, message }: ForwardError): string | undefined =>
+  isRetriable(errorCode) || errorCode === errorCodes.POLICY_VIOLATION ? message : undefined
+
+/** Returns an effect that opens, replaces and closes the clients, so that they match the documents and the secrets. */
+const makeClientKeeper = Effect.fnUntraced(function* (
+  settings: Settings,
+  forwarders: Forwarders,
+  onChange: () => void
+) {
+  const { state } = yield* CommitLog
+  const secrets = { allowed: settings.mirrorSecrets, resolve: yield* SourceSecurity }
+  const parent = yield* Effect.scope
+  const context = yield* Effect.context<Connector>()
+
+  const close = (forwarder: Forwarder): Effect.Effect<void> => {
+    const { client } = forwarder
+    delete forwarder.client
+    return client === undefined ? Effect.void : Scope.close(client.scope, Exit.void)
+  }
+
+  const keep = Effect.fnUntraced(function* (forwarder: Forwarder, document: MirrorDocument) {
+    const login = yield* Effect.result(resolveCredentials(document, secrets))
+    if (login._tag === "Failure") {
+      forwarder.loginFailure = notSent(`mirror ${document.name} cannot log in to its source: ${login.failure.message}`)
+      return
+    }
+    delete forwarder.loginFailure
+    const key = loginKeyOf(document.source, login.success)
+    if (forwarder.client?.key === key) return
+    yield* close(forwarder)
+    const scope = yield* Scope.fork(parent)
+    const routes = yield* openSource(document, login.success, "forward").pipe(
+      Effect.flatMap((source) => makeSourceRoutes({ mirror: document.name, source, onChange })),
+      Effect.provideService(Scope.Scope, scope),
+      Effect.provideContext(context)
+    )
+    forwarder.client = { key, routes, scope }
+  })
+
+  return Effect.gen(function* () {
+    const mirrors = mirrorsOf(state).filter(({ document }) => document.forward === true)
+    for (const [name, forwarder] of forwarders) {
+      if (mirrors.some(({ document }) => document.name === name)) continue
+      forwarders.delete(name)
+      yield* close(forwarder)
+    }
+    for (const { document, isPaused } of mirrors) {
+      const forwarder = forwarders.get(document.name) ?? { tally: new ForwardTally(), isPaused }
+      forwarder.isPaused = isPaused
+      forwarders.set(document.name, forwarder)
+      yield* isPaused ? close(forwarder) : keep(forwarder, document)
+    }
+  })
+})

@@ -1,0 +1,249 @@
+/**
+ * The unresolved batches of one producer for one partition. A batch waits, is sent once, and gets its outcome.
+ *
+ * Invariants:
+ * - Batches are sent in order, on one connection at a time, and are resolved in order.
+ * - A batch is sent only while the lease is valid and the topic has no hold.
+ * - A batch is acknowledged only if the mirror has copied it or will copy it (lease.ts).
+ * - Until the source has acknowledged a batch of an idempotent producer, that producer has one batch in flight. If that
+ *   batch fails, the batches behind it fail too, because the source would accept any of them as the first.
+ */
+import { type BatchCommitResult, type BatchSummary } from "#core/log/format/command.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isSequenceAfter } from "#core/log/state/producer-states.ts"
+import { isHeldForPromotion, isHeldForRollback, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { copyChunks } from "#core/model/copy-bytes.ts"
+import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
+import { ForwardError } from "#core/produce/forward-error.ts"
+import { type WriteForwarding } from "#core/produce/write-forwarding.ts"
+import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
+import { setProducer } from "#core/records/stamp-batch.ts"
+import { sourceNameOf } from "../mirrored-topic.ts"
+import { forwardedFieldsOf, IDS_PER_TERM } from "../source-producer-ids.ts"
+import { Channel, type Outgoing, type Sender, type SourceResponse } from "./channel.ts"
+import { type Lease } from "./lease.ts"
+import { forwardLimits } from "./limits.ts"
+import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
+import { type Route } from "./source-routes.ts"
+import { fateOf, mayOvertakeFirstBatch, resultInLog } from "./write-rules.ts"
+
+/** What all streams of an agent share. */
+export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {
+  readonly state: LogState
+  readonly nowMs: () => number
+  readonly lease: Pick<Lease, "endMs">
+  /** The time of the source's last acknowledgement, for each producer epoch in each partition and term. */
+  readonly acknowledgedAtMs: Map<string, number>
+  readonly routeOf: (partition: PartitionState, connection: number) => Route
+  readonly onResolved: (stream: Stream, write: Waiting, outcome: BatchOutcome) => void
+}
+
+interface Write extends Waiting {
+  readonly deadlineMs: number
+  attempt: Attempt | undefined
+  /** Set if an earlier batch of the same producer epoch has failed. */
+  isBehindFailure: boolean
+}
+
+interface Attempt {
+  readonly channel: Channel
+  readonly term: number
+  readonly shift: number
+  /** The end of the lease when the batch was sent. The topic had no hold at that moment. */
+  readonly leaseEndMs: number
+  response: SourceResponse | undefined
+  respondedAtMs: number
+}
+
+export class Stream implements Sender {
+  readonly key: string
+  readonly #first: PartitionState
+  readonly #services: StreamServices
+  readonly #connection: number
+  /** The batches that have been sent come first. */
+  readonly #writes: Array<Write> = []
+  #sentCount = 0
+
+  constructor(services: StreamServices, place: { key: string; state: PartitionState; connection: number }) {
+    this.#services = services
+    this.key = place.key
+    this.#first = place.state
+    this.#connection = place.connection
+  }
+
+  /** The partition's current state. A deleted topic keeps the state that it had. */
+  get state(): PartitionState {
+    const { topic, partition } = this.#first
+    return this.#services.state.topicById(topic.topicId)?.partitions[partition] ?? this.#first
+  }
+
+  get topic(): string {
+    return sourceNameOf(this.state.topic)
+  }
+
+  get partition(): number {
+    return this.state.partition
+  }
+
+  get isEmpty(): boolean {
+    return this.#writes.length === 0
+  }
+
+  /** The caller must call `advance` afterwards. */
+  add(waiting: Waiting): void {
+    const deadlineMs = this.#services.nowMs() + forwardLimits.forwardWaitMs
+    this.#writes.push({ ...waiting, deadlineMs, attempt: undefined, isBehindFailure: false })
+  }
+
+  /** Resolves the batches whose outcome is known, and offers the next batch to its channel. */
+  advance(): void {
+    for (let head = this.#writes[0]; head !== undefined; head = this.#writes[0]) {
+      const outcome = this.#outcomeOf(head)
+      if (outcome === undefined) break
+      this.#writes.shift()
+      if (head.attempt !== undefined) this.#sentCount -= 1
+      if (outcome instanceof ForwardError) this.#markFollowers(head.batch.summary)
+      this.#services.onResolved(this, head, outcome)
+    }
+    this.#nextChannel()?.offer(this)
+  }
+
+  /** Removes and returns the unresolved batches, when the agent stops. */
+  drop(): ReadonlyArray<Waiting> {
+    this.#sentCount = 0
+    return this.#writes.splice(0)
+  }
+
+  take(channel: Channel): Outgoing | undefined {
+    if (this.#nextChannel() !== channel) return undefined
+    const { state, lease, nowMs, acknowledgedAtMs } = this.#services
+    const write = this.#writes[this.#sentCount++]!
+    const { batch, summary } = write.batch
+    const [term, shift] = [termOf(this.state.topic), shiftOf(this.state)]
+    const attempt: Attempt = { channel, term, shift, leaseEndMs: lease.endMs, response: undefined, respondedAtMs: 0 }
+    write.attempt = attempt
+    // The client's bytes stay unchanged, because the batch may still be written to this cluster.
+    const records = copyChunks([batch])
+    setProducer(records, 0, forwardedFieldsOf({ clusterId: state.clusterId!, term }, summary))
+    this.#nextChannel()?.offer(this)
+    const onResponse = (response: SourceResponse): void => {
+      attempt.response = response
+      attempt.respondedAtMs = nowMs()
+      if (summary.producerId >= 0 && !(response instanceof ForwardError)) {
+        acknowledgedAtMs.set(this.#epochKeyOf(summary, term), attempt.respondedAtMs)
+      }
+      this.advance()
+    }
+    return { records, onResponse }
+  }
+
+  /** Returns the channel on which the first unsent batch may be sent now. */
+  #nextChannel(): Channel | undefined {
+    const write = this.#writes[this.#sentCount]
+    if (write === undefined) return undefined
+    const previous = this.#writes[this.#sentCount - 1]?.attempt
+    // A batch that has a response and is still here is waiting for a hold or the lease, or has failed.
+    if (previous !== undefined && this.#writes[0]!.attempt!.response !== undefined) return undefined
+    if (previous !== undefined && !this.#isKnownAtSource(write.batch.summary)) return undefined
+    const step = this.#stepOf(write)
+    return step instanceof Channel && step === (previous?.channel ?? step) ? step : undefined
+  }
+
+  /** Decides what to do with a batch that has not been sent. */
+  #stepOf({ batch: { summary }, isBehindFailure }: Write): Route | BatchOutcome {
+    const { lease, nowMs, routeOf } = this.#services
+    if (isBehindFailure) return behindFailure()
+    const owner = this.#owner()
+    if (owner !== "source") return owner === "here" ? DECLINED : "wait"
+    if (summary.producerId >= IDS_PER_TERM) return foreignProducer(summary)
+    const known = resultInLog(this.state, summary)
+    if (known !== undefined) return known
+    if (mayOvertakeFirstBatch(this.state, summary) && !this.#isKnownAtSource(summary)) return behindFailure()
+    const route = routeOf(this.state, this.#connection)
+    return route instanceof Channel && nowMs() >= lease.endMs ? "wait" : route
+  }
+
+  /** `here` also covers a deleted topic and a mirror topic without forwarding, whose batches the sequencer refuses. */
+  #owner(): "source" | "here" | "changing" {
+    const { state, isForwarded } = this.#services
+    const { topic } = this.state
+    if (state.topicById(topic.topicId) === undefined) return "here"
+    if (isHeldForRollback(topic)) return "changing"
+    if (!isForwarded(topic)) return "here"
+    return isHeldForPromotion(topic) ? "changing" : "source"
+  }
+
+  /** Returns the outcome of the oldest batch, or undefined if that batch has to wait. */
+  #outcomeOf(write: Write): BatchOutcome | undefined {
+    const { attempt } = write
+    const isOverdue = this.#services.nowMs() >= write.deadlineMs
+    if (attempt === undefined) {
+      const step = this.#stepOf(write)
+      if (step !== "wait" && !(step instanceof Channel)) return step
+      return isOverdue ? notSent(this.#overdueText()) : undefined
+    }
+    if (attempt.response === undefined) return undefined
+    const outcome = this.#outcomeOfResponse(write, attempt, attempt.response)
+    return outcome ?? (isOverdue ? unconfirmed(this.#overdueText()) : undefined)
+  }
+
+  #outcomeOfResponse(write: Write, attempt: Attempt, response: SourceResponse): BatchOutcome | undefined {
+    const { state, lease } = this.#services
+    // It is safe to write an idempotent batch to this cluster, because the log knows whether it has copied the batch.
+    const isIdempotent = write.batch.summary.producerId >= 0
+    if (response instanceof ForwardError) {
+      const isGap = response.errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER
+      if (write.isBehindFailure && isGap) return behindFailure()
+      const owner = this.#owner()
+      if (!isIdempotent || owner === "source" || !(isGap || isRetriable(response.errorCode))) return response
+      return owner === "here" ? DECLINED : undefined
+    }
+    const { term, respondedAtMs, leaseEndMs, shift } = attempt
+    const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
+    const fate = respondedAtMs < leaseEndMs ? "copied" : fateOf(state, acknowledged, lease.endMs)
+    if (fate === "copied") return resultOf(response.baseOffset, response.appendTimeMs, shift)
+    if (fate === "pending") return undefined
+    return fate === "late" || isIdempotent ? DECLINED : unconfirmed(`${this.state.topic.name} was promoted meanwhile`)
+  }
+
+  #markFollowers(failed: BatchSummary): void {
+    for (const write of this.#writes) {
+      const { producerEpoch, baseSequence } = write.batch.summary
+      write.isBehindFailure ||=
+        producerEpoch === failed.producerEpoch && isSequenceAfter(baseSequence, failed.baseSequence)
+    }
+  }
+
+  /** Returns whether the source checks the sequence of this batch, or there is no sequence to check. */
+  #isKnownAtSource(summary: BatchSummary): boolean {
+    if (summary.producerId < 0) return true
+    const { acknowledgedAtMs, nowMs } = this.#services
+    const atMs = acknowledgedAtMs.get(this.#epochKeyOf(summary, termOf(this.state.topic)))
+    return atMs !== undefined && nowMs() - atMs < forwardLimits.forwardProducerKnownMs
+  }
+
+  #epochKeyOf({ producerEpoch }: BatchSummary, term: number): string {
+    return `${this.key}/${producerEpoch}/${term}`
+  }
+
+  #overdueText(): string {
+    const { lease, nowMs } = this.#services
+    const { name } = this.state.topic
+    if (this.#owner() === "changing") return `writes to ${name} are held for a promotion or a rollback`
+    return nowMs() < lease.endMs
+      ? `the source of ${name} is too slow`
+      : `this agent cannot confirm with the database that the source still owns ${name}`
+  }
+}
+
+const resultOf = (sourceOffset: number, appendTimeMs: number, shift: number): BatchCommitResult =>
+  sourceOffset < 0
+    ? { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs }
+    : { result: "accepted", baseOffset: sourceOffset + shift, appendTimeMs }
+
+const foreignProducer = ({ producerId }: BatchSummary): ForwardError =>
+  new ForwardError({
+    errorCode: errorCodes.INVALID_RECORD,
+    message: `producer id ${producerId} was not issued by this cluster, so its writes cannot be forwarded`
+  })

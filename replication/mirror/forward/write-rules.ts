@@ -1,0 +1,65 @@
+/** Decides from the log state what happens to a forwarded batch, before it is sent and after the source's response [pure]. */
+import { type BatchCommitResult, type BatchSummary } from "#core/log/format/command.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import {
+  duplicateIndexOf,
+  isSequenceAfter,
+  lastAcceptedSequence,
+  NUMBERS_PER_BATCH,
+  sequenceResult
+} from "#core/log/state/producer-states.ts"
+import { isHeldForPromotion, lastPromotionOf, termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
+import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { type SourceAck } from "./channel.ts"
+
+/**
+ * Returns the result of a batch that the log already has or must refuse, or undefined if the source has to decide. The
+ * source cannot recognize the retry of a batch from an earlier term, because each term has its own producer ids.
+ */
+export const resultInLog = ({ producers }: PartitionState, batch: BatchSummary): BatchCommitResult | undefined => {
+  const known = producers?.get(batch.producerId)
+  if (known === undefined || known.epoch < batch.producerEpoch) return undefined
+  const at = duplicateIndexOf(known, batch)
+  if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }
+  const isNew = known.batches.length === 0 || isSequenceAfter(batch.baseSequence, lastAcceptedSequence(known))
+  if (isNew && known.epoch === batch.producerEpoch) return undefined
+  return { result: sequenceResult(known, batch), baseOffset: -1, appendTimeMs: -1 }
+}
+
+/**
+ * Returns whether a batch could overtake its producer's first batch of this term, which another agent may have. The
+ * source would accept it, because it accepts any sequence from a producer that it does not know.
+ */
+export const mayOvertakeFirstBatch = (partition: PartitionState, batch: BatchSummary): boolean => {
+  const known = partition.producers?.get(batch.producerId)
+  if (known === undefined) return false
+  const lastBaseOffset = known.batches.at(2 - NUMBERS_PER_BATCH) ?? -1
+  return lastBaseOffset < termStartOf(partition) && sequenceResult(known, batch) !== "accepted"
+}
+
+/** A batch that the source has acknowledged. */
+export interface Acknowledged extends SourceAck {
+  readonly partition: PartitionState
+  /** The term in which the batch was sent. */
+  readonly term: number
+  /** The time at which the agent saw the response, on the monotonic clock. */
+  readonly respondedAtMs: number
+}
+
+/**
+ * Returns whether the mirror copies an acknowledged batch. `late` means that the batch reached the source after the
+ * promotion. With `pending` a later log state or lease will tell, and with `unknown` nothing will.
+ */
+export const fateOf = (
+  state: Pick<LogState, "configsOf">,
+  { partition: { topic, partition }, term, baseOffset, respondedAtMs }: Acknowledged,
+  leaseEndMs: number
+): "copied" | "late" | "pending" | "unknown" => {
+  if (topic.configs.has(MIRROR_CONFIG) && termOf(topic) === term) {
+    return !isHeldForPromotion(topic) && respondedAtMs < leaseEndMs ? "copied" : "pending"
+  }
+  const promotion = lastPromotionOf(state, topic.topicId)
+  if (promotion?.term !== term || baseOffset < 0) return "unknown"
+  return baseOffset < (promotion.sourceOffsets[partition] ?? 0) ? "copied" : "late"
+}
