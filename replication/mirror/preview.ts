@@ -1,10 +1,12 @@
 /** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
 import { Effect } from "effect"
+import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"
 import { hasTransactions } from "./copied-batches.ts"
 import { mirrorLimits } from "./limits.ts"
+import { findMissingWritePermissions } from "./write-permission.ts"
 import { surveyAcls } from "./mirror-acls.ts"
 import { type Failure } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
@@ -84,6 +86,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
     troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
     problems: [
       ...nothingToCopy(mirror, planned),
+      ...(yield* checkWritePermission(mirror, copied)),
       ...unmatched("topics.include", topics.include, names),
       ...unmatched("topics.exclude", topics.exclude, names),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
@@ -103,6 +106,16 @@ const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<Pla
   topicsOfMirror(log.state, document.name).length === 0
     ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
     : []
+
+/** Promoted topics are checked too, because the reverse feed writes to them. */
+const checkWritePermission = ({ log, document, source }: OpenMirror, copied: ReadonlyArray<PlannedTopic>) => {
+  const path = (["forward", "reverse"] as const).filter((field) => document[field] === true).join(", ")
+  const fedBack = fedBackTopicsOf(log.state, document.name).map(({ promotion }) => promotion.sourceTopic)
+  const topics = path === "" ? [] : [...copied.map((each) => each.source.name), ...fedBack]
+  return Effect.map(findMissingWritePermissions(source, topics), (messages) =>
+    messages.map((message): Problem => ({ path, message }))
+  )
+}
 
 /** Checks patterns of groups or principals. A source may have none at all, so `*` is allowed to match nothing. */
 const unmatchedOptional = (path: string, patterns: Patterns | undefined, names: ReadonlyArray<string>) => [
