@@ -18,6 +18,7 @@ import { type RunSummary } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { isMirrorConfig, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -26,6 +27,7 @@ import { INLINE_CONFIG, pinnedRegionOf, PLACEMENT_CONFIG, placementText } from "
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { sourceNameOf } from "../mirror/mirrored-topic.ts"
+import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
 import { buildPromotionNote } from "../mirror/promoted-topics.ts"
 import { type RecoveryLedger } from "./ledger.ts"
 
@@ -149,6 +151,10 @@ export const promoteTopic = Effect.fnUntraced(function* (
     aborted: topic.partitions.map(() => 0)
   }
   yield* recovery.submit(buildPromotionNote(state, mirror, promoted))
+  // The record of an earlier term would apply again. Nothing shows how far the lost log had fed the source.
+  if (lastPromotionOf(state, topic.topicId) !== undefined) {
+    yield* recovery.submit(buildPromotionRecord(state, topic, { isFedBack: false }))
+  }
   const before = sortedConfigs(topic.configs)
   const after = before.filter(([name]) => !isMirrorConfig(name))
   yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topic.topicId }, before, after })
