@@ -18,16 +18,19 @@ import { type ClockError } from "./engine/process.ts"
 import { type Prng, streamOf } from "./engine/prng.ts"
 import { type Schedule } from "./faults/fault.ts"
 import { drawSchedule, type FaultGround } from "./faults/generate.ts"
-import {
-  clockErrorOf,
-  poolsVariantOf,
-  restoreVariantOf,
-  type Scenario,
-  SCENARIOS,
-  type ScenarioName,
-  settingsOf
-} from "./faults/scenarios.ts"
+import { type Scenario } from "./faults/scenario.ts"
+import { poolsVariantOf, restoreVariantOf, SCENARIOS, type ScenarioName } from "./faults/scenarios.ts"
 import { compactionKnobsOf, flushKnobsOf, jobKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
+import {
+  outageOf,
+  placementKnobsOf,
+  EARLY_UPGRADE,
+  placedKeyedTopicsOf,
+  placedTopicsOf,
+  type PlacementsPlan,
+  placementsPlanOf
+} from "./placements/plan.ts"
+import { isPinned } from "./placements/residency.ts"
 import { type MemberOptions } from "./workload/member.ts"
 import { type DeleterOptions } from "./workload/deleter.ts"
 import { type FetcherOptions } from "./workload/fetcher.ts"
@@ -36,6 +39,8 @@ import { type ProducerOptions } from "./workload/producer.ts"
 import { type SourcePlan } from "./workload/source-writer.ts"
 import { type NewTopic } from "./workload/topics.ts"
 import { transactionKnobsOf, type TransactionsPlan, transactionsPlanOf } from "./transactions/plan.ts"
+
+type PlannedProducer = ProducerOptions & { readonly region: string }
 
 export interface Plan {
   readonly agentsPerRegion: ReadonlyArray<number>
@@ -55,7 +60,7 @@ export interface Plan {
   readonly topics: ReadonlyArray<NewTopic>
   /** Compacted ones, which have actors of their own. */
   readonly keyedTopics: ReadonlyArray<NewTopic>
-  readonly producers: ReadonlyArray<ProducerOptions & { readonly region: string }>
+  readonly producers: ReadonlyArray<PlannedProducer>
   readonly fetchers: ReadonlyArray<FetcherOptions & { readonly region: string }>
   readonly probers: ReadonlyArray<{ readonly index: number; readonly pauseMs: number; readonly region: string }>
   readonly members: ReadonlyArray<MemberOptions & { readonly region: string }>
@@ -81,6 +86,7 @@ export interface Plan {
   /** If false, the run ends without waiting for compaction, merging, garbage collection and repair to complete. */
   readonly awaitsUpkeep: boolean
   readonly transactions: TransactionsPlan | undefined
+  readonly placements: PlacementsPlan | undefined
   /** Of a mirror. */
   readonly source: SourcePlan | undefined
 }
@@ -88,18 +94,57 @@ export interface Plan {
 export const SELDOM: ScrubPace = { intervalMs: configLimits.scrubIntervalMs, lookMs: scrubLimits.scrubScanMs }
 const SEQUENCER_SHARE = 0.25
 
+const sometimesWithTransactions = (random: Prng, scenario: Scenario): Scenario =>
+  random.chance(0.5) ? { ...scenario, transactions: "also" } : scenario
+
 const VARIANTS: Partial<Record<ScenarioName, typeof restoreVariantOf>> = {
   restore: restoreVariantOf,
-  pools: poolsVariantOf
+  pools: poolsVariantOf,
+  "placements-loss": sometimesWithTransactions,
+  "placements-restore": sometimesWithTransactions
 }
 
 export const makePlan = (seed: number, name: ScenarioName): Plan => {
   const named: Scenario = SCENARIOS[name]
   const scenario = VARIANTS[name]?.(streamOf(seed, `plan/${name} variant`), named) ?? named
-  const plan = generalPlanOf(seed, name, scenario)
+  const general = generalPlanOf(seed, name, scenario)
+  const plan =
+    scenario.placements === undefined
+      ? general
+      : withPlacements(streamOf(seed, `plan/${name} placements`), general, scenario)
   return scenario.transactions === undefined
     ? plan
     : withTransactions(streamOf(seed, "plan/transactions"), plan, scenario)
+}
+
+/** Replaces the topics by one of each placement, and gives each of them a producer and a fetcher. */
+const withPlacements = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
+  const placements = placementsPlanOf(random, scenario.placements!)
+  const topics = placedTopicsOf(random, placements).map((topic) =>
+    scenario.deletes ? withBounds(random, topic) : topic
+  )
+  const isOutage = placements.kind === "outage"
+  const producers = [...topics, random.pick(topics)].map((topic, index) => ({
+    ...producerOf(random, topic, { index, pace: scenario.pace ?? 1 }),
+    ...(isPinned(topic.name) ? { codec: CODEC_NONE } : {}),
+    ...(isOutage ? { requestTimeoutMs: 3_000, acks: -1 as const } : {})
+  }))
+  return {
+    ...plan,
+    placements,
+    awaitsAllAgents: true,
+    // Lowered limits would cause pauses of their own.
+    knobs: isOutage ? EARLY_UPGRADE : { ...plan.knobs, ...placementKnobsOf(random), ...EARLY_UPGRADE },
+    settings: { ...plan.settings, inlineBatchesPerSecond: random.pick([5, 1_000, 1_000]) },
+    topics,
+    keyedTopics: placedKeyedTopicsOf(random, plan.keyedTopics),
+    producers: plan.restore === undefined ? producers : producers.map(repeatingRecords),
+    fetchers: topics.flatMap((topic) => fetchersOf(random, [topic], plan.activeMs).slice(0, 1)),
+    // The records of a local topic would be lost with the bucket.
+    restore: plan.restore && { ...plan.restore, recreated: undefined },
+    probers: plan.probers.slice(0, isOutage ? 0 : 1),
+    schedule: isOutage ? outageOf(random, placements) : plan.schedule
+  }
 }
 
 const withTransactions = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
@@ -115,7 +160,10 @@ const withTransactions = (random: Prng, plan: Plan, scenario: Scenario): Plan =>
     awaitsUpkeep: random.chance(0.25),
     // Frequent polls of the database would take most of the CPU time.
     settings: { ...plan.settings, logPollIntervalMs: 250 },
-    topics: plan.topics.slice(0, 1).map(small),
+    topics:
+      plan.placements === undefined
+        ? plan.topics.slice(0, 1).map(small)
+        : plan.topics.map((topic) => ({ ...topic, partitions: 1 })),
     keyedTopics: plan.keyedTopics.slice(0, 1).map(withShortLags),
     producers: [],
     fetchers: [],
@@ -196,10 +244,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     topics,
     keyedTopics: scenario.compacts === true ? keyedTopicsOf(streamOf(seed, "plan/keyed")) : [],
     producers: producersOf(random, topics, scenario.pace ?? 1).map((producer) =>
-      // A recovery recognizes a retry by its records. The other producers stand for clients that reuse a sequence.
-      restore !== undefined && producer.isIdempotent && producer.index !== 1
-        ? { ...producer, repeatsRecords: true }
-        : producer
+      restore === undefined ? producer : repeatingRecords(producer)
     ),
     fetchers: fetchersOf(random, topics, activeMs),
     probers: probersOf(random, scenario.pace ?? 1),
@@ -219,6 +264,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     hasGeneralWorkload: true,
     awaitsUpkeep: true,
     transactions: undefined,
+    placements: undefined,
     source,
     killsWorkers: scenario.killsWorkers === true,
     schedule: [
@@ -245,6 +291,36 @@ const layoutOf = (random: Prng, { hasPools, transactions }: Scenario): Plan["age
     [2, 2, 1]
   ])
 }
+
+const clockErrorOf = (random: Prng, clocks: Scenario["clocks"]): ClockError => {
+  switch (clocks) {
+    case "right":
+      return { offsetMs: 0, rate: 1 }
+    case "slightly-wrong":
+      return { offsetMs: random.between(-50, 50), rate: 1 + random.between(-0.0001, 0.0001) }
+    case "wrong":
+      return {
+        offsetMs: random.magnitude(10, 10_000_000) * (random.chance(0.5) ? 1 : -1),
+        rate: 1 + random.between(-0.05, 0.05)
+      }
+  }
+}
+
+/** Settings that a seed may have: the defaults in half of the runs. */
+const settingsOf = (random: Prng): Partial<Settings> =>
+  random.chance(0.5)
+    ? {}
+    : {
+        flushIntervalMs: random.pick([0, 5, 25, 250]),
+        logPollIntervalMs: random.pick([10, 25, 100, 250]),
+        segmentsInFlight: random.pick([1, 2, 8]),
+        segmentBytes: random.pick([64 * 1024, 8 * 1024 * 1024]),
+        putTimeoutMs: random.pick([1_000, 3_000, 10_000]),
+        getTimeoutMs: random.pick([1_000, 5_000]),
+        readHedgeDelayMs: random.pick([50, 300]),
+        cacheBytes: random.pick([1024 * 1024, 32 * 1024 * 1024]),
+        putBudgetPerSecond: random.pick([0, 1, 4, 40])
+      }
 
 /** Longer than a run and the outage after it: every backup is younger. */
 const LONG_FREE_DELAY_MS = 130_000
@@ -332,26 +408,35 @@ const withBounds = (random: Prng, topic: NewTopic): NewTopic => {
   return random.chance(0.5) ? topic : { ...topic, configs: { ...configs, ...bounds } }
 }
 
+/** A recovery recognizes a retry by its records. The other producers stand for clients that reuse a sequence. */
+const repeatingRecords = (producer: PlannedProducer): PlannedProducer =>
+  producer.isIdempotent && producer.index !== 1 ? { ...producer, repeatsRecords: true } : producer
+
 const producersOf = (random: Prng, topics: ReadonlyArray<NewTopic>, pace: number): Plan["producers"] =>
-  Array.from({ length: random.whole(2, 4) }, (_, index) => {
-    const { name, partitions } = random.pick(topics)
-    // The first always is: some promises concern only those.
-    const isIdempotent = index === 0 || random.chance(0.6)
-    return {
-      index,
-      isIdempotent,
-      countsUnknown: isIdempotent && random.chance(0.4),
-      topic: name,
-      partitions,
-      codec: random.chance(0.7) ? CODEC_NONE : random.pick([CODEC_GZIP, CODEC_SNAPPY, CODEC_LZ4, CODEC_ZSTD]),
-      payloadBytesMax: random.chance(0.1) ? 20_000 : 400,
-      pauseMs: pace * random.magnitude(60, 400),
-      requestTimeoutMs: random.pick([1_000, 5_000, 30_000]),
-      acks: isIdempotent || random.chance(0.6) ? -1 : random.pick([0, 1] as const),
-      version: random.whole(7, 13),
-      region: random.pick(REGIONS)
-    }
-  })
+  Array.from({ length: random.whole(2, 4) }, (_, index) => producerOf(random, random.pick(topics), { index, pace }))
+
+const producerOf = (
+  random: Prng,
+  { name, partitions }: NewTopic,
+  { index, pace }: { readonly index: number; readonly pace: number }
+): PlannedProducer => {
+  // The first always is: some promises concern only those.
+  const isIdempotent = index === 0 || random.chance(0.6)
+  return {
+    index,
+    isIdempotent,
+    countsUnknown: isIdempotent && random.chance(0.4),
+    topic: name,
+    partitions,
+    codec: random.chance(0.7) ? CODEC_NONE : random.pick([CODEC_GZIP, CODEC_SNAPPY, CODEC_LZ4, CODEC_ZSTD]),
+    payloadBytesMax: random.chance(0.1) ? 20_000 : 400,
+    pauseMs: pace * random.magnitude(60, 400),
+    requestTimeoutMs: random.pick([1_000, 5_000, 30_000]),
+    acks: isIdempotent || random.chance(0.6) ? -1 : random.pick([0, 1] as const),
+    version: random.whole(7, 13),
+    region: random.pick(REGIONS)
+  }
+}
 
 /** Some begin when much is there already: in index pages. */
 const fetchersOf = (random: Prng, topics: ReadonlyArray<NewTopic>, activeMs: number): Plan["fetchers"] =>

@@ -76,8 +76,8 @@ const runSeeds = async (given: RunArguments): Promise<number> => {
   })
   process.stdout.write(`${totals.table()}\n${progressText(totals, given.seeds, performance.now() - startedMs)}\n`)
   if (totals.workerDeaths > 0) process.stdout.write(`${totals.workerDeaths} agents were killed while they copied\n`)
-  const events = Array.from(totals.transactions, ([event, count]) => `  ${event}: ${count}\n`).sort()
-  if (events.length > 0) process.stdout.write(`transaction events:\n${events.join("")}`)
+  const paths = Array.from(totals.paths, ([path, count]) => `  ${path}: ${count}\n`).sort()
+  if (paths.length > 0) process.stdout.write(`exercised paths:\n${paths.join("")}`)
   if (failed > 0) process.stdout.write(`${failed} of ${totals.seeds} seeds failed\n`)
   return failed > 0 ? 1 : 0
 }

@@ -14,6 +14,20 @@ const SEEDS_EACH = scaled(1)
 /** Two processors; more would only wait for them. */
 const JOBS = 2
 const FAILURES_MAX = 3
+/** Nearly every seed of several scenarios exercises these. */
+const PLACEMENT_PATHS = [
+  "changes of a placement",
+  "changes of meridian.inline",
+  "inline commits",
+  "segments at risk",
+  "segments in a local set",
+  "forwarded PUTs",
+  "rewrites to another bucket set",
+  "rewrites within a local set",
+  "transfers of pinned records within their region",
+  "topics that have continued during an outage",
+  "local offsets given up"
+]
 
 it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async () => {
   const first = testSeed()
@@ -32,5 +46,7 @@ it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async 
     }
   })
   assert.deepEqual(failures, [], `${failures.join("\n")}\n${totals.table()}`)
+  const unused = PLACEMENT_PATHS.filter((path) => !totals.paths.has(path))
+  assert.deepEqual(unused, [], "the scenarios no longer exercise these paths")
   assert.isAbove(totals.withoutOffset, totals.seeds, "old duplicates are among what comes again")
 })

@@ -6,7 +6,7 @@
  * agent, and the agents are compared.
  */
 import { type Effect, type Fiber } from "effect"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { changeLimits } from "../limits.ts"
 import { GroupsTruth } from "./checkers/groups.ts"
 import { Ages, isPasser } from "./checkers/ages.ts"
@@ -39,6 +39,11 @@ import { type Prng, streamOf } from "./engine/prng.ts"
 import { EPOCH_MS, World } from "./engine/world.ts"
 import { Injector } from "./faults/inject.ts"
 import { type ScenarioName } from "./faults/scenarios.ts"
+import { AtRisk } from "./placements/at-risk.ts"
+import { startChanges } from "./placements/changer.ts"
+import { Independent } from "./placements/independent.ts"
+import { Placed } from "./placements/placed.ts"
+import { RegionLoss } from "./placements/region-loss.ts"
 import { makePlan, type Plan } from "./plan.ts"
 import { type Actor, guarded } from "./workload/actor.ts"
 import { SimClient } from "./workload/client.ts"
@@ -95,8 +100,8 @@ export interface Counts {
   readonly damageMended: number
   /** Of these, of one wrong byte. */
   readonly wrongBytesMended: number
-  /** How often each kind of transaction event has happened. */
-  readonly transactions: Readonly<Record<string, number>>
+  /** How often each path of transactions and placements has been exercised. */
+  readonly paths: Readonly<Record<string, number>>
 }
 
 /** An actor whose work must complete after the faults have healed. */
@@ -142,6 +147,10 @@ class Simulation {
   readonly kept = new KeptOffsets()
   readonly freed = new Freed(this)
   readonly rewritten = new Rewritten(this)
+  readonly placed = new Placed(this)
+  readonly atRisk = new AtRisk(this)
+  readonly independent = new Independent(this)
+  readonly regionLoss: RegionLoss | undefined
   readonly roles: Roles | undefined
   readonly ages: Ages
   readonly healing: Healing
@@ -177,6 +186,7 @@ class Simulation {
       clockOf: (host) => plan.clocks.get(host)!
     })
     this.roles = plan.roles && new Roles(this)
+    this.regionLoss = plan.placements?.kind === "loss" ? new RegionLoss(this, plan.placements.region) : undefined
     this.available = new Available(this.world)
     this.acknowledgements = new Acknowledgements(() => this.truth, this.reads)
     const { database } = this.cluster
@@ -187,13 +197,15 @@ class Simulation {
     const { writes } = plan.buckets.set
     this.truth = new Truth({
       readObject: (bucket, key) => this.cluster.bucketNamed(bucket).everStored(key),
-      quorumAt: (createdAtMs) => this.evacuated.quorumAt(createdAtMs) ?? { writes, counts: () => true },
+      quorumOf: (segment) =>
+        this.placed.quorumOf(segment) ?? this.evacuated.quorumAt(segment.createdAtMs) ?? { writes, counts: () => true },
       // Each bucket is a failure domain of its own: a region, or a zone.
       regionOf: (bucket) => bucket,
       latestMs: () => database.latestMs,
       nowMs,
       accepted: (record, partition, offset) => {
         this.available.committed()
+        this.independent.committed(partition.topic)
         this.acknowledgements.accepted(record, partition, offset)
       },
       acceptedInTransaction: (name, identity, place) => this.history.batchAccepted(name, identity, place),
@@ -206,6 +218,9 @@ class Simulation {
       applied: (effect, seq) => {
         this.history.applied(effect, seq)
         this.snapshots.applied(effect, seq)
+        this.placed.applied(effect, seq)
+        this.atRisk.applied(effect)
+        this.regionLoss?.applied(effect)
         this.kept.applied(effect, seq)
         this.ages.applied(effect, seq)
         this.evacuated.applied(effect)
@@ -219,7 +234,8 @@ class Simulation {
       }
     })
     this.evacuated = new Evacuated(this)
-    this.listed = new Listed(QUORUM_SET, (query) => database.readTruth(database.truth.segmentLists(query)))
+    const bucketSets = [QUORUM_SET, ...(plan.placements === undefined ? [] : REGIONS.map(localSetOf))]
+    this.listed = new Listed(bucketSets, (query) => database.readTruth(database.truth.segmentLists(query)))
     this.healing = new Healing(
       (bucket, key) => this.cluster.bucketNamed(bucket).everStored(key),
       (copy) => this.scrubbing.isAwaited(copy) && !this.evacuated.needsNone(copy.bucket, nowMs()),
@@ -227,7 +243,10 @@ class Simulation {
     )
     this.scrubbing = new Scrubbing(this, plan)
     this.cluster.database.watcher = {
-      appended: (row) => this.truth.append(row),
+      appended: (row) => {
+        this.truth.append(row)
+        this.atRisk.entryApplied()
+      },
       missingRecorded: (copies) => {
         this.healing.recorded(copies)
         this.scrubbing.recorded(copies)
@@ -271,7 +290,9 @@ class Simulation {
   run(): void {
     const { world, cluster } = this
     this.#tellPlan()
+    if (this.plan.placements !== undefined) this.placed.watch()
     cluster.start()
+    if (this.plan.placements !== undefined) awaitFormatLevel(this)
     this.#makeTopics()
     if (this.plan.transactions !== undefined) awaitFormatLevel(this)
     const areAllRunning = (): boolean => cluster.agents.every(({ running }) => running !== undefined)
@@ -296,6 +317,7 @@ class Simulation {
     this.#injector.schedule(this.plan.schedule)
     const restore = this.plan.restore && new Restore(this, this.plan.restore)
     restore?.awaitBackup()
+    this.regionLoss?.delayCopies()
     const beganAtMs = world.nowMs
     world.runUntil(beganAtMs + this.plan.activeMs)
     if (restore !== undefined) {
@@ -303,7 +325,9 @@ class Simulation {
       return restore.run(() => this.#injector.healAll())
     }
     if (this.plan.isOtherwiseWell) this.available.check(this.plan.schedule, beganAtMs)
+    if (this.plan.placements?.kind === "outage") this.independent.check(this.plan.schedule, beganAtMs)
     this.#injector.healAll()
+    if (world.failure === undefined) this.regionLoss?.run()
     const healedAtMs = world.nowMs
     world.runUntil(world.nowMs + AFTERMATH_MS)
     if (this.plan.standbyBehindMs > 0) return checkLostRows(this)
@@ -349,7 +373,7 @@ class Simulation {
         orphansDeleted: this.scrubbing.orphansDeleted,
         damageMended: this.scrubbing.damageMended,
         wrongBytesMended: this.scrubbing.wrongBytesMended,
-        transactions: transactionCounts(this)
+        paths: { ...transactionCounts(this), ...this.placed.counters }
       }
     }
   }
@@ -418,7 +442,7 @@ class Simulation {
     if (cluster.hasLostRows) return
     for (const { name, running } of cluster.agents) {
       if (running === undefined) continue
-      checkBounds(name, running, cluster.settings)
+      checkBounds(name, running, cluster.settings, this.plan.placements !== undefined)
       this.kept.check(name, running.log.state)
     }
     world.after(BOUNDS_MS, undefined, () => this.#watchBounds())
@@ -427,7 +451,7 @@ class Simulation {
   /** What must come to its end; fetchers go on for ever. */
   #startWork(): ReadonlyArray<Work> {
     const { producers, fetchers, probers, members, deleters, passers, topics } = this.plan
-    const work = [...startTransactions(this)]
+    const work = [...startTransactions(this), ...startChanges(this)]
     for (const options of producers) {
       const actor = this.actor("producer", options.region, undefined, options.requestTimeoutMs)
       work.push({ actor, fiber: this.start(actor, produce(actor, options)) })

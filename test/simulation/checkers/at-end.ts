@@ -42,13 +42,17 @@ export const checkAtEnd = (simulation: Simulation): void => {
   const { world, cluster } = simulation
   if (!waitUntilServing(simulation)) return
   checkTransactionsEnd(simulation)
+  if (world.failure === undefined) simulation.atRisk.checkAtEnd()
   if (!simulation.plan.awaitsUpkeep) {
     const serving = cluster.servingAgents
-    if (world.failure === undefined) readEverything(simulation, [serving[world.seed % serving.length]!])
+    // Only the agents of its region serve a local topic.
+    const readers = simulation.plan.placements === undefined ? [serving[world.seed % serving.length]!] : serving
+    if (world.failure === undefined) readEverything(simulation, readers)
     if (world.failure === undefined) compareStates(simulation)
     return
   }
   if (world.failure === undefined) checkCompacted(simulation)
+  if (world.failure === undefined) simulation.placed.checkAtEnd()
   if (world.failure === undefined) readEverything(simulation)
   if (cluster.bucketSet.moves !== undefined && world.failure === undefined) {
     checkMoved(simulation)
@@ -137,6 +141,7 @@ const readAll = Effect.fnUntraced(function* (actor: Actor, agent: string, partit
     // A statement that was lost on its way may still bring more.
     const logEnd = partition.records.length
     const end = yield* latestOffset(actor, agent, partition)
+    if (end === undefined) continue
     if (end < logEnd) {
       throw new CheckFailed("acknowledged-lost", "the latest offset is before the log's end, though all work is done", {
         agent,
@@ -145,13 +150,18 @@ const readAll = Effect.fnUntraced(function* (actor: Actor, agent: string, partit
         logEnd
       })
     }
-    for (let offset = partition.logStartOffset; offset < end;) offset = yield* readFrom(actor, agent, partition, offset)
+    for (let offset = partition.logStartOffset; offset < end && isServedBy(actor, partition);)
+      offset = yield* readFrom(actor, agent, partition, offset)
   }
 })
 
+/** A reader is in the region of its agent. A statement that a fault has delayed may pin the topic during the read. */
+const isServedBy = ({ client }: Actor, { topic }: PartitionTruth): boolean =>
+  (topic.placements.region ?? client.process.region) === client.process.region
+
 const latestOffset = Effect.fnUntraced(function* (actor: Actor, agent: string, partition: PartitionTruth) {
   const { client, reads } = actor
-  while (true) {
+  while (isServedBy(actor, partition)) {
     const ticket = reads.ticket(partition, agent)
     const asked = yield* Effect.result(
       client.ask(ListOffsets, 7, {
@@ -174,6 +184,7 @@ const latestOffset = Effect.fnUntraced(function* (actor: Actor, agent: string, p
     traceAgain(actor, partition, asked)
     yield* Effect.sleep(AGAIN_MS)
   }
+  return undefined
 })
 
 const readFrom = Effect.fnUntraced(function* (actor: Actor, agent: string, partition: PartitionTruth, offset: number) {

@@ -1,4 +1,5 @@
 /** Invariant 11: what an agent holds stays within its bounds while it runs, and is given back when nobody asks for anything. */
+import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { servedBytesMaxOf } from "#core/peer/block-server.ts"
 import { type Settings } from "#core/config/settings.ts"
@@ -10,10 +11,19 @@ import { CheckFailed } from "../engine/check-failed.ts"
 const REQUEST_BYTES_MAX = 200_000
 /** Of the workload: runs of one entry. */
 const ENTRY_RUNS_MAX = 60
+/** An agent writes segments for `quorum`, for `async` and for the local set of its region. */
+const LANES = 3
 
-export const checkBounds = (name: string, { gauges, quorum, log }: RunningAgent, settings: Settings): void => {
+export const checkBounds = (
+  name: string,
+  { gauges, quorum, log }: RunningAgent,
+  settings: Settings,
+  hasPlacements: boolean
+): void => {
   const { residentRuns } = log.state as MutableLogState
   const buckets = quorum.buckets()
+  // Async writes that have returned have an allowance of their own.
+  const putsMax = limits.putsInFlightPerBucket * (hasPlacements ? 2 : 1)
   const bounds: ReadonlyArray<readonly [what: string, value: number, max: number]> = [
     ["requestBytesInFlight", gauges.value("requestBytesInFlight"), settings.requestBytesInFlight],
     ["fetchBytesInFlight", gauges.value("fetchBytesInFlight"), settings.fetchBytesInFlight],
@@ -23,16 +33,20 @@ export const checkBounds = (name: string, { gauges, quorum, log }: RunningAgent,
       gauges.value("peerBlockBytesInFlight"),
       Math.max(servedBytesMaxOf(settings.cacheBytes), limits.peerBlockBytesMax)
     ],
-    ["segmentsInFlight", gauges.value("segmentsInFlight"), settings.segmentsInFlight],
+    ["segmentsInFlight", gauges.value("segmentsInFlight"), settings.segmentsInFlight * (hasPlacements ? LANES : 1)],
     ["connectionsOpen", gauges.value("connectionsOpen"), settings.connectionsMax],
-    ["unfinishedPuts", Math.max(...buckets.map(({ unfinishedPuts }) => unfinishedPuts)), limits.putsInFlightPerBucket],
+    ["unfinishedPuts", Math.max(...buckets.map(({ unfinishedPuts }) => unfinishedPuts)), putsMax],
     // Each bucket may hold one segment more, and a segment may exceed its size by one request.
     [
       "lateBytes",
       quorum.counters.lateBytes,
       limits.lateCopyBytes + buckets.length * (settings.segmentBytes + REQUEST_BYTES_MAX)
     ],
-    ["residentRuns", residentRuns, RESIDENT_RUNS_REFUSE + ENTRY_RUNS_MAX],
+    [
+      "residentRuns",
+      residentRuns,
+      RESIDENT_RUNS_REFUSE + ENTRY_RUNS_MAX + (hasPlacements ? logLimits.inlineRunsReserve : 0)
+    ],
     ["missingQueued", quorum.counters.missingQueued, limits.missingCopiesQueue]
   ]
   for (const [what, value, max] of bounds) {

@@ -3,10 +3,8 @@
  * index pages. That nothing else goes is checked at each deletion: see scrubbed.ts.
  */
 import { decodeSegmentList } from "#core/log/format/segment-list.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
-import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type ObservedDeletion } from "../outside/bucket.ts"
 import { type Simulation } from "../simulation.ts"
@@ -39,14 +37,13 @@ export class Freed {
   }
 
   watch(): void {
-    const { world, truth, listed, cluster } = this.#simulation
+    const { world, truth, listed } = this.#simulation
     for (const { effect } of truth.livingSegments()) this.#livedAtMs.set(effect.segmentId, world.nowMs)
-    const living = new Set(this.liveInDatabase().map(({ effect }) => effect.segmentId))
-    for (const segment of listed.lists(garbageSetOf(QUORUM_SET)).flatMap(decodeSegmentList)) {
-      const key = segmentKey({ ...segment, bucketSet: cluster.bucketSet.name })
+    const living = new Set(this.liveInDatabase().map(({ effect }) => segmentKey(effect)))
+    for (const key of listed.keys("garbage")) {
       this.#listed.add(key)
       // The second scan would usually save such a segment, but scrub and repair no longer protect it.
-      if (living.has(segment.segmentId)) return world.fail("freed", "a live segment is in a garbage list", { key })
+      if (living.has(key)) return world.fail("freed", "a live segment is in a garbage list", { key })
     }
     world.after(LOOK_MS, undefined, () => this.watch())
   }
@@ -102,7 +99,7 @@ export class Freed {
       }
     }
     if (scrubbing.isLaterLogKnown) return left
-    for (const { periodMs } of listed.lists(garbageSetOf(QUORUM_SET))) left.push(`garbage of ${periodMs}`)
+    for (const { periodMs } of listed.garbageLists()) left.push(`garbage of ${periodMs}`)
     for (const bucket of cluster.buckets) {
       const { bucket: name } = bucket.truth
       const keys = bucket.keys("segments/").filter((key) => this.#listed.has(key) && !this.wasAsked(key, name))

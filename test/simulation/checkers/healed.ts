@@ -60,6 +60,10 @@ export class Healing {
     this.#keys.set(key.slice(-32), key)
   }
 
+  authorOf(key: string): Process | undefined {
+    return this.#authors.get(key)
+  }
+
   recorded(copies: ReadonlyArray<CopyName>): void {
     for (const copy of copies) this.#recorded.add(nameOf(copy))
   }
@@ -83,12 +87,18 @@ export class Healing {
 export const checkHealed = ({ world, cluster, truth, healing, scrubbing, evacuated }: Simulation): void => {
   const scrubbedToMs = scrubbing.closedThroughMs()
   const living = truth.livingSegments()
-  const pending = living.flatMap(({ effect }) =>
-    cluster.bucketSet.buckets.map((bucket) => ({ segment: effect, bucket }))
-  )
+  const exists = ({ bucket }: { readonly bucket: string }): boolean =>
+    cluster.bucketNamed(bucket).region !== cluster.lostRegion
+  const pending = living
+    .flatMap(({ effect }) =>
+      cluster.bucketSetNamed(effect.bucketSet).buckets.map((bucket) => ({ segment: effect, bucket }))
+    )
+    .filter(exists)
   const livingIds = new Set(living.map(({ effect }) => effect.segmentId))
   const rows = (): ReadonlyArray<MissingCopy> =>
-    cluster.database.readTruth(cluster.database.truth.missingCopies({ limit: repairLimits.repairRowsPerPage }))
+    cluster.database
+      .readTruth(cluster.database.truth.missingCopies({ limit: repairLimits.repairRowsPerPage }))
+      .filter(exists)
   const isHealed = (): boolean => {
     for (let copy = pending.at(-1); copy !== undefined; copy = pending.at(-1)) {
       if (cluster.bucketNamed(copy.bucket).stored(segmentKey(copy.segment)) === undefined) {

@@ -37,8 +37,8 @@ export class Leases {
   }
 
   /** Stops all agents, which must release every lease. The check is possible only if no agent has been restarted. */
-  checkAtEnd({ agents }: Cluster): void {
-    if (agents.some(({ generation }) => generation > 1)) return
+  checkAtEnd({ agents, lostRegion }: Cluster): void {
+    if (lostRegion !== undefined || agents.some(({ generation }) => generation > 1)) return
     const world = this.#world
     const leakedBytes = (): number => bufferPool.counters.leasedBytes - this.#leasedBytesAtStart
     for (const agent of agents) agent.stop()

@@ -15,6 +15,8 @@ import { decodeSegmentList, type ListedSegment, periodOf } from "#core/log/forma
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentList, type SegmentListQuery } from "#core/ports/metadata-store.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
+import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { INDEX_FLUSH_MAX_MS } from "../cluster/agent.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
@@ -32,12 +34,12 @@ type ReadLists = (query: SegmentListQuery) => ReadonlyArray<SegmentList>
 
 export class Listed {
   readonly #read: ReadLists
-  readonly #bucketSet: string
+  readonly #bucketSets: ReadonlyArray<string>
   /** Ends of windows, in the order of their entries. */
   readonly windows: Array<number> = []
 
-  constructor(bucketSet: string, read: ReadLists) {
-    this.#bucketSet = bucketSet
+  constructor(bucketSets: ReadonlyArray<string>, read: ReadLists) {
+    this.#bucketSets = bucketSets
     this.#read = read
   }
 
@@ -54,7 +56,25 @@ export class Listed {
     }
   }
 
-  lists(bucketSet = this.#bucketSet): ReadonlyArray<SegmentList> {
+  /** Returns the lists of all bucket sets. */
+  lists(): ReadonlyArray<SegmentList> {
+    return this.#bucketSets.flatMap((bucketSet) => this.listsOf(bucketSet))
+  }
+
+  garbageLists(): ReadonlyArray<SegmentList> {
+    return this.#bucketSets.flatMap((bucketSet) => this.listsOf(garbageSetOf(bucketSet)))
+  }
+
+  /** Returns the object keys of the segments in the lists of this kind. */
+  keys(kind: "live" | "garbage"): ReadonlyArray<string> {
+    return this.#bucketSets.flatMap((bucketSet) =>
+      this.listsOf(kind === "live" ? bucketSet : garbageSetOf(bucketSet))
+        .flatMap(decodeSegmentList)
+        .map((segment) => segmentKey({ ...segment, bucketSet }))
+    )
+  }
+
+  listsOf(bucketSet: string): ReadonlyArray<SegmentList> {
     const found: Array<SegmentList> = []
     const query = {
       shard: 0,
@@ -74,13 +94,14 @@ export class Listed {
 
 interface Place extends ListedSegment {
   readonly periodMs: number
+  readonly bucketSet: string
 }
 
 const segmentsOf = (lists: ReadonlyArray<SegmentList>): ReadonlyMap<Uuid, Place> => {
   const segments = new Map<Uuid, Place>()
   for (const list of lists) {
     for (const segment of decodeSegmentList(list)) {
-      segments.set(segment.segmentId, { ...segment, periodMs: list.periodMs })
+      segments.set(segment.segmentId, { ...segment, periodMs: list.periodMs, bucketSet: list.bucketSet })
     }
   }
   return segments
@@ -88,12 +109,13 @@ const segmentsOf = (lists: ReadonlyArray<SegmentList>): ReadonlyMap<Uuid, Place>
 
 const checkListed = (
   found: Place | undefined,
-  { segmentId, createdAtMs, segmentBytes }: SegmentCommitted,
+  { segmentId, createdAtMs, segmentBytes, bucketSet }: SegmentCommitted,
   facts: Readonly<Record<string, unknown>>
 ): void => {
   const where = { ...facts, segmentId, createdAtMs }
   if (found === undefined) throw new CheckFailed("listed", "a segment has left memory that is in no list", where)
-  const isSame = found.createdAtMs === createdAtMs && found.segmentBytes === segmentBytes
+  const isSame =
+    found.createdAtMs === createdAtMs && found.segmentBytes === segmentBytes && found.bucketSet === bucketSet
   if (isSame && found.periodMs === periodOf(createdAtMs)) return
   throw new CheckFailed("listed", "a list says other things of a segment than the log", { ...where, ...found })
 }
@@ -127,7 +149,7 @@ const residentOf = (state: LogState) => {
 
 const checkMarker = ({ world, cluster, listed }: Simulation): void => {
   if (listed.windows.length === 0) return
-  const isThere = listed.lists("").length > 0
+  const isThere = listed.listsOf("").length > 0
   if (isThere !== cluster.database.isFirstWindowUnlisted) return
   const what = isThere ? "of a log whose first window has none" : "that are whole"
   world.fail("listed", `lists ${what} ${isThere ? "say that they are whole" : "do not say so"}`)

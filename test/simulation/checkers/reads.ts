@@ -121,6 +121,9 @@ export class Reads {
     if (batchHeader.computeCrc(bytes, at) !== batchHeader.crc(bytes, at)) {
       throw new CheckFailed("content", "a fetched batch has a wrong CRC", facts)
     }
+    // If a response ends in a gap, a control batch without a producer takes the place of the empty batch.
+    const isEndMarker = batchHeader.isControl(bytes, at) && batchHeader.producerId(bytes, at) === -1
+    if (isEndMarker || batchHeader.recordCount(bytes, at) === 0) return partition.checkGap(bytes, at, where.nextOffset)
     // The first batch may begin before the offset that was asked for.
     const isFirst = where.nextOffset === where.fetchOffset
     if (isFirst ? base > where.nextOffset : base !== where.nextOffset) {

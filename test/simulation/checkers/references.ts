@@ -2,9 +2,9 @@
  * Which segments the log refers to, by a second opinion: a plain list of runs for each partition, which commits and swaps
  * change. Part of truth.ts.
  */
-import { type LogEffect, type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type CommittedRun, type LogEffect, type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
 import { type RewritePlan, type RewriteStep, type WrittenOutput } from "#core/log/format/rewrite.ts"
-import { type Pack } from "#core/log/format/inline.ts"
+import { type InlineCommitted, type Pack } from "#core/log/format/inline.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
 /** With the seq of its entry. The output of a rewrite is like a segment without runs that its seal has committed. */
@@ -28,6 +28,8 @@ interface Run {
 
 /** The segment id of an inline run that has not been packed yet. */
 const UNPACKED = "unpacked"
+/** The segment id of a run that was lost with a region. */
+const GIVEN_UP = "given up"
 
 /** Describes a pack as a committed segment without runs. */
 export const segmentOfPack = (pack: Pack): SegmentCommitted => ({
@@ -60,9 +62,17 @@ export class References {
     return this.#inlineSeqs[0] ?? Infinity
   }
 
+  runsOf({ topicId, partition }: Place): ReadonlyArray<Run> {
+    return this.#runs.get(topicId)?.get(partition) ?? []
+  }
+
   /** Returns whether the log still refers to a run that starts at this offset. */
-  hasRun({ topicId, partition, baseOffset }: Place & { readonly baseOffset: number }): boolean {
-    return (this.#runs.get(topicId)?.get(partition) ?? []).some((run) => run.baseOffset === baseOffset)
+  hasRun(place: Place & { readonly baseOffset: number }): boolean {
+    return this.runsOf(place).some((run) => run.baseOffset === place.baseOffset)
+  }
+
+  giveUp(place: Place, lost: Run): void {
+    this.#change(place, (runs) => runs.map((run) => (run === lost ? { ...run, segmentId: GIVEN_UP } : run)))
   }
 
   living(): ReadonlyArray<CommittedSegment> {
@@ -103,6 +113,7 @@ export class References {
       case "segment-committed":
         return this.#commit(effect, seq)
       case "runs-inlined":
+      case "inline-committed":
         return this.#inline(effect, seq)
       case "runs-packed":
         return this.#pack(effect.pack, seq)
@@ -115,21 +126,19 @@ export class References {
   #commit(effect: SegmentCommitted, seq: number): void {
     const { segmentId } = effect
     this.segments.set(segmentId, { seq, effect })
-    for (const run of effect.runs) {
-      const { baseOffset, batches, excluded } = run
-      const accepted = batches.filter((_, at) => !excluded.some(({ index }) => index === at))
-      const nextOffset = accepted.reduce((offset, { offsetCount }) => offset + offsetCount, baseOffset)
-      if (baseOffset >= 0) this.#change(run, (runs) => [...runs, { segmentId, baseOffset, nextOffset }])
-    }
+    for (const run of effect.runs) this.#append(run, { segmentId })
   }
 
-  #inline({ runs }: RunsInlined, seq: number): void {
-    this.#inlineSeqs.push(seq)
-    for (const run of runs) {
-      const { baseOffset } = run
-      const marker = { segmentId: UNPACKED, baseOffset, nextOffset: baseOffset + 1, inlineSeq: seq }
-      this.#change(run, (known) => [...known, marker])
-    }
+  #inline({ runs, bytes }: RunsInlined | InlineCommitted, seq: number): void {
+    if (bytes.length > 0) this.#inlineSeqs.push(seq)
+    for (const run of runs) this.#append(run, { segmentId: UNPACKED, inlineSeq: seq })
+  }
+
+  #append(run: CommittedRun, stored: Pick<Run, "segmentId" | "inlineSeq">): void {
+    const { baseOffset, batches, excluded } = run
+    const accepted = batches.filter((_, at) => !excluded.some(({ index }) => index === at))
+    const nextOffset = accepted.reduce((offset, { offsetCount }) => offset + offsetCount, baseOffset)
+    if (baseOffset >= 0) this.#change(run, (runs) => [...runs, { ...stored, baseOffset, nextOffset }])
   }
 
   #pack(pack: Pack, seq: number): void {

@@ -11,17 +11,13 @@
  */
 import { Effect } from "effect"
 import { isOutputId } from "#core/log/format/rewrite.ts"
-import { decodeSegmentList } from "#core/log/format/segment-list.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
-import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { mergeBacklogBytes } from "#replication/merge/merge-backlog.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { REGIONS } from "../cluster/regions.ts"
@@ -34,9 +30,10 @@ import { streamOf } from "../engine/prng.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type Schedule } from "../faults/fault.ts"
 import { Injector } from "../faults/inject.ts"
+import { recordKeyOf } from "../placements/residency.ts"
 import { type Simulation } from "../simulation.ts"
 import { type Actor, RETRY_MS_MAX } from "../workload/actor.ts"
-import { writeKeyed } from "../workload/keyed.ts"
+import { sendToLeader, writeKeyed } from "../workload/keyed.ts"
 import { encodePayload } from "../workload/payload.ts"
 import { recoverByHandbook } from "../workload/recoverer.ts"
 import { type NewTopic } from "../workload/topics.ts"
@@ -298,7 +295,10 @@ export class Restore {
         // The records of transactions have their own rules (transactions/recovered.ts).
         if (this.#lost.spansOf(topicId, partition).spanAt(offset) !== undefined) continue
         if (offset < highWatermark || isBack || (wasBlind && record.isCopy)) continue
-        if (!gone.has(record.segmentKey)) return world.fail("restored", "a record does not come back", facts)
+        const key = this.#lost.objectKeyOf(record)
+        // Inline records that were not packed yet are lost with their rows.
+        if (key === undefined) continue
+        if (!gone.has(key)) return world.fail("restored", "a record does not come back", facts)
         if (wasLive && !isInDoubt(offset) && !isHole(offset)) {
           return world.fail("restored", "a record does not come back, and nobody is told", facts)
         }
@@ -347,19 +347,14 @@ export class Restore {
     if (state.residentRuns + open.length + swapped.length + unlisted.length > 0) return "runs in memory, or a plan"
     if (mergeBacklogBytes(state, cluster.settings.mergeDelayMs) > 0) return "runs are not merged"
     const living = new Set(references.living().map(({ effect }) => segmentKey(effect)))
-    const keysOf = (set: string) =>
-      listed
-        .lists(set)
-        .flatMap(decodeSegmentList)
-        .map((segment) => segmentKey({ ...segment, bucketSet: QUORUM_SET }))
-    const inLists = [...keysOf(QUORUM_SET), ...keysOf(garbageSetOf(QUORUM_SET))]
+    const inLists = [...listed.keys("live"), ...listed.keys("garbage")]
     const garbage = inLists.find((key) => !living.has(key))
     if (garbage !== undefined) return `${garbage} is not freed`
     const closedMs = state.segments.forgottenMs - 2 * LOOK_MS
     for (const key of living) {
       if (!inLists.includes(key)) return `${key} is in no list`
       if (parseSegmentKey(key)!.createdAtMs > closedMs) continue
-      const { buckets, moves } = cluster.bucketSet
+      const { buckets, moves } = cluster.bucketSetNamed(parseSegmentKey(key)!.bucketSet)
       const lacks = (name: string): boolean =>
         cluster.bucketNamed(name).stored(key)?.length !== scrubbing.bodyOf(key)!.length
       const lacking = (moves?.to ?? buckets).find(lacks)
@@ -439,7 +434,7 @@ interface Found {
 }
 
 const scan = Effect.fnUntraced(function* (
-  { client }: Actor,
+  actor: Actor,
   partition: PartitionState,
   spans: Spans
 ): Effect.fn.Return<Found> {
@@ -452,10 +447,12 @@ const scan = Effect.fnUntraced(function* (
     const wanted = { partition: partition.partition, fetchOffset: offset, partitionMaxBytes: 100_000 }
     const topics = [{ topic: topic.name, partitions: [wanted] }]
     const asked = yield* Effect.result(
-      client.ask(Fetch, 12, { maxWaitMs: 500, minBytes: 1, isolationLevel, topics, forgottenTopicsData: [] })
+      actor.client.ask(Fetch, 12, { maxWaitMs: 500, minBytes: 1, isolationLevel, topics, forgottenTopicsData: [] })
     )
     const answer = asked._tag === "Success" ? asked.success.answer.responses[0]!.partitions[0]! : undefined
     if (answer?.errorCode !== errorCodes.NONE) {
+      // The lost log may have had another placement for the topic, so the reader tries each agent in turn.
+      if (answer?.errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) yield* actor.client.close
       yield* Effect.sleep(RETRY_MS_MAX)
       continue
     }
@@ -472,13 +469,14 @@ const scan = Effect.fnUntraced(function* (
 })
 
 /** Whether a batch is answered does not matter: the log says whether it is there. */
-const writePlain = Effect.fnUntraced(function* ({ client, random, isOver }: Actor, topics: ReadonlyArray<NewTopic>) {
+const writePlain = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
+  const { random, truth, isOver } = actor
   for (let number = 0; !isOver(); number++) {
     yield* Effect.sleep(random.between(0, 500))
     const { name, partitions } = random.pick(topics)
     const value = encodePayload({ producer: PRODUCER_INDEX, number, attempt: 0 }, 100)
-    const records = buildBatch({ records: [{ key: null, value }] })
-    const topicData = [{ name, partitionData: [{ index: random.below(partitions), records }] }]
-    yield* Effect.ignore(client.ask(Produce, 9, { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData }))
+    const topic = truth.topicNamed(name)!
+    const records = buildBatch({ records: [{ key: recordKeyOf(topic), value }] })
+    yield* sendToLeader(actor, topic.partitions[random.below(partitions)]!, records)
   }
 })

@@ -60,17 +60,20 @@ export class Rewritten {
       const facts = { key: segmentKey(effect), lacking }
       throw new CheckFailed("moved", "an output is sealed before all buckets of movesTo have it", facts)
     }
-    if (kind !== "merge") return
+    if (kind === "compact") return
     const cursor = new RecordCursor()
     let at = SEGMENT_HEADER_BYTES
     for (const { topicId, partition, baseOffset, nextOffset } of pieces) {
-      const { records, name, topic, keyed, spans } = truth.topics.get(topicId)!.partitions[partition]!
+      const log = truth.topics.get(topicId)!.partitions[partition]!
+      const { records, name, topic, keyed, spans } = log
       for (let offset = baseOffset; offset < nextOffset; at += batchHeader.batchBytes(body, at)) {
         const first = batchHeader.baseOffset(body, at)
         const facts = { key: segmentKey(effect), partition: name, offset, first }
         // What these must have is known to copied.ts and compacted.ts, which read them.
         if (!topic.isMirrored && keyed === undefined && batchHeader.isControl(body, at)) {
           checkMarker(spans, body, at, facts)
+        } else if (!topic.isMirrored && keyed === undefined && batchHeader.recordCount(body, at) === 0) {
+          log.checkGap(body, at, offset)
         } else if (!topic.isMirrored && keyed === undefined) {
           if (first !== offset) throw new CheckFailed("merged", "a merged batch has another offset", facts)
           for (cursor.open(body, at); cursor.next(); offset++) {

@@ -3,7 +3,8 @@
  * (restored.ts). Unlike truth.ts it judges nothing.
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type CommitEffect, type RunsInlined } from "#core/log/format/effect.ts"
+import { type Pack } from "#core/log/format/inline.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -50,6 +51,9 @@ export const contentAt = (cursor: RecordCursor, hasKeys: boolean): Content => {
   return { key: undefined, value: `${name?.producer}:${name?.number}` }
 }
 
+/** An inline commit has this prefix and its seq in place of a segment key. */
+const INLINE = "inline/"
+
 export class Timeline {
   readonly state = createLogState(0)
   readonly references = new References()
@@ -57,6 +61,7 @@ export class Timeline {
   readonly records = new Map<string, Map<number, Written>>()
   /** In the order of their commits, including those that the log has rejected. */
   readonly batches: Array<CommittedBatch> = []
+  readonly #packs: Array<Pack> = []
   readonly #spans = new Map<string, Spans>()
   readonly #bodyOf: (key: string) => Buffer
 
@@ -84,9 +89,18 @@ export class Timeline {
     if (row.seq <= this.state.seq) return
     for (const effect of applyRow(this.state, row).effects) {
       this.references.applied(effect, row.seq)
-      if (effect.kind === "segment-committed") this.#commit(effect)
+      if (effect.kind === "segment-committed") this.#commit(effect, segmentKey(effect))
+      if (effect.kind === "inline-committed") this.#commit(effect, `${INLINE}${row.seq}`)
+      if (effect.kind === "runs-packed") this.#packs.push(effect.pack)
       if (effect.kind === "runs-inlined") this.#addMarkers(effect)
     }
+  }
+
+  /** Returns the key of the segment or the pack that has the record, or undefined if only the log has it. */
+  objectKeyOf({ segmentKey: key }: Written): string | undefined {
+    if (!key.startsWith(INLINE)) return key
+    const pack = this.#packs.find(({ throughSeq }) => throughSeq >= Number(key.slice(INLINE.length)))
+    return pack && segmentKey(pack)
   }
 
   #addMarkers({ bytes, runs }: RunsInlined): void {
@@ -97,14 +111,17 @@ export class Timeline {
     }
   }
 
-  #commit(effect: SegmentCommitted): void {
-    const key = segmentKey(effect)
+  #commit(effect: CommitEffect, key: string): void {
+    const isInline = effect.kind === "inline-committed"
     const cursor = new RecordCursor()
     for (const { topicId, partition, baseOffset, byteOffset, byteLength, batches, excluded, copied } of effect.runs) {
       const isCopy = copied !== undefined
       const topic = this.state.storedTopicById(topicId)
       if (baseOffset < 0 && (isCopy || topic === undefined)) continue
-      const bytes = this.#bodyOf(key).subarray(byteOffset, byteOffset + byteLength)
+      const bytes = (isInline ? Buffer.from(effect.bytes) : this.#bodyOf(key)).subarray(
+        byteOffset,
+        byteOffset + byteLength
+      )
       const hasKeys = isKeyed(topic?.name ?? "")
       const records = this.recordsOf(topicId, partition)
       const spans = this.spansOf(topicId, partition)
@@ -112,7 +129,9 @@ export class Timeline {
       let number = -1
       let nextOffset = baseOffset
       batchHeader.walkBatches(bytes, (at) => {
-        number++
+        // An inline commit does not store its refused batches.
+        do number++
+        while (isInline && excluded.some(({ index }) => index === number))
         const result = excluded.find(({ index }) => index === number)?.result ?? "accepted"
         const { producerId, offsetCount } = batches[number] ?? {}
         if (batchHeader.isControl(bytes, at)) {

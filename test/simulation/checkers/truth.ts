@@ -7,6 +7,7 @@
  */
 import { type BatchSummary } from "#core/log/format/command.ts"
 import {
+  type CommitEffect,
   type CommittedRun,
   type LogEffect,
   type LogStartMoved,
@@ -15,30 +16,25 @@ import {
   type SegmentCommitted,
   type TopicCreated
 } from "#core/log/format/effect.ts"
+import { type InlineCommitted } from "#core/log/format/inline.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { limits } from "#core/model/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { logLimits } from "#core/log/limits.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
+import { PlacementHistory } from "../placements/history.ts"
 import { type TransactionHistory } from "../transactions/history.ts"
 import { Spans } from "../transactions/spans.ts"
 import { contentAt } from "./timeline.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { decodePayload, nameText, type RecordName } from "../workload/payload.ts"
 import { type CommittedSegment, References, segmentOfPack } from "./references.ts"
+import { type AcceptedBatch, resultOf } from "./batch-results.ts"
 import { isKeyed, KeyedLog } from "./compacted.ts"
-
-interface AcceptedBatch {
-  readonly epoch: number
-  readonly baseSequence: number
-  readonly offsetCount: number
-  readonly baseOffset: number
-}
 
 type Facts = Readonly<Record<string, unknown>>
 
@@ -55,12 +51,29 @@ export class PartitionTruth {
   /** Of a compacted topic: what its records are. Those in `records` then only count offsets. */
   keyed: KeyedLog | undefined = undefined
   readonly spans = new Spans()
+  /** The offsets that an operator has given up after the loss of a region. */
+  readonly lostOffsets = new Set<number>()
   /** By producer id. */
   readonly producers = new Map<number, Array<AcceptedBatch>>()
 
   constructor(topic: TopicTruth, partition: number) {
     this.topic = topic
     this.partition = partition
+  }
+
+  /**
+   * Checks an empty batch, which lets a reader skip the offsets from `offset` to its own. Returns the offset after it.
+   */
+  checkGap(bytes: Buffer, at: number, offset: number): number {
+    const nextOffset = batchHeader.baseOffset(bytes, at) + batchHeader.lastOffsetDelta(bytes, at) + 1
+    for (let skipped = offset; skipped < nextOffset; skipped++) {
+      if (this.lostOffsets.has(skipped) || skipped < this.logStartOffset) continue
+      throw new CheckFailed("given-up", "a reader skips an offset that is not given up", {
+        partition: this.name,
+        skipped
+      })
+    }
+    return nextOffset
   }
 
   get name(): string {
@@ -79,12 +92,14 @@ export class TopicTruth {
   keptForMs = 0
   /** A mirror writes to it: what it has is judged by checkers/copied.ts. */
   readonly isMirrored: boolean
+  readonly placements: PlacementHistory
   readonly partitions: Array<PartitionTruth> = []
 
   constructor({ topicId, name, partitions, configs }: TopicCreated) {
     this.topicId = topicId
     this.originalName = this.name = name
     this.isMirrored = configs.some(([config]) => config === MIRROR_CONFIG)
+    this.placements = new PlacementHistory(configs)
     this.growTo(partitions)
   }
 
@@ -106,8 +121,8 @@ export interface QuorumTruth {
 export interface TruthOptions {
   /** The object's bytes, as one of the buckets has them. */
   readonly readObject: (bucket: string, key: string) => Buffer | undefined
-  /** What must have a segment of that time before the log refers to it. */
-  readonly quorumAt: (createdAtMs: number) => QuorumTruth
+  /** Returns the buckets that must hold the segment before the log refers to it. */
+  readonly quorumOf: (segment: SegmentCommitted) => QuorumTruth
   readonly regionOf: (bucket: string) => string
   /** The latest time of the database's clock. */
   readonly latestMs: () => number
@@ -143,6 +158,7 @@ export class Truth {
   readonly references = new References()
   readonly #options: TruthOptions
   readonly #cursor = new RecordCursor()
+  readonly #inlineIds = new Set<Uuid>()
   #nextProducerId = 0
   /** The largest of all times: the one that orders segments. */
   #timeMs = 0
@@ -271,6 +287,8 @@ export class Truth {
         return
       case "segment-committed":
         return this.#commit(row, effect)
+      case "inline-committed":
+        return this.#commitInline(row, effect)
       case "log-start-moved":
         return this.#moveLogStart(row, effect)
     }
@@ -349,6 +367,19 @@ export class Truth {
       this.#commitRun(row, effect, run, body.subarray(run.byteOffset, run.byteOffset + run.byteLength))
   }
 
+  /** The entry has only the bytes of the accepted batches. */
+  #commitInline(row: LogRow, effect: InlineCommitted): void {
+    const { segmentId, appendTimeMs, runs } = effect
+    if (this.#inlineIds.has(segmentId)) {
+      throw new CheckFailed("doubled", "an inline commit is in the log twice", { seq: row.seq, segmentId })
+    }
+    this.#inlineIds.add(segmentId)
+    this.#timeMs = Math.max(this.#timeMs, appendTimeMs)
+    const body = Buffer.from(effect.bytes)
+    for (const run of runs)
+      this.#commitRun(row, effect, run, body.subarray(run.byteOffset, run.byteOffset + run.byteLength))
+  }
+
   #isRefusedAsTooLate({ createdAtMs, runs }: SegmentCommitted): boolean {
     const isRefused = ({ batches, excluded }: CommittedRun): boolean =>
       excluded.filter(({ result }) => result === "tooLate").length === batches.length
@@ -359,7 +390,7 @@ export class Truth {
   durableBody(row: Pick<LogRow, "seq">, effect: SegmentCommitted): Buffer {
     const key = segmentKey(effect)
     const regions = new Set<string>()
-    const { writes, counts } = this.#options.quorumAt(effect.createdAtMs)
+    const { writes, counts } = this.#options.quorumOf(effect)
     let body: Buffer | undefined
     for (const bucket of effect.ackedBuckets) {
       const found = this.#options.readObject(bucket, key)
@@ -378,7 +409,7 @@ export class Truth {
     return body
   }
 
-  #commitRun(row: LogRow, effect: SegmentCommitted, run: CommittedRun, bytes: Buffer): void {
+  #commitRun(row: LogRow, effect: CommitEffect, run: CommittedRun, bytes: Buffer): void {
     const topic = this.topics.get(run.topicId)
     const partition = topic?.isDeleted === false ? topic.partitions[run.partition] : undefined
     const where = {
@@ -395,9 +426,10 @@ export class Truth {
     let expected = -1
     for (let index = 0; index < run.batches.length; index++) {
       const batch = run.batches[index]!
-      const length = batchHeader.checkedBatchBytes(bytes, at)
-      checkSummary(bytes, at, batch, where)
       const found = run.excluded.find((each) => each.index === index)?.result ?? "accepted"
+      const isStored = found === "accepted" || effect.kind === "segment-committed"
+      const length = isStored ? batchHeader.checkedBatchBytes(bytes, at) : 0
+      if (isStored) checkSummary(bytes, at, batch, where)
       // The transaction history judges the transactional batches that a partition accepts or refuses.
       const isTransactional = batch.transaction !== undefined && partition !== undefined
       const result = isTooLate ? "tooLate" : isTransactional ? found : resultOf(topic, partition, batch)
@@ -480,43 +512,4 @@ const checkSummary = (bytes: Buffer, at: number, batch: BatchSummary, where: Fac
     batchHeader.computeCrc(bytes, at) === batchHeader.crc(bytes, at)
   if (!isRight)
     throw new CheckFailed("content", "an entry says other things of a batch than its header", { ...where, ...batch })
-}
-
-const SEQUENCES = 2 ** 31
-
-/** Whether each of its sequences is one of an accepted batch, whichever. */
-const isAllAccepted = (accepted: ReadonlyArray<AcceptedBatch>, batch: BatchSummary): boolean => {
-  for (let n = 0; n < batch.offsetCount; n++) {
-    const sequence = (batch.baseSequence + n) % SEQUENCES
-    const isOf = ({ baseSequence, offsetCount }: AcceptedBatch): boolean =>
-      (sequence - baseSequence + SEQUENCES) % SEQUENCES < offsetCount
-    if (!accepted.some(isOf)) return false
-  }
-  return true
-}
-
-/** Kafka's rules, once more, and the one that goes beyond them: what was accepted long ago is known by its sequences. */
-const resultOf = (
-  topic: TopicTruth | undefined,
-  partition: PartitionTruth | undefined,
-  batch: BatchSummary
-): string => {
-  if (topic === undefined || topic.isDeleted) return "unknownTopic"
-  if (partition === undefined) return "unknownPartition"
-  const known = partition.producers.get(batch.producerId)
-  const last = known?.at(-1)
-  if (batch.producerId < 0 || known === undefined || last === undefined) return "accepted"
-  const ofEpoch = known.filter(({ epoch }) => epoch === last.epoch)
-  const isRepeated = ofEpoch
-    .slice(-logLimits.producerBatchesRemembered)
-    .some(
-      ({ epoch, baseSequence, offsetCount }) =>
-        epoch === batch.producerEpoch && baseSequence === batch.baseSequence && offsetCount === batch.offsetCount
-    )
-  if (isRepeated) return "duplicate"
-  if (batch.producerEpoch < last.epoch) return "invalidProducerEpoch"
-  if (batch.producerEpoch > last.epoch) return batch.baseSequence === 0 ? "accepted" : "outOfOrderSequence"
-  const next = (last.baseSequence + last.offsetCount) % SEQUENCES
-  if (batch.baseSequence === next) return "accepted"
-  return isAllAccepted(ofEpoch, batch) ? "duplicateWithoutOffset" : "outOfOrderSequence"
 }

@@ -28,7 +28,7 @@ import { RepairStatus } from "#replication/repair/repairer.ts"
 import * as BucketOwnership from "#replication/buckets/ownership.ts"
 import * as Composition from "../../../bin/agent/composition.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
-import { type RegionAction } from "#replication/buckets/region-command.ts"
+import { type RegionRequest } from "#replication/buckets/region-command.ts"
 import { AgentStatus } from "#replication/status/agent-status.ts"
 import { ControlPlane } from "../../../bin/agent/control-plane.ts"
 import { type Process } from "../engine/process.ts"
@@ -75,7 +75,7 @@ export interface RunningAgent {
   readonly runs: RunReader["Service"]
   readonly gauges: Gauges
   /** As `meridian region` asks for it. */
-  readonly changeRegion: (action: RegionAction, region: string) => Effect.Effect<unknown, CommandRefused>
+  readonly changeRegion: (action: RegionRequest, region: string) => Effect.Effect<unknown, CommandRefused>
   readonly mirrors: Mirrors["Service"]
   /** As `meridian mirror` asks for it. */
   readonly changeMirror: (args: CommandArguments) => Effect.Effect<unknown, CommandRefused>

@@ -1,5 +1,5 @@
 /** Which buckets a cluster has, and what its set does with them [pure]: one in each region, or three zones and what is behind them. */
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { REGIONS } from "./regions.ts"
 
@@ -31,6 +31,12 @@ export const topologyOf = ({
   buckets: buckets.map((bucket) => ({ ...bucket, location: { kind: "memory" } })),
   bucketSets: new Map([[set.name, set]])
 })
+
+/** Returns the bucket set of the topics that are pinned to the region: its zones if it has any, or else its regional bucket. */
+export const localSetIn = ({ set }: BucketPlan, region: string): TopologyBucketSet =>
+  set.moves !== undefined && region === HOME
+    ? { ...set, name: localSetOf(region), moves: { ...set.moves, to: [region] } }
+    : { name: localSetOf(region), buckets: [region], writes: 1, failureDomain: "region" }
 
 const HOME = REGIONS[0]
 const ZONES = ["a", "b", "c"].map((zone) => `${HOME}${zone}`)

@@ -3,6 +3,7 @@ import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { preferring, type Role, ROLES } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { activeBucketSets, bucketMembersOf } from "#regions/bucket-members.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type ClockError } from "../engine/process.ts"
@@ -13,7 +14,7 @@ import { SimBucket } from "../outside/bucket.ts"
 import { SimDatabase } from "../outside/database.ts"
 import { type ScrubPace } from "./agent.ts"
 import { AgentHost } from "./agent-host.ts"
-import { type BucketPlan, topologyOf } from "./bucket-plan.ts"
+import { type BucketPlan, localSetIn, topologyOf } from "./bucket-plan.ts"
 import { hostName, REGIONS } from "./regions.ts"
 
 /** What a seed decides about a cluster. */
@@ -41,7 +42,9 @@ export class Cluster {
   readonly network: SimNetwork
   readonly database: SimDatabase
   readonly buckets: ReadonlyArray<SimBucket>
-  readonly agents: ReadonlyArray<AgentHost>
+  /** The agents of a lost region are not listed. */
+  agents: ReadonlyArray<AgentHost>
+  lostRegion: string | undefined = undefined
   readonly settings: Settings
   readonly regions: ReadonlyArray<string> = REGIONS
   /** Of its database: then agents must end, and say so. */
@@ -90,6 +93,11 @@ export class Cluster {
     return activeBucketSets(topologyOf(agent.plan), members).get(agent.plan.set.name)!
   }
 
+  bucketSetNamed(name: string): TopologyBucketSet {
+    const region = regionOfLocalSet(name)
+    return region === undefined ? this.bucketSet : localSetIn(this.agents[0]!.plan, region)
+  }
+
   /** The agents that serve the clients of their regions while all agents are running. */
   get servingAgents(): ReadonlyArray<AgentHost> {
     return preferring(this.agents, ({ roles }) => roles.includes("serve"))
@@ -97,6 +105,23 @@ export class Cluster {
 
   start(): void {
     for (const agent of this.agents) agent.start()
+  }
+
+  /** Removes the region's agents, bucket and database replica. Returns a function that brings them back. */
+  loseRegion(region: string, manner: "refuse" | "hang"): () => void {
+    const { agents, buckets, database, world } = this
+    world.trace.add("fault", () => `${region} is lost`)
+    const ends = [database.darken(region)]
+    for (const bucket of buckets) if (bucket.region === region) ends.push(bucket.away(manner))
+    for (const agent of agents)
+      if (agent.region === region) ends.push(agent.kill(manner === "hang" ? "vanish" : "reset"))
+    this.agents = agents.filter((agent) => agent.region !== region)
+    this.lostRegion = region
+    return () => {
+      this.agents = agents
+      this.lostRegion = undefined
+      for (const end of ends) end()
+    }
   }
 
   agentNamed(name: string): AgentHost {

@@ -79,6 +79,11 @@ export const CHECKS = {
   "snapshot-kept": "the records of a snapshot are neither deleted nor compacted while it exists",
   "snapshot-hold": "a pending snapshot holds back only transactions of its topics, and only until its wait is over",
   packed: "every inline run is packed within a bounded time, and before it moves to an index page",
+  placed: "a batch is stored as its topic's placement requires, and existing records are moved after a change",
+  resident: "no record of a local topic reaches the database, or a bucket or an agent of another region",
+  independent: "while one placement is unavailable, the topics with other placements continue",
+  "at-risk": "the log marks every segment that lacks a quorum as at risk, and all of them reach a quorum in the end",
+  "given-up": "after the loss of a region, exactly the listed offsets are missing, and no consumer skips them earlier",
   simulator: "the simulation itself went on"
 } as const
 

@@ -6,74 +6,10 @@
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type Settings } from "#core/config/settings.ts"
-import { type ScrubPace } from "../cluster/agent.ts"
-import { type ClockError } from "../engine/process.ts"
 import { type Knobs } from "../knobs.ts"
 import { type Prng } from "../engine/prng.ts"
 import { type Mix } from "./generate.ts"
-
-export interface Scenario {
-  readonly doc: string
-  readonly mix: Mix
-  /** Faults of one run, both ends included. */
-  readonly faults: readonly [min: number, max: number]
-  /** How long faults and work go on, both ends included. */
-  readonly activeMs: readonly [min: number, max: number]
-  readonly clocks: "right" | "slightly-wrong" | "wrong"
-  /** Pauses between what actors do are so many times as long; 1 where nothing is said. */
-  readonly pace?: number
-  /** The number of agents in each region, starting with the home region. By default, the seed selects 1 or 2. */
-  readonly agentsPerRegion?: ReadonlyArray<number>
-  /** See FaultGround; a quarter where nothing is said. */
-  readonly sequencerShare?: number
-  /** Scrubs of the agents come so often; seldom where nothing is said. */
-  readonly scrub?: ScrubPace | undefined
-  /** Bounds that every run of it has: see knobs.ts. */
-  readonly knobs?: Knobs
-  /** Settings that override those that the seed selects. */
-  readonly settings?: Partial<Settings>
-  /** Objects that nobody refers to, and damage, are planted in buckets this often. */
-  readonly plantMs?: number
-  /** One bucket, once, comes back empty, or is exchanged for another cluster's for a while; within this time. */
-  readonly exchangeMs?: readonly [min: number, max: number]
-  /** Old records are deleted meanwhile, by clients and by what topics keep at most. */
-  readonly deletes?: true
-  /** What is deleted is freed within seconds, and deleted topics are brought back (checkers/freed.ts). */
-  readonly frees?: true
-  /** Keys of compacted topics are changed and deleted meanwhile (workload/keyed.ts). */
-  readonly compacts?: true
-  /** Topics keep records for so long, and groups their offsets; nobody else deletes any. */
-  readonly keepsMs?: number
-  /** Where segments are written: a bucket a region where nothing is said; or zones of one region, from which they move on. */
-  readonly buckets?: "regions" | "zones"
-  /** In the end the database is put back to what it was so long ago; see checkers/lost-rows.ts. */
-  readonly standbyBehindMs?: readonly [min: number, max: number]
-  /** The database is restored in the middle of it; see checkers/restored.ts. */
-  readonly restores?: true
-  /** Whether commits must go on, but for short pauses, while the database fails an agent. */
-  readonly isOtherwiseWell?: boolean
-  /** Whether agents that stop have time to lead all their clients away. */
-  readonly isLedAway?: boolean
-  /** If true, the workload starts when all agents run. Otherwise most clients move to the home agents, which start first. */
-  readonly awaitsAllAgents?: true
-  /** Whether regions are taken out and put back, and come and go (workload/operator.ts). */
-  readonly hasOperator?: boolean
-  /** Whether consumer groups are at work. */
-  readonly hasGroups?: boolean
-  /** Whether another Kafka cluster is mirrored (workload/mirror.ts). */
-  readonly hasMirror?: boolean
-  /** Transactional applications run (see transactions/), either as the only workload or next to the general one. */
-  readonly transactions?: "only" | "also"
-  /** Operators create and delete snapshots of the transactions' topics. */
-  readonly takesSnapshots?: boolean
-  /** How long the workload runs after a recovery. The default is 4 to 10 seconds. */
-  readonly afterRestoreMs?: readonly [min: number, max: number]
-  /** The agents have random roles (see checkers/roles.ts). */
-  readonly hasPools?: true
-  /** Whether agents are killed while they copy, one after the other. */
-  readonly killsWorkers?: boolean
-}
+import { type Scenario } from "./scenario.ts"
 
 const EVERYTHING: Mix = {
   kill: 3,
@@ -493,6 +429,59 @@ export const SCENARIOS = {
     activeMs: SHORT,
     clocks: "slightly-wrong",
     agentsPerRegion: [4, 1, 1]
+  },
+  placements: {
+    doc: "topics have all placements and inline writes, which administrators change under load, while everything fails",
+    mix: EVERYTHING,
+    faults: [1, 8],
+    activeMs: [6_000, 12_000],
+    clocks: "slightly-wrong",
+    pace: 2,
+    placements: "changing",
+    knobs: STORAGE_KNOBS
+  },
+  "placements-transactions": {
+    ...TRANSACTIONS_STORAGE,
+    doc: "transactions span topics with different placements, which change meanwhile",
+    placements: "changing"
+  },
+  "placements-storage": {
+    ...STORAGE,
+    doc: "the workload of storage, on topics whose placements change",
+    faults: [2, 8],
+    activeMs: [15_000, 30_000],
+    pace: 8,
+    placements: "changing"
+  },
+  "placements-outage": {
+    doc: "one bucket, two buckets or a region fail for a long time, and the other placements continue",
+    mix: NO_FAULTS,
+    faults: [0, 0],
+    activeMs: [45_000, 50_000],
+    clocks: "slightly-wrong",
+    pace: 6,
+    placements: "outage"
+  },
+  "placements-loss": {
+    doc: "a region is lost for good with the only copies of async and local records, and an operator gives them up",
+    mix: EVERYTHING,
+    faults: [0, 4],
+    activeMs: [6_000, 12_000],
+    clocks: "slightly-wrong",
+    pace: 6,
+    placements: "loss",
+    knobs: STORAGE_KNOBS
+  },
+  "placements-restore": {
+    ...STORAGE,
+    doc: "the database is rolled back while topics have all placements, and is then recovered",
+    scrub: { ...STORAGE.scrub, isByDefault: true },
+    faults: [0, 4],
+    activeMs: [8_000, 16_000],
+    pace: 8,
+    afterRestoreMs: [2_000, 5_000],
+    restores: true,
+    placements: "changing"
   }
 } as const satisfies Record<string, Scenario>
 
@@ -529,33 +518,3 @@ export const restoreVariantOf = (random: Prng, scenario: Scenario): Scenario => 
 export type ScenarioName = keyof typeof SCENARIOS
 
 export const SCENARIO_NAMES = Object.keys(SCENARIOS) as ReadonlyArray<ScenarioName>
-
-export const clockErrorOf = (random: Prng, clocks: Scenario["clocks"]): ClockError => {
-  switch (clocks) {
-    case "right":
-      return { offsetMs: 0, rate: 1 }
-    case "slightly-wrong":
-      return { offsetMs: random.between(-50, 50), rate: 1 + random.between(-0.0001, 0.0001) }
-    case "wrong":
-      return {
-        offsetMs: random.magnitude(10, 10_000_000) * (random.chance(0.5) ? 1 : -1),
-        rate: 1 + random.between(-0.05, 0.05)
-      }
-  }
-}
-
-/** Settings that a seed may have: the defaults in half of the runs. */
-export const settingsOf = (random: Prng): Partial<Settings> =>
-  random.chance(0.5)
-    ? {}
-    : {
-        flushIntervalMs: random.pick([0, 5, 25, 250]),
-        logPollIntervalMs: random.pick([10, 25, 100, 250]),
-        segmentsInFlight: random.pick([1, 2, 8]),
-        segmentBytes: random.pick([64 * 1024, 8 * 1024 * 1024]),
-        putTimeoutMs: random.pick([1_000, 3_000, 10_000]),
-        getTimeoutMs: random.pick([1_000, 5_000]),
-        readHedgeDelayMs: random.pick([50, 300]),
-        cacheBytes: random.pick([1024 * 1024, 32 * 1024 * 1024]),
-        putBudgetPerSecond: random.pick([0, 1, 4, 40])
-      }

@@ -5,12 +5,12 @@ const SEGMENT_RULES = "core/log/sequencer/segment-rules.ts"
 const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const LIMITS = "core/log/limits.ts"
 const PRODUCER_STATES = "core/log/state/producer-states.ts"
-const TRUTH = "test/simulation/checkers/truth.ts"
+const BATCH_RESULTS = "test/simulation/checkers/batch-results.ts"
 const PRODUCER = "test/simulation/workload/producer.ts"
 
 /** The second opinion accepts whatever is no repetition that it remembers. */
 const ACCEPTED_BY_TRUTH: Edit = {
-  file: TRUTH,
+  file: BATCH_RESULTS,
   find: '  return isAllAccepted(ofEpoch, batch) ? "duplicateWithoutOffset" : "outOfOrderSequence"\n',
   replace: '  return ofEpoch.length > 0 ? "accepted" : "duplicateWithoutOffset"\n'
 }
@@ -36,7 +36,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       DUPLICATES_UNKNOWN,
       SEQUENCES_IGNORED,
-      { file: TRUTH, find: '  if (isRepeated) return "duplicate"\n', replace: "" },
+      { file: BATCH_RESULTS, find: '  if (isRepeated) return "duplicate"\n', replace: "" },
       ACCEPTED_BY_TRUTH
     ],
     scenario: "default",
@@ -52,7 +52,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: '? "outOfOrderSequence" : "outOfOrderSequence"\n'
       },
       {
-        file: TRUTH,
+        file: BATCH_RESULTS,
         find: '? "duplicateWithoutOffset" : "outOfOrderSequence"\n',
         replace: '? "outOfOrderSequence" : "outOfOrderSequence"\n'
       }
@@ -83,7 +83,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "  return steps < ACCEPTED_COUNT_MAX && state.acceptedCount > 0\n"
       },
       {
-        file: TRUTH,
+        file: BATCH_RESULTS,
         find: "  return isAllAccepted(ofEpoch, batch) ?",
         replace:
           "  const end = (batch.baseSequence + batch.offsetCount - 1) % SEQUENCES\n" +

@@ -187,6 +187,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     const other = this.other
     if (other === undefined) return
     const { world } = this.process
+    if (typeof arrival !== "string") this.#links.onTransfer?.(this.process, other.process, arrival)
     const bytes = typeof arrival === "string" ? 0 : arrival.length
     const atMs = world.nowMs + this.#links.oneWayMs(this.process, other.process) + bytes / BYTES_PER_MS
     this.#lastArrivalMs = Math.max(this.#lastArrivalMs, atMs)

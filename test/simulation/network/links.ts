@@ -51,6 +51,8 @@ export class Links {
   #stalled: Array<Stalled> = []
   readonly #onChange: Array<() => void> = []
   readonly #oneWayMs = new Map<string, number>()
+  /** Is called with the bytes of every message, every PUT and GET, and every statement's parameters. */
+  onTransfer: ((from: Place, to: Place, bytes: Uint8Array) => void) | undefined = undefined
 
   constructor(world: World) {
     this.#world = world

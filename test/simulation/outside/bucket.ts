@@ -266,7 +266,11 @@ export class SimBucket implements Place {
     get: { readonly key: string; readonly range: ByteRange | undefined; readonly into: Buffer | undefined }
   ): Effect.Effect<ObjectBytes, ObjectStoreError> {
     const { key, range, into } = get
-    const execute = () => Effect.runSyncExit(this.truth.get(key, range))
+    const execute = () => {
+      const exit = Effect.runSyncExit(this.truth.get(key, range))
+      if (Exit.isSuccess(exit)) this.#links.onTransfer?.(this, process, exit.value.bytes)
+      return exit
+    }
     const call = this.#call({ process, operation: "get", key, execute })
     if (into === undefined || this.#random.chance(OWN_BUFFER_SHARE)) return call
     const intoTarget = Effect.map(call, (read) => {
@@ -303,6 +307,7 @@ export class SimBucket implements Place {
     const execute = (): Exit.Exit<void, ObjectStoreError> => {
       if (upload.isLost) return Exit.void
       const body = copyChunks(upload.chunks)
+      this.#links.onTransfer?.(process, this, body)
       if (chunks.crc32c !== undefined && chunks.crc32c !== crc32c(body))
         this.#world.fail("contract", `${process.name} puts an object that does not have the stated CRC`, { key })
       const replaced = isReplacing ? this.stored(key) : undefined

@@ -11,7 +11,8 @@
  * another region has the lease; the same where its region is dark.
  */
 import { Clock, Context, Effect, Exit } from "effect"
-import { decorated, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { decorated, makeStoreFromCalls, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
+import { mapBuffers } from "#backends/threads/messages.ts"
 import { ABORT_PAGE_VERSION } from "#core/log/checkpoint/abort-page.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -212,6 +213,17 @@ export class SimDatabase {
 
   /** The store as the process has it. */
   storeOf(process: Process): Store {
+    const store = this.#remoteStoreOf(process)
+    const { onTransfer } = this.#links
+    if (onTransfer === undefined) return store
+    return makeStoreFromCalls((operation, args) => {
+      mapBuffers(args, (bytes) => (onTransfer(process, this.#home, bytes), bytes))
+      const member: unknown = store[operation]
+      return typeof member === "function" ? member(...args) : member
+    })
+  }
+
+  #remoteStoreOf(process: Process): Store {
     const { truth } = this
     return withTimeouts({
       ...decorated(truth, (operation, effect) => this.#call(process, operation, () => this.#runTruth(effect))),

@@ -44,8 +44,8 @@ export class Totals {
   /** Records that were acknowledged as old duplicates. */
   withoutOffset = 0
   workerDeaths = 0
-  /** How often each kind of transaction event has happened. */
-  readonly transactions = new Map<string, number>()
+  /** How often each path of transactions and placements has been exercised. */
+  readonly paths = new Map<string, number>()
   simulatedMs = 0
   /** Of processors, all workers together. */
   cpuMs = 0
@@ -63,8 +63,8 @@ export class Totals {
     totals.cpuMs += cpuMs
     totals.faults += counts.faults
     this.workerDeaths += counts.workerDeaths
-    for (const [event, count] of Object.entries(counts.transactions)) {
-      this.transactions.set(event, (this.transactions.get(event) ?? 0) + count)
+    for (const [path, count] of Object.entries(counts.paths)) {
+      this.paths.set(path, (this.paths.get(path) ?? 0) + count)
     }
     totals.rows += counts.rows
     totals.acknowledged += counts.acknowledged

@@ -5,6 +5,7 @@ import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { type Actor } from "../workload/actor.ts"
+import { followLeader } from "../workload/leaders.ts"
 import { type TransactionHistory } from "./history.ts"
 import { checkCommittedRead, checkLastStableOffset, READ_COMMITTED } from "./read-committed.ts"
 import { backOff } from "./requests.ts"
@@ -51,11 +52,12 @@ export const fetchCommitted = Effect.fnUntraced(function* (
   const sent = yield* Effect.result(client.ask(Fetch, 13, body))
   if (Result.isFailure(sent)) return yield* backOff(actor)
   const { agent, answer } = sent.success
+  const refused: Array<PartitionTruth> = []
   for (const { topicId, partitions } of answer.responses) {
     for (const fetched of partitions) {
-      if (fetched.errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) yield* client.close
-      if (fetched.errorCode !== errorCodes.NONE) continue
       const partition = truth.topics.get(topicId)!.partitions[fetched.partitionIndex]!
+      if (fetched.errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) refused.push(partition)
+      if (fetched.errorCode !== errorCodes.NONE) continue
       const fetchOffset = positions.get(partition)!
       const { highWatermark, records } = fetched
       const next = reads.fetched(partition, agent, { fetchOffset, highWatermark, records: records ?? Buffer.alloc(0) })
@@ -63,6 +65,7 @@ export const fetchCommitted = Effect.fnUntraced(function* (
       positions.set(partition, next)
     }
   }
+  if (refused.length > 0) yield* followLeader(actor, sent.success, random.pick(refused))
 })
 
 const listLastStableOffset = Effect.fnUntraced(function* ({ client }: Actor, partition: PartitionTruth) {

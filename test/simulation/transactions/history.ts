@@ -246,6 +246,7 @@ export class TransactionHistory {
         this.packedSeq = effect.pack.throughSeq
         return this.count("packs")
       case "segment-committed":
+      case "inline-committed":
         for (const { batches, excluded } of effect.runs) {
           for (const { index, result } of excluded) if (batches[index]!.transaction) this.count(`batches ${result}`)
         }

@@ -2,7 +2,7 @@
 import { logLimits } from "#core/log/limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Prng } from "../engine/prng.ts"
-import { type Scenario } from "../faults/scenarios.ts"
+import { type Scenario } from "../faults/scenario.ts"
 import { type Knobs } from "../knobs.ts"
 import { type NewTopic } from "../workload/topics.ts"
 
@@ -65,8 +65,8 @@ export const transactionsPlanOf = (random: Prng, { pace = 1, takesSnapshots }: S
 export const transactionKnobsOf = (random: Prng): Knobs => ({
   formatUpgradeDelayMs: 200,
   formatCheckMs: 100,
-  // The markers of one entry must fit into one pack, so this limit cannot be as small as in other scenarios.
-  segmentBatchesMax: logLimits.markersPerEntry,
+  // The inline runs of one entry must fit into one pack, so this limit cannot be as small as in other scenarios.
+  segmentBatchesMax: logLimits.markersPerEntry + logLimits.inlineBatchesPerEntry,
   packIntervalMs: random.pick([300, 2_000]),
   abortsSealedMin: random.pick([1, 1, 3, 64]),
   abortsPerPage: random.pick([1, 3, 4_096]),

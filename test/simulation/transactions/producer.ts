@@ -16,6 +16,7 @@ import { buildBatch, type NewRecord } from "../../build-batch.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { EPOCH_MS } from "../engine/world.ts"
+import { recordKeyOf } from "../placements/residency.ts"
 import { encodePayload } from "../workload/payload.ts"
 import { type Incarnation, type SentBatch, type Transaction } from "./history.ts"
 import { INPUT_TOPIC } from "./plan.ts"
@@ -101,21 +102,31 @@ export const write = Effect.fnUntraced(function* (
   partitions: ReadonlyArray<PartitionTruth>
 ) {
   if (!(yield* addPartitions(producer, transaction, partitions))) return false
-  const batches = partitions.map((partition) => newBatch(producer, transaction, partition))
-  const { errorCode, response } = yield* call(producer, produceRequest(producer, transaction, batches))
-  for (const { sent, count } of batches) {
-    const { partition } = sent
-    const result = response.responses
-      .find(({ name }) => name === topicNameOf(partition))!
-      .partitionResponses.find(({ index }) => index === partition.partition)!
-    if (errorOfBatch(result) !== errorCodes.NONE) continue
-    producer.history.batchAcknowledged(sent, result.errorCode === errorCodes.NONE ? result.baseOffset : undefined)
-    producer.sequences.set(partition, (producer.sequences.get(partition) ?? 0) + count)
+  let batches = partitions.map((partition) => newBatch(producer, transaction, partition))
+  for (;;) {
+    const { errorCode, response } = yield* call(producer, produceRequest(producer, transaction, batches))
+    batches = batches.filter((batch) => !acknowledge(producer, batch, response))
+    // The batches that are left have another leader.
+    if (errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER && !hasLostTopic(transaction)) continue
+    const mayBeOutOfOrder = partitions.some((partition) => producer.doubtful.has(partition))
+    if (errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER && mayBeOutOfOrder) return false
+    return isSuccess(producer, transaction, errorCode)
   }
-  const mayBeOutOfOrder = partitions.some((partition) => producer.doubtful.has(partition))
-  if (errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER && mayBeOutOfOrder) return false
-  return isSuccess(producer, transaction, errorCode)
 })
+
+/** Records the batch as acknowledged if the response says so, and returns whether it does. */
+const acknowledge = (producer: Producer, { sent, count }: NewBatch, response: ResponseOf<typeof Produce>): boolean => {
+  const result = resultOf(sent.partition, response)
+  if (errorOfBatch(result) !== errorCodes.NONE) return false
+  producer.history.batchAcknowledged(sent, result.errorCode === errorCodes.NONE ? result.baseOffset : undefined)
+  producer.sequences.set(sent.partition, (producer.sequences.get(sent.partition) ?? 0) + count)
+  return true
+}
+
+const resultOf = (partition: PartitionTruth, { responses }: ResponseOf<typeof Produce>) =>
+  responses
+    .find(({ name }) => name === topicNameOf(partition))!
+    .partitionResponses.find(({ index }) => index === partition.partition)!
 
 /** Sends a batch and gives up on it at once, as a client does whose delivery timeout expires. */
 export const writeAndGiveUp = Effect.fnUntraced(function* (
@@ -241,11 +252,12 @@ const newBatch = (producer: Producer, transaction: Transaction, partition: Parti
   const numbers = Array.from({ length: random.chance(0.7) ? 1 : 3 }, () => history.nextNumber())
   const records = numbers.map((number, index): NewRecord => {
     if (partition.keyed === undefined) {
-      return { key: null, value: encodePayload({ producer: PRODUCER_INDEX, number, attempt: 0 }, PAYLOAD_BYTES) }
+      const value = encodePayload({ producer: PRODUCER_INDEX, number, attempt: 0 }, PAYLOAD_BYTES)
+      return { key: recordKeyOf(partition.topic), value }
     }
     // The first record names the batch, so it is never a tombstone.
     const value = index > 0 && random.chance(0.4) ? null : Buffer.from(`${PRODUCER_INDEX}:${number}`)
-    return { key: Buffer.from(`k${Math.floor(random.magnitude(1, KEYS))}`), value }
+    return { key: recordKeyOf(partition.topic, `k${Math.floor(random.magnitude(1, KEYS))}`), value }
   })
   const sent = history.addBatch(transaction, partition, `${PRODUCER_INDEX}:${numbers[0]}`)
   transaction.reusesSequences ||= producer.doubtful.has(partition)
@@ -277,5 +289,11 @@ const produceRequest = (
     }))
   },
   errorOf: ({ responses }: ResponseOf<typeof Produce>) =>
-    worstError(responses.flatMap(({ partitionResponses }) => partitionResponses.map(errorOfBatch)))
+    worstError(responses.flatMap(({ partitionResponses }) => partitionResponses.map(errorOfBatch))),
+  redirectedOf: (response) => {
+    const partitions = batches
+      .map(({ sent }) => sent.partition)
+      .filter((partition) => resultOf(partition, response).errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER)
+    return { partitions, isAll: partitions.length === batches.length }
+  }
 })

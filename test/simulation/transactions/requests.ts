@@ -2,8 +2,10 @@
 import { Effect, Result } from "effect"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
+import { type PartitionTruth } from "../checkers/truth.ts"
 import { type Actor, guarded, RETRY_MS_MAX, RETRY_MS_MIN } from "../workload/actor.ts"
 import { type SimClient } from "../workload/client.ts"
+import { followLeader } from "../workload/leaders.ts"
 import { type TransactionHistory } from "./history.ts"
 import { type ApplicationOptions } from "./plan.ts"
 
@@ -29,6 +31,8 @@ export interface Request<A extends Api> {
   readonly onAbandoned?: (isStray: boolean) => void
   /** Returns true if the request can no longer succeed, although its error is retriable. */
   readonly isHopeless?: () => boolean
+  /** Returns the partitions that have another leader. If they are not all of them, the caller sends them separately. */
+  readonly redirectedOf?: (response: ResponseOf<A>) => { partitions: ReadonlyArray<PartitionTruth>; isAll: boolean }
 }
 
 /** These errors make a client look for another agent. */
@@ -73,8 +77,13 @@ export const call = Effect.fnUntraced(function* <A extends Api>(sender: Sender, 
       if (Result.isFailure(sent)) onAbandoned?.(sender.hasUnreadBytes())
       else {
         const errorCode = noteResponse(sender, request, sent.success, session.success.agent)
-        if (!RETRIABLE.has(errorCode) || request.isHopeless?.() === true) return { errorCode, response: sent.success }
-        if (WRONG_AGENT.has(errorCode)) yield* actor.client.leave(session.success)
+        const result = { errorCode, response: sent.success }
+        if (!RETRIABLE.has(errorCode) || request.isHopeless?.() === true) return result
+        const redirected = request.redirectedOf?.(sent.success)
+        if (redirected !== undefined && redirected.partitions.length > 0) {
+          yield* followLeader(actor, session.success, actor.random.pick(redirected.partitions))
+          if (!redirected.isAll) return { ...result, errorCode: errorCodes.NOT_LEADER_OR_FOLLOWER }
+        } else if (WRONG_AGENT.has(errorCode)) yield* actor.client.leave(session.success)
       }
     }
     yield* backOff(actor)

@@ -103,14 +103,14 @@ export const transactionCounts = ({ cluster, history, truth, plan }: Simulation)
   }
 }
 
-/** Waits until no transaction is open and all markers are packed. Dead producers have left transactions behind. */
+/** Waits until no transaction is open and all inline runs are packed. Dead producers have left transactions behind. */
 export const checkTransactionsEnd = ({ world, truth, history, plan }: Simulation): void => {
-  if (plan.transactions === undefined) return
+  if (plan.transactions === undefined && plan.placements === undefined) return
   const isDone = (): boolean =>
     history.backgroundTasks === 0 && history.openIds().length === 0 && truth.references.firstInlineSeq === Infinity
   world.runUntil(world.nowMs + END_MS_MAX, isDone)
   const open = history.openIds()
   if (open.length > 0) return world.fail("transactions-end", `a transaction is open after ${END_MS_MAX} ms`, { open })
   const seq = truth.references.firstInlineSeq
-  if (seq < Infinity) world.fail("packed", `a marker is not packed after ${END_MS_MAX} ms`, { seq })
+  if (seq < Infinity) world.fail("packed", `an inline run is not packed after ${END_MS_MAX} ms`, { seq })
 }

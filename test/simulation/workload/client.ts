@@ -27,6 +27,11 @@ export interface Session {
   readonly connection: Connection
 }
 
+interface Address {
+  readonly host: string
+  readonly port: number
+}
+
 interface OpenSession extends Session {
   readonly scope: Scope.Closeable
 }
@@ -38,6 +43,8 @@ export class SimClient {
   readonly #oneAtATime = Semaphore.makeUnsafe(1)
   #session: OpenSession | undefined = undefined
   #agentIndex = 0
+  /** The address of the next connection, if it does not go to the next agent in the list. */
+  #leader: Address | undefined = undefined
 
   constructor(options: ClientOptions) {
     this.process = options.process
@@ -54,11 +61,12 @@ export class SimClient {
   })
 
   /** The connection is broken, or its agent does not do what it should: the next one goes to another agent. */
-  leave(session: Session): Effect.Effect<void> {
+  leave(session: Session, leader?: Address): Effect.Effect<void> {
     return Effect.suspend(() => {
       const open = this.#session
       if (open === undefined || open.connection !== session.connection) return Effect.void
       this.#session = undefined
+      this.#leader = leader
       this.#agentIndex++
       return Scope.close(open.scope, Exit.void)
     })
@@ -93,17 +101,18 @@ export class SimClient {
     api: A,
     version: number,
     body: RequestInput<A>
-  ): Effect.Effect<{ readonly agent: string; readonly answer: ResponseOf<A> }, ClientError> {
+  ): Effect.Effect<Session & { readonly answer: ResponseOf<A> }, ClientError> {
     return Effect.flatMap(this.session, (session) =>
-      Effect.map(this.request(session, api, version, body), (answer) => ({ agent: session.agent, answer }))
+      Effect.map(this.request(session, api, version, body), (answer) => ({ ...session, answer }))
     )
   }
 
   readonly #open: Effect.Effect<Session, ClientError> = Effect.suspend(() => {
     const { agents, network, process, requestTimeoutMs } = this.#options
-    const agent = agents[this.#agentIndex % agents.length]!
+    const { host: agent, port } = this.#leader ?? { host: agents[this.#agentIndex % agents.length]!, port: CLIENT_PORT }
+    this.#leader = undefined
     const scope = Scope.makeUnsafe()
-    return connect({ host: agent, port: CLIENT_PORT, clientId: process.name, requestTimeoutMs }).pipe(
+    return connect({ host: agent, port, clientId: process.name, requestTimeoutMs }).pipe(
       Effect.provide(network),
       Effect.provideService(Scope.Scope, scope),
       Effect.map((connection): Session => {

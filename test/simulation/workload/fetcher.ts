@@ -4,6 +4,7 @@ import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Actor, RETRY_MS_MAX, RETRY_MS_MIN } from "./actor.ts"
+import { followLeader } from "./leaders.ts"
 
 export interface FetcherOptions {
   readonly topic: string
@@ -64,7 +65,7 @@ export const fetch = Effect.fnUntraced(function* (actor: Actor, options: Fetcher
       }
       if (errorCode !== errorCodes.NONE) {
         failed = true
-        if (errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) yield* client.leave(session)
+        if (errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) yield* followLeader(actor, session, partition)
         refused(actor, session.agent, { partition: partition.name, errorCode, offset: positions[partitionIndex]! })
         continue
       }

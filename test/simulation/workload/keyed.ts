@@ -9,8 +9,10 @@ import { KEYED_PREFIX } from "../checkers/compacted.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { type Prng } from "../engine/prng.ts"
 import { EPOCH_MS } from "../engine/world.ts"
+import { isPinned, recordKeyOf } from "../placements/residency.ts"
 import { type Simulation } from "../simulation.ts"
 import { type Actor, RETRY_MS_MAX } from "./actor.ts"
+import { followLeader } from "./leaders.ts"
 import { type NewTopic } from "./topics.ts"
 
 const KEYS = 30
@@ -38,20 +40,33 @@ export const keyedTopicsOf = (random: Prng): ReadonlyArray<NewTopic> =>
 
 /** Whether a batch is answered does not matter: the log says whether it is there. */
 export const writeKeyed = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
-  const { client, random, world } = actor
+  const { random, world, truth } = actor
   for (let number = 0; !actor.isOver();) {
     yield* Effect.sleep(random.between(0, PAUSE_MS_MAX))
     const { name, partitions } = random.pick(topics)
+    const topic = truth.topicNamed(name)!
     const records = Array.from({ length: random.whole(1, 6) }, () => ({
       // Some keys are written seldom, so that their records and tombstones become old.
-      key: Buffer.from(`k${Math.floor(random.magnitude(1, KEYS))}`),
+      key: recordKeyOf(topic, `k${Math.floor(random.magnitude(1, KEYS))}`),
       value: random.chance(0.2) ? null : Buffer.from(`${number++} `.repeat(random.whole(1, 20))),
       timestampMs: Math.floor(EPOCH_MS + world.nowMs) - random.below(100)
     }))
-    const batch = buildBatch({ records, codec: random.pick([CODEC_NONE, CODEC_GZIP, CODEC_ZSTD]) })
-    const topicData = [{ name, partitionData: [{ index: random.below(partitions), records: batch }] }]
-    yield* Effect.ignore(client.ask(Produce, 9, { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData }))
+    const codec = isPinned(name) ? CODEC_NONE : random.pick([CODEC_NONE, CODEC_GZIP, CODEC_ZSTD])
+    yield* sendToLeader(actor, topic.partitions[random.below(partitions)]!, buildBatch({ records, codec }))
   }
+})
+
+/** Sends a batch, and sends it once more if the agent is not the leader of its local topic. */
+export const sendToLeader = Effect.fnUntraced(function* (actor: Actor, partition: PartitionTruth, records: Buffer) {
+  const { name, placements } = partition.topic
+  const topicData = [{ name, partitionData: [{ index: partition.partition, records }] }]
+  const send = actor.client.ask(Produce, 9, { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData })
+  const sent = yield* Effect.result(send)
+  if (sent._tag === "Failure" || !placements.wasEverLocal) return
+  const { errorCode } = sent.success.answer.responses[0]!.partitionResponses[0]!
+  if (errorCode !== errorCodes.NOT_LEADER_OR_FOLLOWER) return
+  yield* followLeader(actor, sent.success, partition)
+  yield* Effect.ignore(send)
 })
 
 export const scanKeyed = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
@@ -86,7 +101,8 @@ export const checkCompacted = (simulation: Simulation): void => {
 }
 
 /** The offsets of all its records. */
-const scan = Effect.fnUntraced(function* ({ client, random }: Actor, partition: PartitionTruth) {
+const scan = Effect.fnUntraced(function* (actor: Actor, partition: PartitionTruth) {
+  const { client, random } = actor
   const found: Array<number> = []
   const endOffset = partition.records.length
   for (let offset = 0; (offset = Math.max(offset, partition.logStartOffset)) < endOffset;) {
@@ -101,7 +117,8 @@ const scan = Effect.fnUntraced(function* ({ client, random }: Actor, partition: 
     )
     const answer = asked._tag === "Success" ? asked.success.answer.responses[0]!.partitions[0]! : undefined
     if (asked._tag === "Failure" || answer?.errorCode !== errorCodes.NONE) {
-      if (answer?.errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER) yield* client.close
+      if (asked._tag === "Success" && answer?.errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER)
+        yield* followLeader(actor, asked.success, partition)
       yield* Effect.sleep(RETRY_MS_MAX)
       continue
     }

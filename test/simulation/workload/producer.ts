@@ -19,8 +19,10 @@ import { type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { RequestOrder } from "../checkers/request-order.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
+import { recordKeyOf } from "../placements/residency.ts"
 import { type Actor, guarded, RETRY_MS_MAX, RETRY_MS_MIN } from "./actor.ts"
 import { type Session } from "./client.ts"
+import { followLeader } from "./leaders.ts"
 import { type OldBatch, OldBatches } from "./old-batches.ts"
 import { encodePayload, nameText, type RecordName } from "./payload.ts"
 
@@ -237,8 +239,9 @@ const recordsOf = ({ options }: State, batch: Batch): ReadonlyArray<RecordName> 
 const bytesOf = (state: State, batch: Batch, records: ReadonlyArray<RecordName>): Buffer => {
   const { actor, options } = state
   const { producerId } = batch
+  const key = recordKeyOf(actor.truth.topicNamed(options.topic)!)
   return buildBatch({
-    records: records.map((record) => ({ key: null, value: encodePayload(record, batch.payloadBytes) })),
+    records: records.map((record) => ({ key, value: encodePayload(record, batch.payloadBytes) })),
     timestampMs: actor.client.process.clock.currentTimeMillisUnsafe(),
     codec: options.codec,
     ...(options.isIdempotent ? { producerId, producerEpoch: 0, baseSequence: batch.baseSequence } : {})
@@ -304,8 +307,10 @@ const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<S
     if (!take(state, each, { agent: session.agent, ...answer })) isAnyRefused = true
   }
   // Metadata would be looked at again: another agent is named there, or perhaps does better.
-  const isSentAway = answers.some(({ errorCode }) => errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER)
-  if (isSentAway || (isAnyRefused && actor.random.chance(0.3))) yield* actor.client.leave(session)
+  const sentAway = answers.find(({ errorCode }) => errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER)
+  if (sentAway !== undefined)
+    yield* followLeader(actor, session, actor.truth.partition(state.options.topic, sentAway.index)!)
+  else if (isAnyRefused && actor.random.chance(0.3)) yield* actor.client.leave(session)
 })
 
 /** Sends one old batch, or one before the first, outside of the order that the protocol asks for. */

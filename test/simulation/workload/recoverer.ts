@@ -2,6 +2,7 @@
 import { Effect, Exit, Result } from "effect"
 import { recoverOpened } from "../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../bin/commands/shared/offline-log.ts"
+import { deriveLocalSets } from "#regions/local-sets.ts"
 import { INDEX_PAGE_RUNS } from "../cluster/agent.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { Process } from "../engine/process.ts"
@@ -79,9 +80,10 @@ const runCommand = ({ world, cluster }: Simulation, command: Command, hear: (tex
   const process = new Process(world, { name: `recover-${Math.round(world.nowMs)}`, region, generation: 1 })
   const store = cluster.database.storeOf(process)
   const { bucketSet, settings } = cluster
+  const sets = [bucketSet, ...deriveLocalSets(cluster.agents[0]!.plan.buckets, [bucketSet]).values()]
   const parts = {
     store,
-    bucketSets: new Map([[bucketSet.name, bucketSet]]),
+    bucketSets: new Map(sets.map((set) => [set.name, set])),
     buckets: cluster.buckets
       .map((bucket) => ({
         name: bucket.truth.bucket,

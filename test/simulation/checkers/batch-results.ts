@@ -1,0 +1,50 @@
+/** The result that each batch outside of a transaction must get, independently of the product. Part of truth.ts. */
+import { type BatchSummary } from "#core/log/format/command.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type PartitionTruth, type TopicTruth } from "./truth.ts"
+
+export interface AcceptedBatch {
+  readonly epoch: number
+  readonly baseSequence: number
+  readonly offsetCount: number
+  readonly baseOffset: number
+}
+
+const SEQUENCES = 2 ** 31
+
+/** Whether each of its sequences is one of an accepted batch, whichever. */
+const isAllAccepted = (accepted: ReadonlyArray<AcceptedBatch>, batch: BatchSummary): boolean => {
+  for (let n = 0; n < batch.offsetCount; n++) {
+    const sequence = (batch.baseSequence + n) % SEQUENCES
+    const isOf = ({ baseSequence, offsetCount }: AcceptedBatch): boolean =>
+      (sequence - baseSequence + SEQUENCES) % SEQUENCES < offsetCount
+    if (!accepted.some(isOf)) return false
+  }
+  return true
+}
+
+/** Kafka's rules, once more, and the one that goes beyond them: what was accepted long ago is known by its sequences. */
+export const resultOf = (
+  topic: TopicTruth | undefined,
+  partition: PartitionTruth | undefined,
+  batch: BatchSummary
+): string => {
+  if (topic === undefined || topic.isDeleted) return "unknownTopic"
+  if (partition === undefined) return "unknownPartition"
+  const known = partition.producers.get(batch.producerId)
+  const last = known?.at(-1)
+  if (batch.producerId < 0 || known === undefined || last === undefined) return "accepted"
+  const ofEpoch = known.filter(({ epoch }) => epoch === last.epoch)
+  const isRepeated = ofEpoch
+    .slice(-logLimits.producerBatchesRemembered)
+    .some(
+      ({ epoch, baseSequence, offsetCount }) =>
+        epoch === batch.producerEpoch && baseSequence === batch.baseSequence && offsetCount === batch.offsetCount
+    )
+  if (isRepeated) return "duplicate"
+  if (batch.producerEpoch < last.epoch) return "invalidProducerEpoch"
+  if (batch.producerEpoch > last.epoch) return batch.baseSequence === 0 ? "accepted" : "outOfOrderSequence"
+  const next = (last.baseSequence + last.offsetCount) % SEQUENCES
+  if (batch.baseSequence === next) return "accepted"
+  return isAllAccepted(ofEpoch, batch) ? "duplicateWithoutOffset" : "outOfOrderSequence"
+}

@@ -1,0 +1,269 @@
+/** Mutations of placements: lanes, inline writes, async writes, residency, moves and the loss of a region. */
+import { type Edit, type Mutation } from "./mutation.ts"
+
+const LANES = "core/produce/lanes.ts"
+const SEGMENT_LANE = "core/produce/segment-lane.ts"
+const INLINE_RULES = "core/log/sequencer/inline-commit-rules.ts"
+const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
+const TOPIC_MOVES = "core/log/state/topic-moves.ts"
+const INPUT_READER = "replication/rewrite/input-reader.ts"
+
+const removal = (file: string, find: string): Edit => ({ file, find, replace: "" })
+
+const WRITE_PATH: ReadonlyArray<Mutation> = [
+  {
+    name: "lane-changed-at-once",
+    doc: "a partition's batch enters another lane while earlier batches are unresolved",
+    edits: [{ file: LANES, find: "flight.lane === lane && flight.held.length === 0", replace: "true" }],
+    scenario: "placements",
+    caughtBy: ["order", "fenced"]
+  },
+  {
+    name: "lane-chosen-once",
+    doc: "an agent keeps using the placement that a topic had at its first batch",
+    edits: [
+      {
+        file: "core/produce/segment-buffer.ts",
+        find: "segmentLaneOf(placementOf(configs))",
+        replace:
+          "(lanes.get(batch.topicId) ?? lanes.set(batch.topicId, segmentLaneOf(placementOf(configs))).get(batch.topicId)!)"
+      }
+    ],
+    scenario: "placements",
+    caughtBy: ["placed", "durable-before-log"]
+  },
+  {
+    name: "quorum-written-async",
+    doc: "the segments of quorum topics are committed as soon as the writer's region has them",
+    edits: [{ file: SEGMENT_LANE, find: 'placement.kind === "async" && ', replace: 'placement.kind !== "local" && ' }],
+    scenario: "placements-outage",
+    caughtBy: ["durable-before-log"]
+  },
+  {
+    name: "pinned-topics-fenced",
+    doc: "an agent that cannot reach a quorum stops serving the local topics of its region",
+    edits: [
+      {
+        file: "core/agent/replicas.ts",
+        find: "this.#cluster.region && this.#hasPinned()",
+        replace: "this.#cluster.region && this.isAdvertised"
+      }
+    ],
+    scenario: "placements-outage",
+    caughtBy: ["independent"]
+  }
+]
+
+const INLINE: ReadonlyArray<Mutation> = [
+  {
+    name: "inline-overtakes-declined",
+    doc: "an inline commit is accepted, although the commit before it was declined",
+    edits: [
+      removal(
+        INLINE_RULES,
+        "  if (command.previousId !== undefined && !overlay.hasSegment(command.previousId)) return false\n"
+      )
+    ],
+    scenario: "placements",
+    caughtBy: ["order", "fenced", "healthy"]
+  },
+  {
+    name: "inline-committed-twice",
+    doc: "the sequencer does not recognize the retry of an inline commit",
+    edits: [removal(INLINE_RULES, "  if (first !== undefined) return resultOfCommit(first)\n")],
+    scenario: "placements",
+    caughtBy: ["doubled"]
+  },
+  {
+    name: "declined-commit-forgotten",
+    doc: "a late delivery of a declined inline commit is accepted",
+    edits: [removal(INLINE_RULES, " || overlay.hasSegment(declined.segmentId)")],
+    scenario: "placements",
+    caughtBy: ["doubled", "definite-failure", "healthy"]
+  },
+  {
+    name: "declined-batches-reversed",
+    doc: "declined batches go to a segment in reverse order",
+    edits: [{ file: LANES, find: "flight.declinedCount++", replace: "0" }],
+    scenario: "placements",
+    caughtBy: ["order", "fenced"]
+  },
+  {
+    name: "inline-by-the-agents-state",
+    doc: "the sequencer accepts inline records for a topic that is no longer inline",
+    edits: [
+      { file: INLINE_RULES, find: "isInlineValue(overlay.topicConfig(topicId, INLINE_CONFIG))", replace: "true" }
+    ],
+    scenario: "placements",
+    caughtBy: ["placed"]
+  },
+  {
+    name: "local-topic-inline",
+    doc: "a topic may be local and inline at once",
+    edits: [{ file: "core/config/topic-config.ts", find: ": inlineConflictProblem(configs)", replace: ": undefined" }],
+    scenario: "placements",
+    caughtBy: ["resident"]
+  }
+]
+
+const ASYNC: ReadonlyArray<Mutation> = [
+  {
+    name: "risk-not-recorded",
+    doc: "a segment without a quorum is committed like any other",
+    edits: [removal(SEGMENT_LANE, ", ...(atRisk && { atRiskIn: atRisk.region })")],
+    scenario: "placements",
+    caughtBy: ["at-risk"]
+  },
+  {
+    name: "failed-copies-confirmed",
+    doc: "an agent confirms the quorum of a segment whose other copies have failed",
+    edits: [removal("core/produce/copy-confirmations.ts", "      if (!hasQuorum) return\n")],
+    scenario: "placements-outage",
+    caughtBy: ["at-risk"]
+  },
+  {
+    name: "risk-ended-by-trying",
+    doc: "repair confirms a segment that it could not copy",
+    edits: [
+      { file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }
+    ],
+    scenario: "placements-outage",
+    caughtBy: ["at-risk"]
+  },
+  {
+    name: "risk-left-to-the-writer",
+    doc: "nobody copies the segments at risk of an agent that has died",
+    edits: [
+      { file: AT_RISK_REPAIR, find: "if (atRisk.size === 0) return []", replace: "if (atRisk.size >= 0) return []" }
+    ],
+    scenario: "placements",
+    caughtBy: ["at-risk"]
+  }
+]
+
+const RESIDENCY: ReadonlyArray<Mutation> = [
+  {
+    name: "pinned-served-anywhere",
+    doc: "agents of every region serve a local topic",
+    edits: [
+      { file: "core/agent/replicas.ts", find: "region === this.#cluster.region && this.#hasPinned()", replace: "true" }
+    ],
+    scenario: "placements",
+    caughtBy: ["resident"]
+  },
+  {
+    name: "foreign-blocks-read-whole",
+    doc: "a fetch of a topic that has left a region also reads the pinned runs next to its own",
+    edits: [
+      {
+        file: "core/fetch/read-policy.ts",
+        find: "totalBytesOf(runs) === block.byteLength ? undefined : rangesOf(runs, 0)",
+        replace: "undefined"
+      }
+    ],
+    scenario: "placements",
+    caughtBy: ["resident"]
+  },
+  {
+    name: "foreign-gaps-read-by-moves",
+    doc: "a move out of a region also reads the pinned runs between its own",
+    edits: [
+      {
+        file: INPUT_READER,
+        find: "rangesOf([...places.keys()], isForeign)",
+        replace: "rangesOf([...places.keys()], () => false)"
+      }
+    ],
+    scenario: "placements",
+    caughtBy: ["resident"]
+  },
+  {
+    name: "local-rewritten-anywhere",
+    doc: "agents of other regions rewrite a local topic while its region has no agents",
+    edits: [
+      {
+        file: "replication/rewrite/work-division.ts",
+        find: "rewriters.filter((agent) => agent.region === pinned)",
+        replace: "rewriters"
+      },
+      { file: INPUT_READER, find: 'if (kind !== "move" && ', replace: "if (false && " }
+    ],
+    scenario: "placements-storage",
+    caughtBy: ["resident"]
+  }
+]
+
+const MOVES: ReadonlyArray<Mutation> = [
+  {
+    name: "late-segments-stay",
+    doc: "records that are committed to the former bucket set after a change are not moved",
+    edits: [
+      { file: TOPIC_MOVES, find: "if (!isMisplaced(bucketSet, partition.topic.configs)) return", replace: "return" }
+    ],
+    scenario: "placements",
+    caughtBy: ["placed"]
+  },
+  {
+    name: "move-ended-before-deletion",
+    doc: "a move ends while its old copies wait for garbage collection",
+    edits: [
+      { file: "replication/move/old-copies.ts", find: "[bucketSet, garbageSetOf(bucketSet)]", replace: "[bucketSet]" }
+    ],
+    scenario: "placements-storage",
+    caughtBy: ["placed"]
+  }
+]
+
+const REGION_LOSS: ReadonlyArray<Mutation> = [
+  {
+    name: "copied-segments-given-up",
+    doc: "a segment at risk is given up, although another region has a copy",
+    edits: [
+      { file: "replication/buckets/remaining-copies.ts", find: 'if (copy.kind === "valid") return false', replace: "" }
+    ],
+    scenario: "placements-loss",
+    caughtBy: ["given-up"]
+  },
+  {
+    name: "paged-losses-unlisted",
+    doc: "the list of lost offsets omits the partitions that have index pages",
+    edits: [{ file: "replication/buckets/lost-offsets.ts", find: "paged.length === 0", replace: "true" }],
+    scenario: "placements-loss",
+    caughtBy: ["given-up"]
+  },
+  {
+    name: "intact-segments-skipped",
+    doc: "after the loss of a region, consumers also skip segments that were not given up",
+    edits: [
+      {
+        file: "core/log/state/segment-risks.ts",
+        find: "this.#segmentIds.has(segmentId) ||",
+        replace: 'bucketSet === "quorum" ||'
+      }
+    ],
+    scenario: "placements-loss",
+    caughtBy: ["given-up"]
+  },
+  {
+    name: "only-copy-evacuated",
+    doc: "a region is evacuated while it has the only copy of some records",
+    edits: [
+      {
+        file: "replication/buckets/region-command.ts",
+        find: "atRiskNeedOf(state, region) ?? localNeedOf(state, region)",
+        replace: "undefined"
+      }
+    ],
+    scenario: "placements-loss",
+    caughtBy: ["given-up"]
+  }
+]
+
+export const PLACEMENT_MUTATIONS: ReadonlyArray<Mutation> = [
+  ...WRITE_PATH,
+  ...INLINE,
+  ...ASYNC,
+  ...RESIDENCY,
+  ...MOVES,
+  ...REGION_LOSS
+]

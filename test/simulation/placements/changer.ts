@@ -1,0 +1,63 @@
+/**
+ * An administrator who changes `meridian.placement` and `meridian.inline` while the topics are in use. Two of them run at
+ * once, and many requests change only one config, so a request is often validated against configs that have just changed.
+ */
+import { Effect, Result } from "effect"
+import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
+import { REGIONS } from "../cluster/regions.ts"
+import { type Simulation, type Work } from "../simulation.ts"
+import { type Actor } from "../workload/actor.ts"
+import { regionOfPlacement } from "./history.ts"
+import { PLACEMENTS } from "./plan.ts"
+import { isPinned } from "./residency.ts"
+
+const TOPIC_RESOURCE = 2
+const SET = 0
+
+export const startChanges = (simulation: Simulation): ReadonlyArray<Work> => {
+  const { placements, topics, keyedTopics } = simulation.plan
+  if (placements?.changePauseMs === undefined) return []
+  const { changePauseMs } = placements
+  const names = [...topics, ...keyedTopics].map(({ name }) => name).filter((name) => !isPinned(name))
+  return REGIONS.slice(0, 2).map((region) => {
+    const created = simulation.actor("admin", region)
+    const actor = { ...created, isOver: () => created.isOver() || simulation.regionLoss?.hasHappened === true }
+    return { actor, fiber: simulation.start(actor, changePlacements(actor, names, changePauseMs)) }
+  })
+}
+
+/** The log determines whether a change has taken effect, so the administrator does not retry. */
+const changePlacements = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<string>, pauseMs: number) {
+  const { random } = actor
+  for (;;) {
+    yield* Effect.sleep(random.between(0, pauseMs))
+    if (actor.isOver()) return
+    const placement = random.pick(["quorum", "async", ...PLACEMENTS])
+    const isInline = regionOfPlacement(placement) === undefined && random.chance(0.5)
+    const configs = random.pick([
+      { [PLACEMENT_CONFIG]: placement },
+      { [INLINE_CONFIG]: String(random.chance(0.7)) },
+      { [PLACEMENT_CONFIG]: placement, [INLINE_CONFIG]: String(isInline) },
+      { [PLACEMENT_CONFIG]: placement, [INLINE_CONFIG]: String(isInline) }
+    ])
+    yield* alterTopic(actor, random.pick(topics), configs)
+  }
+})
+
+/** Sends one request, and returns whether it has succeeded. */
+export const alterTopic = Effect.fnUntraced(function* (
+  { name, world, client }: Actor,
+  topic: string,
+  values: Readonly<Record<string, string>>
+) {
+  const configs = Object.entries(values)
+
+    .map(([config, value]) => ({ name: config, configOperation: SET, value }))
+  const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configs }]
+  const sent = yield* Effect.result(client.ask(IncrementalAlterConfigs, 1, { resources, validateOnly: false }))
+  const errorCode = Result.isSuccess(sent) ? sent.success.answer.responses[0]!.errorCode : errorCodes.NETWORK_EXCEPTION
+  world.trace.add(name, () => `sets ${JSON.stringify(values)} on ${topic}: ${errorName(errorCode)}`)
+  return errorCode === errorCodes.NONE
+})
