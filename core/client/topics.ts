@@ -52,19 +52,35 @@ export const createTopic = (
  */
 export const createPartitions = (
   cluster: Cluster,
-  { name, count }: { readonly name: string; readonly count: number },
+  topic: PartitionCount,
   timeoutMs: number
-): Effect.Effect<void, ClusterError> => {
-  const operation = `CreatePartitions ${name}`
-  const body = { topics: [{ name, count, assignments: null }], timeoutMs, validateOnly: false }
+): Effect.Effect<void, ClusterError> =>
+  Effect.flatMap(requestPartitions(cluster, [topic], { timeoutMs, validateOnly: false }), ([result]) => {
+    const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+    return code === errorCodes.INVALID_PARTITIONS ? Effect.void : checkErrorCode(code, "CreatePartitions")
+  })
+
+interface PartitionCount {
+  readonly name: string
+  readonly count: number
+}
+
+/** Sends CreatePartitions to the controller, and returns the error code of each topic. */
+export const requestPartitions = (
+  cluster: Cluster,
+  counts: ReadonlyArray<PartitionCount>,
+  { timeoutMs, validateOnly }: { readonly timeoutMs: number; readonly validateOnly: boolean }
+): Effect.Effect<ReadonlyArray<{ readonly name: string; readonly errorCode: number }>, ClusterError> => {
+  const operation = "CreatePartitions"
+  const body = { topics: counts.map((topic) => ({ ...topic, assignments: null })), timeoutMs, validateOnly }
   return retrying(
     cluster,
     { operation, timeoutMs },
     Effect.fnUntraced(function* (view) {
       const controller = yield* findController(view, operation)
-      const { results } = yield* cluster.request(controller, { api: CreatePartitions, body })
-      const code = results[0]?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
-      if (code !== errorCodes.INVALID_PARTITIONS) yield* checkErrorCode(code, operation)
+      const { results } = yield* cluster.request(controller, { api: CreatePartitions, body, items: counts.length })
+      const isMoved = results.some(({ errorCode }) => errorCode === errorCodes.NOT_CONTROLLER)
+      return isMoved ? yield* unavailable(operation, "the controller has changed") : results
     })
   )
 }

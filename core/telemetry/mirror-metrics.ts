@@ -94,6 +94,33 @@ export const MIRROR_METRICS = {
     "Records that the source deleted before they were copied, and that were already older than the topic's `retention.ms`. They do not count as lost.",
     "mirror"
   ),
+  mirrorFeedLag: gauge(
+    "meridian_mirror_feed_lag_records",
+    "{record}",
+    "Records of promoted topics that are not fed back to the source yet, measured in offsets, for the partitions that this agent feeds. Retention and compaction do not remove them.",
+    "mirror",
+    "topic"
+  ),
+  mirrorFeedLagSeconds: gauge(
+    "meridian_mirror_feed_lag_seconds",
+    "s",
+    "How long the oldest committed record that is not fed back to the source has been waiting.",
+    "mirror",
+    "topic"
+  ),
+  mirrorFeedStopped: gauge(
+    "meridian_mirror_feed_stopped_partitions",
+    "{partition}",
+    "Partitions of this agent whose reverse feed has stopped, by reason: `foreign` (another producer has written to the source), `diverged` (the source has lost records) or `refused` (the source rejects the feed).",
+    "mirror",
+    "reason"
+  ),
+  mirrorFedBytes: counter(
+    "meridian_mirror_fed_bytes",
+    "By",
+    "Bytes of batches that this agent has fed back to the source.",
+    "mirror"
+  ),
   mirrorProblems: gauge(
     "meridian_mirror_troubles",
     "{trouble}",

@@ -49,6 +49,7 @@ import { type VerifiedPartition, verifyPartition } from "./verify.ts"
 import { decodeReport } from "#regions/status/agent-report.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { plural } from "#regions/status/words.ts"
+import { endFeeds } from "./reverse/end-feed.ts"
 
 export interface MirrorSummary {
   readonly name: string
@@ -66,6 +67,8 @@ export interface MirrorResponses {
   readonly resume: MirrorSummary
   readonly promote: Promotion
   readonly rollback: Rollback
+  /** The selected topics that were fed back until now. */
+  readonly "end-feed": ReadonlyArray<string>
   readonly topics: ReadonlyArray<{
     readonly name: string
     readonly topicId: string
@@ -229,6 +232,15 @@ const topicNamesOf = ({ log: { state } }: Cluster, mirror: string): ReadonlyArra
   ...Array.from(promotedOf(state, mirror).values(), ({ topic }) => topic)
 ]
 
+const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (cluster, args) {
+  const { name } = (yield* findMirror(cluster, args)).document
+  const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
+  const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
+  const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
+  yield* endFeeds(cluster.log, chosen)
+  return chosen.map((topic) => topic.name).toSorted()
+})
+
 const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
   const all = yield* mirrorTopicsOf(cluster, args)
   const patterns = yield* patternsOf(
@@ -379,6 +391,7 @@ const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses
   resume: pausing("running"),
   promote: promoteTopics,
   rollback: rollBackTopics,
+  "end-feed": endFeed,
   topics,
   uncopied,
   verify,

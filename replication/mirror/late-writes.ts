@@ -4,6 +4,9 @@
  * Records are counted by offset, from the offset at which mirroring ended. Each check samples the first few new batches
  * to find producers and transaction markers. An abort marker is harmless. A commit marker may end a transaction that
  * the promotion has aborted in this cluster.
+ *
+ * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count starts
+ * after its last batch.
  */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
@@ -15,6 +18,9 @@ import { type OpenMirror } from "./mirror-services.ts"
 import { placesOf, placeText } from "./mirrored-topic.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
+import { progressSince } from "#core/log/state/feed-progress.ts"
+import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
+import { feedIdOf } from "./source-producer-ids.ts"
 
 /** A partition that has grown at the source since its promotion. */
 export interface WatchedPartition extends LateWrite {
@@ -32,12 +38,19 @@ export const findLateWrites = Effect.fnUntraced(function* (
   before: ReadonlyArray<WatchedPartition>
 ): Effect.fn.Return<ReadonlyArray<WatchedPartition>, ClusterError> {
   const promoted = promotedOf(log.state, document.name)
-  const places = there.flatMap(({ name, partitions }) => (promoted.has(name) ? placesOf(name, partitions) : []))
+  const records = new Map(lastPromotionsOf(log.state, document.name).map((record) => [record.sourceTopic, record]))
+  const places = there.flatMap(({ name, partitions }) => {
+    const record = records.get(name)
+    const fed = record?.isFedBack === true ? (log.state.topicById(record.topicId)?.partitions.length ?? Infinity) : 0
+    return promoted.has(name) ? placesOf(name, partitions).slice(fed) : []
+  })
   const known = new Map(before.map((late) => [placeText(late), late]))
   const ends = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
   const late = ends.flatMap(({ offset: nextOffset, ...place }) => {
     const { copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
-    const copiedOffset = sourceOffsets[place.partition] ?? 0
+    const record = records.get(place.topic)
+    const fedOffset = record && progressSince(log.state, record, place.partition).sourceOffset
+    const copiedOffset = fedOffset ?? sourceOffsets[place.partition] ?? 0
     const first = { ...place, records: 0, commits: 0, producerIds: [], nextOffset: copiedOffset }
     return nextOffset > copiedOffset ? [{ last: known.get(placeText(place)) ?? first, nextOffset }] : []
   })
@@ -50,6 +63,11 @@ export const findLateWrites = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* (each) {
       const { last, nextOffset } = each
       const from = { topic: last.topic, partition: last.partition, offset: last.nextOffset }
+      const term = nextOffset > last.nextOffset ? records.get(last.topic)?.term : undefined
+      // An ended feed has written some batches after its last stored position.
+      const [newest] = term === undefined ? [] : yield* sampleBatches(source, { ...from, offset: nextOffset - 1 })
+      if (newest?.producerId === feedIdOf({ clusterId: log.state.clusterId!, term: term ?? 0 }))
+        return { ...last, nextOffset }
       const sample = sampled.has(each) ? yield* sampleBatches(source, from) : []
       const batches = sample.filter(({ baseOffset }) => baseOffset < nextOffset)
       const markers = batches.flatMap(({ marker }) => marker ?? [])

@@ -7,6 +7,8 @@ import { missedOf } from "./mirrors-in-log.ts"
 import { Mirrors } from "./mirrors.ts"
 import { sumsOf } from "./missed-offsets.ts"
 import { sumOfLags } from "./partition-lag.ts"
+import { buildFeedStatus, type FedPartitionStatus } from "./reverse/feed-status.ts"
+import { STOP_KINDS } from "#core/log/format/feed.ts"
 
 type Observations = ReadonlyArray<Observation>
 
@@ -45,6 +47,23 @@ export const observeMirrors = Effect.gen(function* () {
     controlled((control) => syncAges(control, log.databaseMs()))
   )
   yield* observe("mirrorLate", controlled(lateRecords))
+  const fed = (read: (partitions: FedPartitions) => Observations) =>
+    each((report) => {
+      if (report.feed === undefined) return []
+      const topics = buildFeedStatus(log.state, report.mirror, new Map([["", report]]))
+      return read(
+        topics.flatMap(({ topic, partitions }) =>
+          partitions.flatMap((one) => (one.agent === undefined ? [] : [{ topic, ...one }]))
+        )
+      )
+    })
+  yield* observe("mirrorFeedLag", fed(byTopic((total, { lagRecords }) => total + lagRecords)))
+  yield* observe("mirrorFeedLagSeconds", fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))))
+  yield* observe("mirrorFeedStopped", fed(stoppedFeeds))
+  yield* observe(
+    "mirrorFedBytes",
+    each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }]))
+  )
   yield* observe("mirrorProblems", each(problemCount))
 })
 
@@ -100,8 +119,25 @@ const lateRecords = ({ lateWrites }: ControlReport): Observations => [
   { value: lateWrites.reduce((sum, { records }) => sum + records, 0) }
 ]
 
-const problemCount = ({ problem, partitions, control, forwarded }: MirrorReport): Observations => {
-  const own = [problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
+type FedPartitions = ReadonlyArray<FedPartitionStatus & { readonly topic: string }>
+
+const byTopic =
+  (add: (total: number, partition: FedPartitionStatus) => number) =>
+  (partitions: FedPartitions): Observations =>
+    Array.from(
+      Map.groupBy(partitions, ({ topic }) => topic),
+      ([topic, some]) => ({ value: some.reduce(add, 0), attributes: { topic } })
+    ).slice(0, mirrorLimits.mirrorSeriesMax)
+
+const stoppedFeeds = (partitions: FedPartitions): Observations =>
+  STOP_KINDS.map((reason) => ({
+    value: partitions.filter(({ stop }) => stop === reason).length,
+    attributes: { reason }
+  }))
+
+const problemCount = ({ problem, partitions, control, feed, forwarded }: MirrorReport): Observations => {
+  const failures = feed?.partitions.map(({ failure }) => failure) ?? []
+  const own = [...failures, problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
     (why) => why !== undefined
   )
   const failed = control?.groups.filter(({ state }) => state === "failed") ?? []

@@ -16,6 +16,7 @@ import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "./topic-sync.ts"
+import { previewFeed } from "./reverse/feed-preview.ts"
 
 export interface SourcePreview {
   readonly topics: ReadonlyArray<{
@@ -54,6 +55,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
     plan.kind === "create" ? [[source.name, name] as const] : []
   )
   const found = acls === undefined ? undefined : yield* surveyAcls(mirror, newTopics)
+  const feed = yield* previewFeed(mirror, planned)
   const groupIds = listed.all
   const names = all.map(({ name }) => name)
   const chosen = new Set(planned.map(({ source }) => source.name))
@@ -80,12 +82,13 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
       all: groupIds.length,
       copied: listed.groups.map(({ groupId }) => groupId)
     },
-    warnings: listed.warnings.slice(0, mirrorLimits.mirrorProblemsShown),
+    warnings: [...feed.warnings, ...listed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
     acls: found && { here: found.wanted.length, all: found.all.length },
     skipped: [...skipped, ...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
     troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
     problems: [
       ...nothingToCopy(mirror, planned),
+      ...feed.problems,
       ...(yield* checkWritePermission(mirror, copied)),
       ...unmatched("topics.include", topics.include, names),
       ...unmatched("topics.exclude", topics.exclude, names),

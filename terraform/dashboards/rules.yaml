@@ -316,6 +316,22 @@ groups:
           summary: "The lag of mirror {{ $labels.mirror }} is unknown for {{ $value }} partitions"
           description: The source is unreachable, or the partitions are stopped. `meridian mirror status` shows the reason and the last contact.
 
+      - alert: MeridianMirrorFeedStopped
+        expr: sum by (job, mirror, reason) (meridian_mirror_feed_stopped_partitions) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The reverse feed of mirror {{ $labels.mirror }} has stopped for {{ $value }} partitions"
+          description: Their topics cannot be rolled back, and retention waits for the feed. `meridian mirror status` shows the reason and the fix.
+
+      - alert: MeridianMirrorFeedBehind
+        expr: max by (job, mirror) (meridian_mirror_feed_lag_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The reverse feed of mirror {{ $labels.mirror }} is more than 15 minutes behind"
+          description: A rollback has to wait for the feed, and so do retention and compaction. See `meridian mirror status`.
+
       - alert: MeridianMirrorBehind
         expr: max by (job, mirror) (meridian_mirror_lag_seconds) > 900
         for: 30m

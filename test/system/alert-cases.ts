@@ -180,6 +180,22 @@ const cases: readonly AlertCase[] = [
     }
   },
   {
+    name: "a stopped reverse feed warns with its reason, and again when its lag has grown",
+    series: {
+      [`meridian_mirror_feed_stopped_partitions{${east},mirror="m",reason="foreign"}`]: "0x4 1x24 0x5",
+      [`meridian_mirror_feed_lag_seconds{${east},mirror="m",topic="t"}`]: "0x4 0+60x24 0x5"
+    },
+    firing: {
+      4: [],
+      10: [warning("MeridianMirrorFeedStopped", 'mirror="m",reason="foreign"')],
+      28: [
+        warning("MeridianMirrorFeedBehind", 'mirror="m"'),
+        warning("MeridianMirrorFeedStopped", 'mirror="m",reason="foreign"')
+      ],
+      32: []
+    }
+  },
+  {
     name: "a mirror pages when it loses records, not when another agent reports those of before",
     series: {
       [`meridian_mirror_lost_records{${east},mirror="m"}`]: "5x9 stale",

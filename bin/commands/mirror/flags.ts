@@ -7,6 +7,10 @@ const topics = text("topic").pipe(
   Flag.atLeast(0),
   Flag.withDescription("Name or pattern of a topic; may be repeated (default: all topics of the mirror)")
 )
+const requiredTopics = text("topic").pipe(
+  Flag.atLeast(1),
+  Flag.withDescription("Name or pattern of a topic; may be repeated")
+)
 const excludedTopics = text("exclude-topic").pipe(
   Flag.atLeast(0),
   Flag.withDescription("Name or pattern of a topic to exclude; may be repeated")
@@ -89,6 +93,13 @@ const rollback = command(
   (flags) => lazily(async () => (await import("./rollback.ts")).rollback(flags))
 )
 
+const endFeed = command(
+  "end-feed",
+  "Permanently stops feeding promoted topics back to the source, after which they cannot be rolled back",
+  { name, topics: requiredTopics, excludedTopics, ...clusterFlags },
+  (flags) => lazily(async () => (await load()).endFeed(flags))
+)
+
 const verify = command(
   "verify",
   "Compares the mirror topics with their source, while both stay in use",
@@ -106,7 +117,7 @@ const restart = command(
   "Deletes mirror topics, and copies them again if they still match",
   {
     name,
-    topics: text("topic").pipe(Flag.atLeast(1), Flag.withDescription("Name or pattern of a topic; may be repeated")),
+    topics: requiredTopics,
     excludedTopics,
     ...clusterFlags
   },
@@ -136,6 +147,7 @@ export const mirror = Command.make("mirror").pipe(
     restart,
     promote,
     rollback,
+    endFeed,
     remove
   ])
 )

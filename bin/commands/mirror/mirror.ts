@@ -149,6 +149,19 @@ export const restart = ({ name, ...flags }: TopicFlags) =>
         )
       )
 
+export const endFeed = ({ name, ...flags }: TopicFlags) =>
+  flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
+    ? invalid("--topic: name the topics whose feed ends, or write '*' for all")
+    : withCluster(flags, (send) =>
+        Effect.flatMap(send("end-feed", { name, topics: patternsOf(flags) }), (topics) =>
+          print(
+            topics.length === 0
+              ? "none of the selected topics is fed back\n"
+              : linesText(topics.map((topic) => `topic ${topic} is no longer fed back, and cannot be rolled back`))
+          )
+        )
+      )
+
 const deleteCopies = Effect.fnUntraced(function* (send: Send, name: string, topics: ReadonlyArray<string>) {
   for (const some of chunksOf(yield* send("topics", { name, topics }), programLimits.mirrorTopicIdsPerRequest)) {
     yield* send("restart", { name, topicIds: some.map(({ topicId }) => topicId) })

@@ -29,7 +29,7 @@ export interface ForeignRange extends OffsetPair {
   readonly count: number
 }
 
-const STOP_KINDS = [
+export const STOP_KINDS = [
   /** Another producer has written to the source. The feed resumes when the foreign ranges have been carried over. */
   "foreign",
   /** The source no longer has the history that was fed. The feed never resumes. */

@@ -61,15 +61,17 @@ export const committedIn = (
     return own.length > 0 && own.at(-1)!.firstOffset <= lastOffset
   }
   const batches: Array<Buffer> = []
-  let [nextOffset, gapOffset] = [fromOffset, Infinity]
+  let [nextOffset, gapOffset, skipped] = [fromOffset, Infinity, 0]
   for (const chunk of records) {
     batchHeader.walkBatches(chunk, (at, length) => {
+      if (skipped === feedLimits.jumpsPerRead) return
       const batch = chunk.subarray(at, at + length)
       const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
       const endOffset = baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1
       if (baseOffset > nextOffset || baseOffset + count < endOffset) gapOffset = Math.min(gapOffset, nextOffset)
       nextOffset = endOffset
       if (count > 0 && !batchHeader.isControl(batch, 0) && !isAborted(batch, endOffset - 1)) batches.push(batch)
+      else skipped++
     })
   }
   const problem =

@@ -100,7 +100,8 @@ export class FedPartition {
   }
 
   get hasRoomForJumps(): boolean {
-    return this.#unstoredJumps.length < feedLimits.unstoredJumpsMax
+    const jumps = this.#queue.reduce((sum, each) => sum + each.jumps.length, this.#unstoredJumps.length)
+    return jumps < feedLimits.unstoredJumpsMax
   }
 
   /** A short queue leaves a backlog in the log, where the next read finds many small batches and joins them. */

@@ -29,8 +29,9 @@ export const feedLimits = {
   /** How often the progress is stored, and how often while a rollback waits for it. */
   storeMs: 1_000,
   heldStoreMs: 50,
-  /** A partition is not read further while this many of its jumps have not been stored. */
-  unstoredJumpsMax: 4_096,
+  /** A partition is not read further while this many of its jumps have not been stored. One read adds a limited number. */
+  unstoredJumpsMax: 3_072,
+  jumpsPerRead: 1_024,
   /** A command that stores progress takes no further partition once it has this size. */
   commandBytes: 1 * MiB,
   /** How often the source's end offset of an idle or stopped partition is compared with the expected one. */

@@ -1,0 +1,35 @@
+/**
+ * Ends the reverse feed of promoted topics, which gives up their way back. A feed cannot start again, because the
+ * records that it lacks may be deleted or compacted from then on.
+ */
+import { Effect } from "effect"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { encodePromotion, holdOf, promotionOf, promotionResourceOf } from "#core/log/state/topic-ownership.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type Precondition, submitWhile } from "../precondition.ts"
+
+export const endFeeds = (log: CommitLog["Service"], topics: ReadonlyArray<TopicState>): Effect.Effect<void, Failure> =>
+  Effect.forEach(topics, (topic) => endFeed(log, topic), {
+    concurrency: mirrorLimits.mirrorRecordsAtOnce,
+    discard: true
+  })
+
+const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: TopicState) {
+  const promotion = promotionOf(log.state, topic)
+  const resource = promotionResourceOf(topic.topicId)
+  // A rollback that holds the topic relies on its feed.
+  const isUnchanged: Precondition = (state) =>
+    promotionOf(state, topic) === promotion && holdOf(topic) === undefined
+      ? [{ type: "topic", name: topic.topicId }]
+      : undefined
+  if (promotion !== undefined) {
+    const [before, after] = [log.state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false })]
+    const command = { kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) } as const
+    yield* submitWhile(log, isUnchanged, command)
+  }
+  if (promotionOf(log.state, topic)?.isFedBack === false) return
+  return yield* new MirrorError({ message: `the feed of ${topic.name} was not ended, because a rollback has started` })
+})
