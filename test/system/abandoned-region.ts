@@ -6,7 +6,7 @@
  *     partition 1   e  [f]                    a gap at the end
  */
 import { strict as assert } from "node:assert"
-import { renameSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Kafka, logLevel } from "kafkajs"
 import { PLAYGROUND_REGIONS } from "../../bin/commands/playground/plan.ts"
@@ -52,7 +52,7 @@ export const abandonedRegion: SystemTest = {
       )
     )
     await create("pinned", `local:${region}`)
-    await writeAndLoseRegion(context, cluster)
+    const lostFromMs = await writeAndLoseRegion(context, cluster)
     const producer = await producerOf(context, bootstrap)
     await producer.send({ topic, messages: messagesOf(0, "d") })
 
@@ -102,27 +102,38 @@ export const abandonedRegion: SystemTest = {
     await until("kafkajs reads past both gaps", deadlineMs, () => kafkajs.toSorted().join("") === "adeg")
     assert.equal(valuesOf(await franzGo), "adeg", "franz-go")
     assert.equal(valuesOf(await java), "adeg", "Java")
+    const found = await admin.fetchTopicOffsetsByTimestamp(topic, lostFromMs)
+    assert.deepEqual(
+      found.map(({ partition, offset }) => `${partition}@${offset}`).sort(),
+      ["0@3", "1@2"],
+      "a lookup of a lost record's timestamp finds the first offset after the gap, which may be a marker"
+    )
 
     await configure(admin, "pinned", { "meridian.placement": "quorum" })
     assert.equal(valuesOf(await kcatConsume({ bootstrap, topic: "pinned", deadlineMs })), "")
   }
 }
 
-/** The region's last records reach no other bucket, because a file is in the place of their directory of segments. */
-async function writeAndLoseRegion(context: Context, cluster: Cluster): Promise<void> {
+/**
+ * The region's last records reach no other bucket, because a file is in the place of their directory of segments.
+ * Returns a time between the last intact record and the first lost one.
+ */
+async function writeAndLoseRegion(context: Context, cluster: Cluster): Promise<number> {
   const producer = await producerOf(context, cluster.bootstrap[LOST]!)
   const transactional = await producerOf(context, cluster.bootstrap[LOST]!, "payments")
   await (
     await producerOf(context, cluster.bootstrap[HOME]!)
   ).send({ topic, messages: [...messagesOf(0, "a"), ...messagesOf(1, "e")] })
-  await until("the first records have their quorum", deadlineMs, async () => {
-    return (await cluster.agents[HOME]!.metrics())?.sum("meridian_at_risk_bytes") === 0
-  })
   const directories = [HOME, OTHER].map((each) => join(bucketDirectory(cluster.dir, each), "segments"))
+  await until("the first records are in the buckets that will remain", deadlineMs, async () => {
+    const isStored = directories.every((directory) => existsSync(directory))
+    return isStored && (await cluster.agents[HOME]!.metrics())?.sum("meridian_at_risk_bytes") === 0
+  })
   for (const directory of directories) {
     renameSync(directory, `${directory}.aside`)
     writeFileSync(directory, "")
   }
+  const lostFromMs = Date.now()
   const transaction = await transactional.transaction()
   await transaction.send({ topic, messages: messagesOf(0, "b", "c") })
   await transaction.commit()
@@ -133,6 +144,7 @@ async function writeAndLoseRegion(context: Context, cluster: Cluster): Promise<v
     rmSync(directory)
     renameSync(`${directory}.aside`, directory)
   }
+  return lostFromMs
 }
 
 /** Returns the values that the consumer has read so far. It reads with read_committed, which is its default. */
@@ -142,6 +154,10 @@ async function startKafkajs({ onEnd }: Context, bootstrap: string): Promise<Read
   const values: Array<string> = []
   onEnd(async () => await consumer.disconnect())
   await consumer.subscribe({ topics: [topic], fromBeginning: true })
-  await consumer.run({ eachMessage: async ({ message }) => void values.push(String(message.value)) })
+  // Without a threshold, kafkajs passes a control record, but commits its offset only together with a later record.
+  await consumer.run({
+    autoCommitThreshold: 1,
+    eachMessage: async ({ message }) => void values.push(String(message.value))
+  })
   return values
 }

@@ -82,3 +82,13 @@ it.live("a topic is pinned again if its records come back from a rewrite in a lo
     assert.deepStrictEqual(yield* bucketsWithSegments(world), ["b2"])
   })
 )
+
+it.live("a recovery does not report the records that were given up before the backup as a new loss", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPinnedTopic
+    const { address } = yield* world.backup.lay({ bucketSet: "local=b2", missing: ["b1", "b2", "b3"] })
+    yield* world.backup.abandonLocal("b2", address.createdAtMs)
+    yield* world.put(1, [produced("other", { topicId: idOf("topic", 7) })])
+    assert.include(yield* world.recover({ accept: true, freeDelayMs: 1 }), "agents can start now")
+  })
+)

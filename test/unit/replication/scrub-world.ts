@@ -98,6 +98,19 @@ export class ScrubLog {
     return lists === "with-lists" ? Effect.andThen(write, said) : said
   }
 
+  /** Gives up the segments of the region's local set that were created up to this time. */
+  abandonLocal(region: string, localThroughMs: number): Laying<void> {
+    const abandonment = {
+      region,
+      abandonedAtMs: this.nowMs,
+      segmentIds: [],
+      localThroughMs,
+      topics: [],
+      isJoined: false
+    }
+    return this.append([{ kind: "region-abandoned", abandonment }])
+  }
+
   deleteTopic(): Laying<void> {
     return this.settle([{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
   }
