@@ -38,7 +38,7 @@ import { cpuSeconds } from "./process-cost.ts"
 const runDeadlineMs = 300_000
 const partitions = 4
 export const copied = "records"
-const followed = "lag"
+export const followed = "lag"
 const latest = -1
 /** Between two records whose lag is measured. */
 const pauseMs = 30
@@ -63,7 +63,7 @@ interface Copier {
   readonly stop: () => Promise<void>
 }
 
-interface Copy {
+export interface Copy {
   readonly firstRecordMs: number
   readonly recordsPerSecond: number
   /** Processor time of a record, in microseconds. */
@@ -112,8 +112,16 @@ export const mirror: Benchmark = {
 }
 
 export async function fill(bootstrap: string, records: number, count = partitions): Promise<void> {
+  await createTopics(bootstrap, count)
+  await writeRecords(bootstrap, records)
+}
+
+export async function createTopics(bootstrap: string, count = partitions): Promise<void> {
   await createTopic(bootstrap, copied, count, 1)
   await createTopic(bootstrap, followed, 1, 1)
+}
+
+export async function writeRecords(bootstrap: string, records: number): Promise<void> {
   const args = ["--bootstrap-server", bootstrap, "--topic", copied, "--num-records", String(records)]
   args.push("--record-size", String(recordBytes), "--throughput", "-1", "--command-property", "acks=all")
   await kafkaTool("producer-perf", args, { deadlineMs: runDeadlineMs, compiled: "fast" })
@@ -165,8 +173,8 @@ const copiers: Readonly<Record<Side, (dir: string, source: number) => Promise<Co
   }
 }
 
-async function measure(
-  copier: Copier,
+export async function measure(
+  copier: Omit<Copier, "stop">,
   source: number,
   { records, quick }: { readonly records: number; readonly quick: boolean }
 ): Promise<Copy> {

@@ -22,6 +22,7 @@ import { groupCommits } from "./group-commits.ts"
 import { idleConnections } from "./idle-connections.ts"
 import { latency } from "./latency.ts"
 import { memory } from "./memory.ts"
+import { mirrorFeed } from "./mirror-feed.ts"
 import { mirrorLoad } from "./mirror-load.ts"
 import { lightLoad } from "./light-load.ts"
 import { mirror } from "./mirror.ts"
@@ -59,6 +60,7 @@ const benchmarks: readonly Benchmark[] = [
   tls,
   mirror,
   mirrorLoad,
+  mirrorFeed,
   partitions,
   memory,
   compaction,

@@ -28,7 +28,7 @@ export async function applyMirror(copy: Copy, bootstrap: string, fields: object 
   let printed = ""
   await until("the mirror is applied", deadlineMs, async () => {
     printed = await askMirror(copy, "apply", file).catch((error: unknown) => {
-      if (String(error).includes("does not support mirrors yet")) return ""
+      if (/does not support mirrors yet|needs format level/.test(String(error))) return ""
       throw error
     })
     return printed !== ""

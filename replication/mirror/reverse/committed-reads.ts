@@ -68,7 +68,9 @@ export const committedIn = (
       const batch = chunk.subarray(at, at + length)
       const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
       const endOffset = baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1
-      if (baseOffset > nextOffset || baseOffset + count < endOffset) gapOffset = Math.min(gapOffset, nextOffset)
+      // Compaction may have cleaned the part of the first batch that was already fed.
+      const hasGap = baseOffset > nextOffset || (baseOffset === nextOffset && baseOffset + count < endOffset)
+      if (hasGap) gapOffset = Math.min(gapOffset, nextOffset)
       nextOffset = endOffset
       if (count > 0 && !batchHeader.isControl(batch, 0) && !isAborted(batch, endOffset - 1)) batches.push(batch)
       else skipped++

@@ -16,6 +16,7 @@ import { withLimits } from "../../limits.ts"
 import { LogCollector } from "../../log-collector.ts"
 import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, randomOf, runOf, TOPIC } from "./log-builders.ts"
 import { memoryStore } from "./log-harness.ts"
+import { feedUpdateOf, promotionCommandOf } from "./feed-builders.ts"
 import { requestOf } from "./snapshot-builders.ts"
 import { appendEffects, appendDecided, sequencerOf } from "./index-flusher-harness.ts"
 
@@ -167,6 +168,23 @@ describe("retention", () => {
         assert.equal(partitionOf(state).sizeBytes, 900)
         assert.equal(yield* startAfterDeleting("second"), 11)
       })
+  )
+
+  it.effect("stops at the first record that is not fed back, and follows the feed", () =>
+    Effect.gen(function* () {
+      const world = yield* setUp({ "retention.ms": "1" })
+      const { store, state } = world.agent
+      const startAfter = Effect.fnUntraced(function* (command: Command) {
+        yield* appendDecided(store, state, [command], world.clock.nowMs)
+        yield* world.retention.runOnce
+        return partitionOf(state).logStartOffset
+      })
+      yield* startAfter({ kind: "raise-format", level: FORMAT_LEVEL })
+      for (let run = 0; run < 6; run++) yield* append(world, { offsetCount: 1, byteLength: 100, maxTimestampMs: 0 })
+      assert.equal(yield* startAfter(promotionCommandOf(state, { offsets: [2] })), 2)
+      assert.equal(yield* startAfter({ kind: "advance-feed", updates: [feedUpdateOf({ offset: 4 })] }), 4)
+      assert.equal(yield* startAfter(promotionCommandOf(state, { isFedBack: false })), 6)
+    })
   )
 
   it.effect("leaves compacted topics and those without bounds as they are, whatever they hold", () =>

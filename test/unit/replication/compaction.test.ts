@@ -22,6 +22,8 @@ import { buildBatch } from "../../build-batch.ts"
 import { withLimits } from "../../limits.ts"
 import { scaled, testSeed } from "../../random-runs.ts"
 import { type Prng, streamOf } from "../../simulation/engine/prng.ts"
+import { encodePromotion } from "#core/log/state/topic-ownership.ts"
+import { promotionRecordOf } from "../log/feed-builders.ts"
 import { printRecords } from "../records/golden-batches.ts"
 
 type Pair = readonly [key: string, value: string | null]
@@ -44,6 +46,7 @@ class Partition {
   isSteady = true
   isMoving = false
   pageReads = 0
+  promotion: ReadonlyMap<string, string> = new Map()
 
   constructor(configs: Readonly<Record<string, string>>) {
     const all = { "cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0", ...configs }
@@ -61,7 +64,8 @@ class Partition {
     const state = {
       topics: () => [this.topic],
       topicById: () => this.topic,
-      configsOf: () => defaults,
+      configsOf: ({ name }: { name: string }) => (name.startsWith("promoted/") ? this.promotion : defaults),
+      feeds: { get: () => undefined },
       rewrites: { open: [] },
       snapshots: this.snapshots
     }
@@ -383,6 +387,21 @@ describe("compaction of a partition", () => {
       assert.deepStrictEqual([agent.failingCount(), log.pageReads], [0, 0])
       log.snapshots.isIncluded = false
       assert.isDefined(yield* propose(agent))
+    })
+  )
+
+  it.effect("leaves the records alone that are not fed back yet, also in the middle of a batch", () =>
+    Effect.gen(function* () {
+      const log = new Partition({})
+      for (const values of ["12", "345", "6"]) log.write(Array.from(values, (value): Pair => ["a", value]))
+      log.nowMs += 1_000
+      log.promotion = encodePromotion(promotionRecordOf({ offsets: [3] }))
+      yield* compact(agentOf(log), log)
+      assert.includeMembers(log.offsets(), [3, 4, 5])
+      assert.notInclude(log.offsets(), 0)
+      log.promotion = new Map()
+      yield* compact(agentOf(log), log)
+      assert.deepStrictEqual(log.offsets(), [5])
     })
   )
 
