@@ -8,7 +8,6 @@
  * with the same transactional id, which aborts the transaction if it is still open.
  */
 import { Effect } from "effect"
-import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
@@ -19,6 +18,7 @@ import { type Address } from "./address-book.ts"
 import { type ClientError } from "./client-error.ts"
 import { type Cluster } from "./cluster.ts"
 import { type ClusterError } from "./cluster-error.ts"
+import { atCoordinator } from "./coordinators.ts"
 import { fetchGroupOffsets, PENDING_OFFSET } from "./groups.ts"
 import { checkErrorCode, retrying, unavailable } from "./leaders.ts"
 import { type PartitionOffset } from "./list-offsets.ts"
@@ -39,9 +39,6 @@ export interface TransactionalOptions {
   readonly timeoutMs: number
 }
 
-const COORDINATOR_TYPES = { group: 0, transaction: 1 } as const
-/** The last version of FindCoordinator that has a single key. */
-const FIND_ONE = 3
 /** These versions of TxnOffsetCommit and EndTxn select `transaction.version` 2. */
 const PROTOCOL_2 = { versionMin: 5, versionMax: 5 } as const
 
@@ -137,33 +134,5 @@ const offsetsByTopic = (offsets: ReadonlyArray<PartitionOffset>) =>
       partitions: some.map(({ partition, offset }) => {
         return { partitionIndex: partition, committedOffset: offset, committedMetadata: null }
       })
-    })
-  )
-
-interface CoordinatorRequest {
-  readonly type: keyof typeof COORDINATOR_TYPES
-  readonly key: string
-  readonly operation: string
-  readonly timeoutMs: number
-}
-
-/** Retries a request to a coordinator. Each attempt looks the coordinator up, so it follows the client's failover. */
-const atCoordinator = <A>(
-  cluster: Cluster,
-  { type, key, ...options }: CoordinatorRequest,
-  send: (coordinator: Address) => Effect.Effect<A, ClusterError | ClientError>
-): Effect.Effect<A, ClusterError> =>
-  retrying(
-    cluster,
-    options,
-    Effect.fnUntraced(function* ({ from }) {
-      const body = { key, keyType: COORDINATOR_TYPES[type] }
-      const { errorCode, host, port } = yield* cluster.request(from, {
-        api: FindCoordinator,
-        versionMax: FIND_ONE,
-        body
-      })
-      yield* checkErrorCode(errorCode, options.operation)
-      return yield* send({ host, port })
     })
   )

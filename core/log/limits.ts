@@ -405,6 +405,10 @@ export const logLimits = {
   /** The foreign ranges that the log stores for one partition. Further ranges are found when these are carried over. */
   feedForeignRangesMax: 16,
   feedStopLengthMax: 300,
+  /** A feed's progress is not stored while its partition has more jumps than this that are not in pages yet. */
+  residentJumpsMax: 8_192,
+  /** The number of steps of carry-overs that an offset map distinguishes. */
+  detoursMax: 32,
 
   // --- Snapshots ---
   /**

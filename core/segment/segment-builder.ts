@@ -41,6 +41,8 @@ export interface SegmentBatch {
    * partition has a gap.
    */
   readonly copied?: CopiedRun
+  /** Set only for late records that are carried over (see RunSummary). They get a run of their own. */
+  readonly carried?: RunSummary["carried"]
   /** The client that produced the batch. It is not stored. */
   readonly sender?: { readonly principal: string; readonly clientId: string | null; readonly peer: string }
 }
@@ -103,6 +105,7 @@ export class SegmentBuilder {
     if (ticket > 0 && this.#byteLength + batch.length > limits.segmentBytesMax) return REFUSED
     const run = this.#getOrCreateRun(entry)
     if (run.timestampType !== entry.timestampType || !isNextCopy(run, entry)) return REFUSED
+    if (run.batchCount > 0 && (run.carried ?? entry.carried) !== undefined) return REFUSED
     if (entry.copied !== undefined) addCopied(run.copied!, entry.copied)
     this.#ticketRun.push(run)
     this.#ticketBatch.push(run.batchCount)
@@ -182,6 +185,7 @@ export class SegmentBuilder {
         maxTimestampMs: Number.MIN_SAFE_INTEGER,
         crc: 0,
         batchCount: 0,
+        carried: entry.carried,
         copied:
           entry.copied === undefined ? undefined : { expectedOffset: entry.copied.expectedOffset, transactions: [] }
       }
@@ -206,6 +210,7 @@ interface OpenRun {
   maxTimestampMs: number
   crc: number
   readonly copied: OpenCopy | undefined
+  readonly carried: RunSummary["carried"]
 }
 
 interface OpenCopy extends CopiedRun {
@@ -272,7 +277,8 @@ const summaryOf = (run: OpenRun): RunSummary => ({
   crc: run.crc,
   timestampType: run.timestampType,
   batches: run.summaries,
-  ...(run.copied === undefined ? {} : { copied: run.copied })
+  ...(run.copied === undefined ? {} : { copied: run.copied }),
+  ...(run.carried === undefined ? {} : { carried: run.carried })
 })
 
 /**

@@ -124,6 +124,20 @@ export const mirrorLimits = {
    */
   mirrorKeysPerResponse: 100_000,
   mirrorKeysHeldMax: 1_000_000,
+  /** How often committed offsets are fed to the source, and how often offset maps are paged. */
+  mirrorGroupFeedMs: 1_000,
+  /**
+   * A group that is ahead at the source, and has members there, takes an offset back if its last commit in this cluster
+   * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.
+   */
+  mirrorGroupReturnMs: 60_000,
+  /** The number of offsets in one command that marks them as fed. The metadata of each can have 4 KiB. */
+  mirrorOffsetsMarkedAtOnce: 256,
+  /** The number of translations of old offsets that an agent remembers. */
+  mirrorTranslationsKept: 50_000,
+  /** The bytes that one step of a carry-over reads from the source, and the time after which a request returns. */
+  mirrorCarryBytes: 1 * MiB,
+  mirrorCarryMs: 2_000,
   /** The maximum number of problems that are reported for each mirror. */
   mirrorProblemsShown: 100,
   /**

@@ -17,7 +17,11 @@ import { type Failure, failureText } from "./mirror-error.ts"
 import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
 import { type ControlReport, type GroupSync } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
+import { isSealed } from "./mirrored-topic.ts"
+import { feedGroups, type ProvisionalOffsets } from "./offsets/group-feed.ts"
+import { reconcileHomes } from "./offsets/group-homes.ts"
+import { pageOffsetMaps } from "./offsets/map-pages.ts"
+import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { release } from "./promotion.ts"
@@ -40,6 +44,9 @@ interface Controller extends OpenMirror {
   /** The topics of the source. Undefined until they have been read once. */
   sourceTopics?: ReadonlyArray<SourceTopic>
   groups: ReadonlyArray<GroupSync>
+  /** The groups whose offsets are fed to the source. */
+  fedGroups: ReadonlyArray<GroupSync>
+  readonly provisional: ProvisionalOffsets
   lateWrites: ReadonlyArray<WatchedPartition>
 }
 
@@ -50,20 +57,33 @@ interface Task {
 }
 
 export const makeController = (mirror: OpenMirror): MirrorController => {
-  const controller: Controller = { ...mirror, findings: new Map(), groups: [], lateWrites: [] }
-  const { mirrorSourceCheckMs, mirrorLateCheckMs } = mirrorLimits
+  const controller: Controller = {
+    ...mirror,
+    findings: new Map(),
+    groups: [],
+    fedGroups: [],
+    provisional: new Map(),
+    lateWrites: []
+  }
+  const { mirrorSourceCheckMs, mirrorLateCheckMs, mirrorGroupFeedMs } = mirrorLimits
   const tasks: ReadonlyArray<Task> = [
     { name: "following topics", everyMs: mirrorSourceCheckMs, round: followTopics },
     { name: "following groups", everyMs: mirrorSourceCheckMs, round: followGroups },
     { name: "following ACLs", everyMs: mirrorSourceCheckMs, round: followAcls },
     { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
-    { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted }
+    { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
+    ...(mirror.document.reverse === true
+      ? [
+          { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
+          { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: storeOffsetMaps }
+        ]
+      : [])
   ]
   return {
     run: Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
     report: () => {
       if (!isMine(mirror)) return undefined
-      const { findings, groups, lateWrites } = controller
+      const { findings, groups, fedGroups, lateWrites } = controller
       const all = (kind: keyof Findings) => [...findings.values()].flatMap((each) => each[kind] ?? [])
       const unchecked = tasks.filter(({ name }) => !findings.has(name)).map(({ name }) => name)
       const starting = unchecked.length === 0 ? [] : [`the first check has not finished yet: ${unchecked.join(", ")}`]
@@ -71,11 +91,20 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
         troubles: [...starting, ...all("troubles")],
         skipped: all("skipped"),
         warnings: all("warnings"),
-        groups: groups.map((each) => ({ ...each, group: truncate(each.group) })),
+        groups: groups.map(withShortName),
+        ...(fedGroups.length > 0 && { fedGroups: fedGroups.map(withShortName) }),
         lateWrites: lateWrites.filter(isLoss)
       }
     }
   }
+}
+
+const withShortName = (each: GroupSync): GroupSync => ({ ...each, group: truncate(each.group) })
+
+/** A group that is not synced now keeps the time of its last sync. */
+const withLastSync = (groups: ReadonlyArray<GroupSync>, known: ReadonlyArray<GroupSync>): ReadonlyArray<GroupSync> => {
+  const before = new Map(known.map(({ group, syncedAtMs }) => [group, syncedAtMs]))
+  return groups.map((each) => ({ syncedAtMs: before.get(each.group), ...each }))
 }
 
 const isMine = ({ directory, document }: OpenMirror): boolean =>
@@ -111,14 +140,18 @@ const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
 })
 
 const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
-  const topics = topicsOfMirror(controller.log.state, controller.document.name)
+  const { state } = controller.log
+  const topics = syncedTopicsOf(state, controller.document.name)
   if (topics.length === 0) {
     controller.groups = []
     return {}
   }
   const found = yield* Effect.result(
-    Effect.flatMap(readSourceGroups(controller, new Set(topics.map(sourceNameOf))), (source) =>
-      Effect.map(syncGroups(controller, topics, source), ({ groups }) => ({ source, groups }))
+    readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic)))).pipe(
+      Effect.tap((source) => reconcileHomes(controller, topics, source)),
+      Effect.flatMap((source) =>
+        Effect.map(syncGroups(controller, topics, source), ({ groups }) => ({ source, groups }))
+      )
     )
   )
   if (found._tag === "Failure") {
@@ -126,11 +159,21 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     controller.groups = controller.groups.map((known) => ({ ...known, state: "failed", why }))
     return yield* Effect.fail(found.failure)
   }
-  const before = new Map(controller.groups.map(({ group, syncedAtMs }) => [group, syncedAtMs]))
   const { source, groups } = found.success
-  controller.groups = groups.map((each) => ({ syncedAtMs: before.get(each.group), ...each }))
+  controller.groups = withLastSync(groups, controller.groups)
   return { skipped: source.areListed ? [] : [NO_GROUPS], warnings: groupWarningsOf(controller, topics, source) }
 })
+
+const feedCommittedOffsets: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const { log, document, provisional } = controller
+  const topics = syncedTopicsOf(log.state, document.name).filter((topic) => isTwoWay(log.state, topic))
+  const groups = topics.length === 0 ? [] : yield* feedGroups(controller, topics, provisional)
+  controller.fedGroups = withLastSync(groups, controller.fedGroups)
+  return {}
+})
+
+const storeOffsetMaps: Task["round"] = (controller) =>
+  Effect.as(pageOffsetMaps(controller, controller.document.name), {})
 
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
 

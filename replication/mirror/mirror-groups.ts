@@ -1,6 +1,7 @@
 /**
- * Copies the committed offsets of consumer groups, with their metadata. The offsets need no translation, because
- * records have the same offsets in both clusters.
+ * Copies the committed offsets of consumer groups from the source, with their metadata. Until a topic's first promotion,
+ * its records have the same offsets in both clusters. After that, the offsets are translated (offsets/translation.ts),
+ * and only those that the source owns are copied (offsets/two-way-topics.ts).
  *
  * An offset that the mirror has copied follows the source, even if the source's offset decreases. The mirror never
  * lowers an offset that a client has committed in this cluster (core/model/copied-offset.ts). Nothing is copied for a
@@ -21,7 +22,10 @@ import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type GroupSync } from "./mirror-report.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
-import { divergedOf, isRecreated, sourceNameOf } from "./mirrored-topic.ts"
+import { isRecreated } from "./mirrored-topic.ts"
+import { isOwnedHere } from "./offsets/group-feed.ts"
+import { sharedEndOf, toLocalOffset, toSourceOffset } from "./offsets/translation.ts"
+import { hasDiverged, isTwoWay, sourceTopicOf } from "./offsets/two-way-topics.ts"
 import { listSourceTopics } from "./source-cluster.ts"
 import { type SourceGroups } from "./source-groups.ts"
 import { isIncluded } from "./topic-patterns.ts"
@@ -39,12 +43,19 @@ export const syncGroups = Effect.fnUntraced(function* (
   { groups, readAtSeq }: SourceGroups,
   { isDryRun } = { isDryRun: false }
 ): Effect.fn.Return<SyncedGroups, Failure> {
-  const mirrorTopics = new Map(topics.map((topic) => [sourceNameOf(topic), topic]))
-  const planAll = (recreated: ReadonlySet<string>): ReadonlyArray<GroupPlan> =>
-    groups.map(({ groupId, offsets }) => {
-      const groupOffsets = ("_tag" in offsets ? [] : offsets).map((each) => {
-        const topic = mirrorTopics.get(each.topic)!
-        return { ...each, topic, isStopped: recreated.has(each.topic) || divergedOf(topic).includes(each.partition) }
+  const { state } = mirror.log
+  const mirrorTopics = new Map(topics.map((topic) => [sourceTopicOf(state, topic), topic]))
+  const translated = yield* Effect.forEach(groups, ({ groupId, offsets }) => {
+    const groupOffsets = ("_tag" in offsets ? [] : offsets).map((each) => ({
+      ...each,
+      topic: mirrorTopics.get(each.topic)!
+    }))
+    return translateGroup(mirror, groupId, groupOffsets)
+  })
+  const planAll = (recreated: ReadonlySet<TopicState>): ReadonlyArray<GroupPlan> =>
+    groups.map(({ groupId }, index) => {
+      const groupOffsets = translated[index]!.map((each) => {
+        return { ...each, isStopped: recreated.has(each.topic) || hasDiverged(state, each) }
       })
       return planGroup(mirror, groupId, groupOffsets)
     })
@@ -53,7 +64,7 @@ export const syncGroups = Effect.fnUntraced(function* (
   // recreated topic look like an offset reset, and its partitions may not be marked as diverged yet.
   const recreated = plans.some(({ movesBack }) => movesBack)
     ? yield* findRecreated(mirror, mirrorTopics)
-    : new Set<string>()
+    : new Set<TopicState>()
   if (recreated.size > 0) plans = planAll(recreated)
   let codes: ReadonlyArray<number> = []
   if (!isDryRun && plans.some(({ due }) => due.length > 0)) {
@@ -100,12 +111,13 @@ export const groupWarningsOf = (
 
 /**
  * Commits the groups' offsets in these topics again, so that their retention time starts at the promotion. The offsets
- * do not expire while a topic is mirrored.
+ * do not expire while a topic is mirrored. With `reverse`, a copied offset keeps its mark, and so follows the source.
  */
 export const renewCommittedOffsets = (
-  services: MirrorServices,
+  services: Omit<OpenMirror, "source">,
   topics: ReadonlyArray<TopicState>
 ): Effect.Effect<void, MirrorError> => {
+  const readAtSeq = services.log.state.seq
   const byId = new Map(topics.map((topic) => [topic.topicId, topic]))
   const oldMs = services.log.databaseMs() - mirrorLimits.mirrorOffsetFreshMs
   return Effect.forEach(
@@ -113,8 +125,16 @@ export const renewCommittedOffsets = (
     Effect.fnUntraced(function* ({ groupId, offsets }) {
       const old = [...offsets].filter(({ topicId, committedAtMs }) => byId.has(topicId) && committedAtMs < oldMs)
       const due = old.map((groupOffset) => ({ ...groupOffset, topic: byId.get(groupOffset.topicId)! }))
-      const errorCode = yield* commit(services, groupId, due)
-      if (isRetriable(errorCode))
+      const following = new Set(services.document.reverse === true ? due.filter((each) => !isOwnedHere(each)) : [])
+      const errorCode = [
+        yield* commit(
+          services,
+          groupId,
+          due.filter((each) => !following.has(each))
+        ),
+        yield* commit(services, groupId, [...following], readAtSeq)
+      ].find(isRetriable)
+      if (errorCode !== undefined)
         return yield* new MirrorError({ message: `group ${groupId}: ${refusedText(errorCode)}` })
     }),
     { concurrency: mirrorLimits.mirrorGroupsAtOnce, discard: true }
@@ -123,6 +143,8 @@ export const renewCommittedOffsets = (
 
 interface GroupOffset extends Omit<CommittedOffset, "topic"> {
   readonly topic: TopicState
+  /** Set if the offset was translated. It is the offset up to which both clusters had the records at that time. */
+  readonly sharedEnd?: number
 }
 
 interface SourceOffset extends GroupOffset {
@@ -146,6 +168,30 @@ const committedOf = (
   { topic, partition }: GroupOffset
 ): Committed | undefined => log.state.group(groupId)?.offsets.get(topic.topicId, partition)
 
+const translateGroup = Effect.fnUntraced(function* (
+  services: MirrorServices,
+  groupId: string,
+  groupOffsets: Array<GroupOffset>
+): Effect.fn.Return<ReadonlyArray<GroupOffset>, Failure> {
+  const { state } = services.log
+  for (const [index, each] of groupOffsets.entries()) {
+    const partition = each.topic.partitions[each.partition]
+    if (partition === undefined || !isTwoWay(state, each.topic)) continue
+    // Several offsets in this cluster can have the same translation, so an offset that was fed must not be rounded.
+    const here = committedOf(services, groupId, each)?.offset ?? -1
+    const fed = here < 0 ? undefined : yield* toSourceOffset(services, partition, here)
+    const sharedEnd = sharedEndOf(state, partition)
+    const isFed = fed?.isFinal === true && fed.offset === each.offset
+    const offset = isFed ? here : yield* toLocalOffset(services, partition, each.offset)
+    groupOffsets[index] = { ...each, offset, sharedEnd }
+  }
+  return groupOffsets
+})
+
+/** Returns whether the offset is synced in the other direction. */
+const isFedInstead = ({ sharedEnd }: GroupOffset, committed: Committed | undefined): boolean =>
+  sharedEnd !== undefined && committed !== undefined && committed.offset >= 0 && isOwnedHere(committed)
+
 const planGroup = (services: MirrorServices, groupId: string, groupOffsets: ReadonlyArray<SourceOffset>): GroupPlan => {
   const due = groupOffsets.flatMap(
     (groupOffset) => dueOf(groupOffset, committedOf(services, groupId, groupOffset)) ?? []
@@ -164,6 +210,9 @@ const stateOf = (
   if (errorCode === errorCodes.UNKNOWN_MEMBER_ID) return { state: "moved", why: "it has members here" }
   if (errorCode !== errorCodes.NONE) return { state: "failed", why: refusedText(errorCode) }
   const here = (groupOffset: GroupOffset): number => committedOf(services, groupId, groupOffset)?.offset ?? -1
+  if (groupOffsets.some((groupOffset) => isFedInstead(groupOffset, committedOf(services, groupId, groupOffset)))) {
+    return { state: "moved", why: "it has committed offsets here that the source does not have yet" }
+  }
   const waiting = groupOffsets.find((groupOffset) => !isCopied(groupOffset))
   if (waiting !== undefined) {
     const why = waiting.isStopped ? "does not apply here, because the partition has diverged" : "is not copied yet"
@@ -178,13 +227,13 @@ const stateOf = (
   }
 }
 
-/** Returns the source names of the topics whose topic id has changed at the source. */
+/** Returns the topics whose topic id has changed at the source. */
 const findRecreated = ({ source }: OpenMirror, mirrorTopics: ReadonlyMap<string, TopicState>) =>
   Effect.map(listSourceTopics(source), (all) => {
     const recreated = all.filter(
       ({ name, topicId }) => mirrorTopics.has(name) && isRecreated(mirrorTopics.get(name)!, topicId)
     )
-    return new Set(recreated.map(({ name }) => name))
+    return new Set(recreated.map(({ name }) => mirrorTopics.get(name)!))
   })
 
 /**
@@ -193,17 +242,17 @@ const findRecreated = ({ source }: OpenMirror, mirrorTopics: ReadonlyMap<string,
  * in this cluster if the source were lost.
  */
 const dueOf = (groupOffset: SourceOffset, committed: Committed | undefined): GroupOffset | undefined => {
+  if (isFedInstead(groupOffset, committed)) return undefined
   if (isCopied(groupOffset)) return replaces(groupOffset, committed) ? groupOffset : undefined
-  const end = {
-    ...groupOffset,
-    offset: groupOffset.topic.partitions[groupOffset.partition]?.highWatermark ?? 0,
-    metadata: ""
-  }
+  const end = { ...groupOffset, offset: endOf(groupOffset) ?? 0, metadata: "" }
   return isCopied(end) && end.offset > (committed?.offset ?? 0) ? end : undefined
 }
 
-const isCopied = ({ topic, partition, offset, isStopped }: SourceOffset): boolean =>
-  offset <= (topic.partitions[partition]?.highWatermark ?? -1) && !isStopped
+const endOf = ({ topic, partition, sharedEnd }: GroupOffset): number | undefined =>
+  sharedEnd ?? topic.partitions[partition]?.highWatermark
+
+const isCopied = (groupOffset: SourceOffset): boolean =>
+  groupOffset.offset <= (endOf(groupOffset) ?? -1) && !groupOffset.isStopped
 
 const replaces = ({ offset, metadata }: GroupOffset, committed: Committed | undefined): boolean => {
   if (committed === undefined || offset > committed.offset) return true

@@ -76,6 +76,11 @@ const ControlReport = Schema.Struct({
    */
   warnings: Schema.optional(Texts),
   groups: Schema.Array(GroupSync),
+  /**
+   * The groups whose offsets are fed to the source, if there are any. In this direction, `waiting` means that the source
+   * lacks an offset that was committed here, and `moved` means that it rejects the offset because the group has members there.
+   */
+  fedGroups: Schema.optional(Schema.Array(GroupSync)),
   lateWrites: Schema.Array(LateWrite)
 })
 export type ControlReport = typeof ControlReport.Type

@@ -6,6 +6,7 @@ import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
 import { type RunReader } from "#core/fetch/run-reader.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type CopyBuffer } from "./copy-buffer.ts"
@@ -17,6 +18,8 @@ export interface MirrorServices {
   readonly coordinator: GroupCoordinator["Service"]
   readonly buffer: CopyBuffer
   readonly pages: IndexPages["Service"]
+  /** The database, which holds the pages of offset maps. */
+  readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "writeIndexPages" | "deleteIndexPagesBefore">
   readonly runs: RunReader["Service"]
   readonly entropy: Entropy["Service"]
   readonly clock: Clock.Clock

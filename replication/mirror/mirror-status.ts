@@ -91,6 +91,7 @@ export const buildStatus = (
     fedBack: buildFeedStatus(state, name, reports),
     acls: acls === undefined ? undefined : aclsOfMirror(state, name).length,
     groups: control?.groups ?? [],
+    ...(control?.fedGroups && { fedGroups: control.fedGroups }),
     lateWrites: control?.lateWrites ?? [],
     skipped: control?.skipped ?? [],
     warnings: control?.warnings ?? [],

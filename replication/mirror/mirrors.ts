@@ -15,6 +15,7 @@ import { RunReader } from "#core/fetch/run-reader.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { Connector } from "#core/ports/connector.ts"
+import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
@@ -70,6 +71,7 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     // The limit allows one segment to fill while `segmentsInFlight` other segments are being written.
     buffer: new CopyBuffer(yield* SegmentBuffer, settings.segmentBytes * (settings.segmentsInFlight + 1)),
     pages: yield* IndexPages,
+    store: yield* MetadataStore,
     runs: yield* RunReader,
     entropy: yield* Entropy,
     clock: yield* Clock.Clock,

@@ -13,6 +13,7 @@ import { type OpenMirror } from "./mirror-services.ts"
 import { type TopicPlan } from "./topic-plan.ts"
 import { isTransactional, placesOf } from "./mirrored-topic.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { checkGroupPermissions } from "./offsets/group-permissions.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "./topic-sync.ts"
@@ -49,6 +50,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
   const { topics, groups, acls } = mirror.document
   const { all, planned, skipped } = yield* surveyTopics(mirror)
   const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
+  const fedBack = fedBackTopicsOf(mirror.log.state, mirror.document.name).map(({ promotion }) => promotion.sourceTopic)
   const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
   const sampled = yield* Effect.result(findTransactional(mirror, planned))
   const newTopics = planned.flatMap(({ source, name, plan }) =>
@@ -90,6 +92,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
       ...nothingToCopy(mirror, planned),
       ...feed.problems,
       ...(yield* checkWritePermission(mirror, copied)),
+      ...(yield* checkGroupPermissions(mirror, listed, [...copied.map(({ source }) => source.name), ...fedBack][0])),
       ...unmatched("topics.include", topics.include, names),
       ...unmatched("topics.exclude", topics.exclude, names),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),

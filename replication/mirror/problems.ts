@@ -11,7 +11,8 @@ export const problemsOf = (status: MirrorStatus): Lines => [
   ...status.troubles,
   ...status.topics.flatMap((topic) => partitionProblems(topic, status.troubles)),
   ...feedLines(status),
-  ...failedGroupLines(status),
+  ...failedGroupLines(status.groups, "copied"),
+  ...failedGroupLines(status.fedGroups ?? [], "fed to the source"),
   ...lossesOf(status)
 ]
 
@@ -85,11 +86,11 @@ const feedLines = ({ fedBack = [], isPaused }: MirrorStatus): Lines =>
     )
   })
 
-const failedGroupLines = ({ groups }: MirrorStatus): Lines => {
+const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines => {
   const failed = groups.filter(({ state }) => state === "failed").map(({ group }) => group)
   return failed.length === 0
     ? []
-    : [`the offsets of ${plural(failed.length, "group")} cannot be copied: ${namesText(failed)}`]
+    : [`the offsets of ${plural(failed.length, "group")} cannot be ${action}: ${namesText(failed)}`]
 }
 
 export const namesText = (names: Lines): string => {

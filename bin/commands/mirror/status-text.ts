@@ -22,7 +22,10 @@ export const mirrorStatusText = (status: MirrorStatus, detail: StatusDetail): st
     [summaryText({ ...status, topics: topics.length, promoted: promoted.length })],
     rows.length === 0 ? [] : textTable(COLUMNS, rows),
     feedLines(status, detail),
-    status.isPaused || topics.length === 0 ? [] : groupLines(status, detail),
+    status.isPaused || topics.length + status.groups.length === 0 ? [] : groupLines("group", status, detail),
+    status.fedGroups === undefined
+      ? []
+      : groupLines("group, fed back", { ...status, groups: status.fedGroups }, detail),
     acls === undefined ? [] : [`ACLs: ${acls} from the source`],
     listed("skipped", status.skipped),
     listed("warnings", [...(status.warnings ?? []), ...expiredLines(status)]),
@@ -79,7 +82,7 @@ const feedLines = ({ fedBack = [] }: MirrorStatus, detail: StatusDetail): Lines 
 
 const STATES = ["failed", "waiting", "moved", "synced"]
 
-const groupLines = ({ groups, atMs }: MirrorStatus, detail: StatusDetail): Lines => {
+const groupLines = (heading: string, { groups, atMs }: MirrorStatus, detail: StatusDetail): Lines => {
   const rows = groups
     .toSorted((left, right) => STATES.indexOf(left.state) - STATES.indexOf(right.state))
     .slice(0, detail.groups ? groups.length : programLimits.mirrorGroupsShown)
@@ -87,7 +90,7 @@ const groupLines = ({ groups, atMs }: MirrorStatus, detail: StatusDetail): Lines
       return [group, state, syncedAtMs === undefined ? "-" : `${durationText(atMs - syncedAtMs)} ago`, why]
     })
   if (rows.length === 0) return [groupsText(groups)]
-  const table = textTable(["group", "state", "last sync", ""], rows)
+  const table = textTable([heading, "state", "last sync", ""], rows)
   return rows.length === groups.length ? table : [...table, `${groupsText(groups)}; --groups shows all`]
 }
 

@@ -15,6 +15,7 @@ import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
 import { ABANDONED_SECTION, AT_RISK_SECTION } from "./risk-sections.ts"
 import { MOVES_SECTION } from "./moves-section.ts"
 import { FEEDS_SECTION } from "./feeds-section.ts"
+import { OFFSET_MAPS_SECTION } from "./offset-maps-section.ts"
 
 export interface Section<Item = unknown> {
   readonly tag: number
@@ -39,7 +40,8 @@ export const SECTIONS: ReadonlyArray<Section> = [
   TAKEN_SNAPSHOTS,
   PENDING_SNAPSHOT,
   LOCAL_SETS_SECTION,
-  FEEDS_SECTION
+  FEEDS_SECTION,
+  OFFSET_MAPS_SECTION
 ]
 
 export const captureSections = (state: MutableLogState, sections = SECTIONS): SectionImages =>

@@ -35,10 +35,12 @@
  *     47-49   the commands of snapshots (snapshot.ts)
  *     51      end-move               topic id, seq of the move's last change
  *     67      advance-feed (feed.ts)
+ *     70-72   page-jumps, mark-fed-offsets, skip-late-records (offset-map.ts)
  *
  *     run  topic number in order of first occurrence (the first occurrence is followed by the 16-byte id), partition,
  *          byte offset - end of the previous run (signed), byte length, crc u32,
- *          flags u8 (1: LogAppendTime, 2: mirrored), batches, with flag 2: expected offset, transactions
+ *          flags u8 (1: LogAppendTime, 2: mirrored, 8: carried over), batches, with flag 2: expected offset,
+ *          transactions, with flag 8: step (offset-map.ts)
  *
  * `[x]` is a count followed by that many x. Batches, block offsets and configs are encoded as in entries (entry.ts,
  * batch-bytes.ts).
@@ -76,6 +78,7 @@ import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
 import { moveVersionField } from "./move.ts"
 import { feedUpdatesField } from "./feed.ts"
+import { carryStepField, OFFSET_MAP_COMMAND_FIELDS } from "./offset-map.ts"
 
 const VERSION = 1
 
@@ -100,6 +103,9 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "delete-snapshot": 49,
   "end-move": 51,
   "advance-feed": 67,
+  "page-jumps": 70,
+  "mark-fed-offsets": 71,
+  "skip-late-records": 72,
   "init-producer": 31,
   "extend-transaction": 32,
   "end-transaction": 33,
@@ -255,6 +261,7 @@ const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">
   rewrite: record({ step: stepField }),
   "end-move": moveVersionField,
   "advance-feed": feedUpdatesField,
+  ...OFFSET_MAP_COMMAND_FIELDS,
   indexed: record({ throughSeq: number("seq") }),
   "configure-topics": record({
     changes: list("changes", 18, record({ topicId: uuid("topic id"), before: configs, after: configs }))
@@ -319,14 +326,16 @@ const writeRuns = (writer: EntryWriter, command: Pick<CommitSegment, "runs" | "c
     endBefore = run.byteOffset + run.byteLength
     writer.varint(run.byteLength)
     writer.u32(run.crc)
-    const { copied } = run
+    const { copied, carried } = run
     writer.u8(
       (run.timestampType === "append" ? RUN_APPEND_TIME : 0) |
         (copied === undefined ? 0 : RUN_COPIED) |
-        (copied?.forwarded === undefined ? 0 : RUN_FORWARDED)
+        (copied?.forwarded === undefined ? 0 : RUN_FORWARDED) |
+        (carried === undefined ? 0 : RUN_CARRIED)
     )
     writeBatches(writer, run.batches, command.createdAtMs)
     if (copied !== undefined) writeCopied(writer, copied)
+    if (carried !== undefined) carryStepField.write(writer, carried, new Map())
   }
 }
 
@@ -346,6 +355,7 @@ const readFlag = (reader: EntryReader): boolean => {
 const RUN_BYTES_MIN = 13
 const RUN_APPEND_TIME = 1
 const RUN_COPIED = 2
+const RUN_CARRIED = 8
 const RUN_FORWARDED = 4
 
 const readCommit = (reader: EntryReader): CommitSegment => {
@@ -395,11 +405,12 @@ const readRun = (
   const byteLength = reader.varint("run's byte length")
   const crc = reader.u32("run's crc")
   const flags = reader.u8("run's flags")
-  if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED | RUN_FORWARDED)) !== 0)
+  if ((flags & ~(RUN_APPEND_TIME | RUN_COPIED | RUN_FORWARDED | RUN_CARRIED)) !== 0)
     reader.fail(`run's flags ${flags} are unknown to this release`)
   const timestampType = (flags & RUN_APPEND_TIME) === 0 ? "create" : "append"
   const batches = readBatches(reader, before.createdAtMs)
   const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches } as const
+  if ((flags & (RUN_COPIED | RUN_CARRIED)) === RUN_CARRIED) return { ...run, carried: carryStepField.read(reader, []) }
   if ((flags & RUN_COPIED) === 0) return run
   return { ...run, copied: readCopied(reader, (flags & RUN_FORWARDED) !== 0) }
 }

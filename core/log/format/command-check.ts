@@ -35,6 +35,7 @@ import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
 import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
 import { assertFeedUpdate, updateBytesMax } from "./feed.ts"
+import { assertCarryStep, assertOffsetMapCommand, CARRY_STEP_BYTES_MAX, offsetMapBytesMax } from "./offset-map.ts"
 
 const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
@@ -109,6 +110,10 @@ export const assertCommand = (command: Command): void => {
       return assertStep(command.step)
     case "advance-feed":
       return command.updates.forEach(assertFeedUpdate)
+    case "page-jumps":
+    case "mark-fed-offsets":
+    case "skip-late-records":
+      return assertOffsetMapCommand(command)
     case "end-move":
       assertCount(command.changedSeq, "changedSeq")
       return assert(isUuid(command.topicId), "topicId must be a UUID")
@@ -117,12 +122,8 @@ export const assertCommand = (command: Command): void => {
     case "change-group":
       return assertChangeGroup(command)
     case "commit-offsets":
-      assertCount(command.epoch, "epoch")
-      return command.offsets.forEach(assertOffset)
     case "remove-offsets":
-      assertCount(command.epoch, "epoch")
-      assertCount(command.committedByMs, "committedByMs")
-      return command.offsets.forEach(assertPartition)
+      return assertOffsetsCommand(command)
     case "configure-topics":
       return splitByTopic(command).forEach(assertConfigure)
     case "conditional":
@@ -147,6 +148,15 @@ export const assertCommand = (command: Command): void => {
   }
 }
 
+const assertOffsetsCommand = (
+  command: Extract<Command, { readonly kind: "commit-offsets" | "remove-offsets" }>
+): void => {
+  assertCount(command.epoch, "epoch")
+  if (command.kind === "commit-offsets") return command.offsets.forEach(assertOffset)
+  assertCount(command.committedByMs, "committedByMs")
+  command.offsets.forEach(assertPartition)
+}
+
 /** Returns an upper bound for the encoded size of the command's effects. */
 export const commandBytesMax = (command: Command): number => {
   switch (command.kind) {
@@ -158,6 +168,7 @@ export const commandBytesMax = (command: Command): number => {
       }
       for (const run of command.runs) {
         bytes += RUN_BYTES_MAX + run.batches.length * (BATCH_BYTES_MAX + EXCLUDED_BYTES_MAX)
+        if (run.carried !== undefined) bytes += CARRY_STEP_BYTES_MAX
         if (run.copied !== undefined) bytes += VARINT_BYTES_MAX + run.copied.transactions.length * STEP_BYTES_MAX
         if (run.copied?.forwarded !== undefined) bytes += (1 + 6 * run.copied.forwarded.length) * VARINT_BYTES_MAX
       }
@@ -204,6 +215,10 @@ export const commandBytesMax = (command: Command): number => {
       return requestBytesMax(command)
     case "advance-feed":
       return command.updates.reduce((bytes, update) => bytes + updateBytesMax(update), SEGMENT_BYTES_MAX)
+    case "page-jumps":
+    case "mark-fed-offsets":
+    case "skip-late-records":
+      return offsetMapBytesMax(command)
     case "delete-records":
       return command.starts.length * LOG_START_BYTES_MAX
     case "pack-runs":
@@ -389,6 +404,9 @@ const assertRun = (run: RunSummary): void => {
   assert(run.batches.length > 0, "a run must have batches")
   for (const batch of run.batches) assertBatch(batch, run.copied === undefined ? SEQUENCE_MAX : OFFSET_MAX)
   if (run.copied !== undefined) assertCopied(run, run.copied)
+  if (run.carried === undefined) return
+  assertCarryStep(run.carried)
+  assert(run.copied === undefined && run.batches.length === 1, "a carried run must be one batch that is not mirrored")
 }
 
 /** The largest offset. The offset after it must also be a safe integer. */

@@ -23,6 +23,7 @@ import {
 } from "./transaction.ts"
 import { type EndMove, type EndMoveResult } from "./move.ts"
 import { type AdvanceFeed, type AdvanceFeedResult } from "./feed.ts"
+import { type CarryStep, type OffsetMapCommand, type OffsetMapResults } from "./offset-map.ts"
 
 export type { OffsetToCommit, TopicPartition }
 
@@ -60,6 +61,8 @@ export interface RunSummary {
   readonly batches: ReadonlyArray<BatchSummary>
   /** Set only for a run that a mirror copied. */
   readonly copied?: CopiedRun
+  /** Set only for a run of late records. The run is accepted if, and only if, this step of their carry-over is. */
+  readonly carried?: CarryStep
 }
 
 /**
@@ -419,6 +422,7 @@ export type Command =
   | TransactionCommand
   | SnapshotCommand
   | AdvanceFeed
+  | OffsetMapCommand
   | PackRuns
   | RiskCommand
   | EndRecoveredTransaction
@@ -446,7 +450,7 @@ const WRITING_MARKERS: ReadonlySet<Command["kind"]> = new Set([
 export const mayWriteMarkers = ({ kind }: Command): boolean => WRITING_MARKERS.has(kind)
 
 export interface ResultByKind
-  extends Readonly<Record<TransactionCommand["kind"], TransactionResult>>, SnapshotResultByKind {
+  extends Readonly<Record<TransactionCommand["kind"], TransactionResult>>, SnapshotResultByKind, OffsetMapResults {
   readonly "pack-runs": PackRunsResult
   readonly "confirm-copies": ConfirmCopiesResult
   readonly "abandon-region": AbandonRegionResult

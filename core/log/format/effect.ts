@@ -23,6 +23,7 @@ import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
 import { type MoveEnded } from "./move.ts"
 import { type FeedAdvanced } from "./feed.ts"
+import { type OffsetMapEffect } from "./offset-map.ts"
 
 /** The first entry of shard 0. */
 interface Genesis {
@@ -247,4 +248,5 @@ export type LogEffect =
   | RiskEffect
   | SnapshotEffect
   | FeedAdvanced
+  | OffsetMapEffect
   | TransactionEffect

@@ -47,6 +47,7 @@
  *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
  *     51      move-ended              topic id (16 bytes), seq of the move's last change
  *     67      feed-advanced (feed.ts)
+ *     70, 72  jumps-paged, late-records-carried (offset-map.ts)
  *
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored, 8: has forwarded batches),
@@ -112,6 +113,7 @@ import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
 import { moveVersionField } from "./move.ts"
 import { feedUpdatesField } from "./feed.ts"
+import { OFFSET_MAP_EFFECT_FIELDS } from "./offset-map.ts"
 
 const ENTRY_VERSION = 1
 
@@ -152,7 +154,9 @@ const KINDS = {
   "copies-confirmed": 44,
   "region-abandoned": 45,
   "move-ended": 51,
-  "feed-advanced": 67
+  "feed-advanced": 67,
+  "jumps-paged": 70,
+  "late-records-carried": 72
 } as const
 
 const FLAG_APPEND_TIME = 1
@@ -327,6 +331,7 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   "rewrite-stepped": record({ step: stepField }),
   "move-ended": moveVersionField,
   "feed-advanced": feedUpdatesField,
+  ...OFFSET_MAP_EFFECT_FIELDS,
   "time-passed": record({ elapsedMs: number("elapsed time") }),
   "format-raised": record({ level: number("format level") }),
   "log-start-moved": record({

@@ -61,6 +61,8 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "security-changed": LEVEL_OF_SECURITY,
   "move-ended": LEVEL_OF_MOVES,
   "feed-advanced": LEVEL_OF_SOURCE_WRITES,
+  "jumps-paged": LEVEL_OF_SOURCE_WRITES,
+  "late-records-carried": LEVEL_OF_SOURCE_WRITES,
   "runs-inlined": LEVEL_OF_TRANSACTIONS,
   "runs-packed": LEVEL_OF_TRANSACTIONS,
   "inline-committed": LEVEL_OF_TRANSACTIONS,

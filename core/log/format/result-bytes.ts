@@ -26,6 +26,7 @@
  *     45      abandon-region         result u8
  *     47-49   snapshots              result u8, and for request-snapshot: snapshot id
  *     67      advance-feed           [is stored u8]
+ *     70-72   offset maps            result u8
  *
  * `[x]` is a count followed by that many x.
  */
@@ -49,6 +50,7 @@ import { resultsOfRun } from "./run-results.ts"
 import { SNAPSHOT_RESULT_FIELDS } from "./snapshot.ts"
 import { transactionResultField } from "./transaction-bytes.ts"
 import { feedResultField } from "./feed.ts"
+import { OFFSET_MAP_RESULT_FIELDS } from "./offset-map.ts"
 
 const result = <Result extends string>(...results: ReadonlyArray<Result>): Field<Result> => oneOf("result", results)
 
@@ -67,6 +69,7 @@ const FIELDS: {
   "allocate-producer-ids": record({ first: number("first producer id"), count: number("producer id count") }),
   rewrite: record({ result: result(...REWRITE_RESULTS) }),
   "advance-feed": feedResultField,
+  ...OFFSET_MAP_RESULT_FIELDS,
   "end-move": record({ result: result("ended", "outdated") }),
   "init-producer": transactionResultField,
   "extend-transaction": transactionResultField,

@@ -62,6 +62,7 @@ import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { NO_PRODUCER } from "#core/log/format/transaction.ts"
 import { type EndMove } from "#core/log/format/move.ts"
 import { advanceFeed } from "./feed-rules.ts"
+import { decideOffsetMapCommand } from "./offset-map-rules.ts"
 import { isPromotionResource } from "#core/log/state/topic-ownership.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
@@ -180,13 +181,8 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return purgeTopic(context, command)
     case "create-partitions":
       return createPartitions(context, command)
-    case "allocate-producer-ids": {
-      const first = context.overlay.nextProducerId
-      const count = limits.producerIdBlock
-      context.overlay.nextProducerId += count
-      context.effects.push({ kind: "producer-ids-allocated", first, count })
-      return { first, count }
-    }
+    case "allocate-producer-ids":
+      return allocateProducerIds(context)
     case "indexed":
       return noteIndexFlushed(context, command)
     case "rewrite":
@@ -225,11 +221,22 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return deleteSnapshot(context, command)
     case "advance-feed":
       return advanceFeed(context, command)
+    case "page-jumps":
+    case "mark-fed-offsets":
+    case "skip-late-records":
+      return decideOffsetMapCommand(context, command)
     case "pack-runs":
       return packRuns(context, command)
     default:
       return decideTransaction(context, command)
   }
+}
+
+const allocateProducerIds = ({ overlay, effects }: DecideContext): ResultByKind["allocate-producer-ids"] => {
+  const [first, count] = [overlay.nextProducerId, limits.producerIdBlock]
+  overlay.nextProducerId += count
+  effects.push({ kind: "producer-ids-allocated", first, count })
+  return { first, count }
 }
 
 /** Decides the inner command if all conditions are met. The inner command is never a `conditional` itself. */

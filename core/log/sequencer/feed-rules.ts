@@ -3,12 +3,13 @@
  * may be frozen, so an update must continue the stored revision of the current term.
  */
 import { type AdvanceFeed, type AdvanceFeedResult, type FeedUpdate } from "#core/log/format/feed.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type StateOverlay } from "#core/log/state/state-overlay.ts"
 import { type DecideContext } from "./decide-context.ts"
 
 export const advanceFeed = ({ overlay, effects }: DecideContext, { updates }: AdvanceFeed): AdvanceFeedResult => {
   const areStored = updates.map((update) => {
-    const isStored = isNext(overlay, update)
+    const isStored = isNext(overlay, update) && overlay.residentJumps(update) <= logLimits.residentJumpsMax
     if (isStored) overlay.advanceFeed(update)
     return isStored
   })

@@ -64,11 +64,14 @@ export const isOutdatedRollback = (overlay: StateOverlay, { resource, after }: C
 
 /**
  * Returns the offsets of a mirror's commit that take effect (core/model/copied-offset.ts). After the topic is promoted,
- * no offset takes effect.
+ * no offset takes effect, unless the topic is fed back.
  *
  * A mirrored offset is replaced by an offset that was read from the source cluster later. An offset that is not marked
  * as mirrored can only move forward. A commit without `readAtSeq` comes from a promotion or from an older agent. Such a
  * commit can also only move an offset forward, and does not mark the offset as mirrored.
+ *
+ * If the topic is fed back or was rolled back, an offset that is not marked is on its way to the source, and the source's
+ * offset never replaces it (replication/mirror/offsets/two-way-topics.ts).
  */
 export const dueCopiedOffsets = (
   overlay: StateOverlay,
@@ -78,7 +81,8 @@ export const dueCopiedOffsets = (
   const mark = copiedMarkOf(overlay.appliedSeq + 1)
   return offsets.flatMap((copy) => {
     const { topicId, partition, offset } = copy
-    if (!overlay.hasTopicConfig(topicId, MIRROR_CONFIG)) return []
+    const isFedBack = overlay.feedProgress(topicId, partition) !== undefined
+    if (!overlay.hasTopicConfig(topicId, MIRROR_CONFIG) && !(isFedBack && readAtSeq !== undefined)) return []
     const current = overlay.groups.get(groupId)?.offsets.get(topicId, partition)
     const currentOffset = current?.offset ?? -1
     if (readAtSeq === undefined) return offset >= currentOffset ? [copy] : []
@@ -86,6 +90,7 @@ export const dueCopiedOffsets = (
     if (current === undefined) return [marked]
     const copiedAtSeq = copiedAtSeqOf(current)
     if (copiedAtSeq !== undefined) return copiedAtSeq <= readAtSeq ? [marked] : []
+    if (currentOffset >= 0 && (isFedBack || overlay.hasTopicConfig(topicId, MIRROR_TERM_CONFIG))) return []
     // If the mirror's commit changes only the metadata, an offset that a client committed is not marked as mirrored.
     if (offset === currentOffset) return [copy]
     return offset > currentOffset ? [marked] : []

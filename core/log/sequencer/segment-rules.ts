@@ -23,6 +23,7 @@ import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { isHeldByRollback, mirrorRefusal } from "./mirror-rules.ts"
+import { isNextCarryStep, takeCarryStep } from "./offset-map-rules.ts"
 import { transactionalBatchRefusal } from "./transaction-rules.ts"
 
 type Exclusion = Omit<ExcludedBatch, "index">
@@ -92,6 +93,7 @@ const decideRun = (context: DecideContext, run: RunSummary): CommittedRun => {
   const isRecoveredCopy = isRecovery && run.copied?.expectedOffset === baseOffset
   const ofMirror = isRecoveredCopy ? undefined : mirrorRefusal(overlay, run, baseOffset)
   if (ofMirror !== undefined) return refuseRun(run, ofMirror)
+  if (run.carried !== undefined && !isNextCarryStep(overlay, run, run.carried)) return refuseRun(run, "notNext")
   const appendTimeMs = run.timestampType === "append" ? databaseMs : -1
   const moment = { seq: overlay.appliedSeq + 1, atMs: databaseMs }
   let excluded: Array<ExcludedBatch> | undefined
@@ -108,6 +110,7 @@ const decideRun = (context: DecideContext, run: RunSummary): CommittedRun => {
     excluded.push({ index, ...refused })
   }
   const isAnyAccepted = partition.nextOffset > baseOffset
+  if (isAnyAccepted && run.carried !== undefined) takeCarryStep(context, run, run.carried, partition.nextOffset)
   return committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)
 }
 

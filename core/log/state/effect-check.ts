@@ -99,6 +99,8 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
     case "security-changed":
     case "move-ended":
     case "feed-advanced":
+    case "jumps-paged":
+    case "late-records-carried":
       return
     case "configured": {
       const { type, name } = effect.resource
@@ -109,11 +111,14 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
     case "time-passed":
       return check(effect.elapsedMs > 0 && isTime(effect.elapsedMs), "an elapsed time is out of range")
     case "format-raised":
-      check(effect.level <= FORMAT_LEVEL, newerLevel(effect.level))
-      check(effect.level > overlay.formatLevel, `format level ${effect.level} after ${overlay.formatLevel}`)
-      overlay.formatLevel = effect.level
-      return
+      return checkFormat(overlay, effect.level)
   }
+}
+
+const checkFormat = (overlay: StateOverlay, level: number): void => {
+  check(level <= FORMAT_LEVEL, newerLevel(level))
+  check(level > overlay.formatLevel, `format level ${level} after ${overlay.formatLevel}`)
+  overlay.formatLevel = level
 }
 
 const checkTopic = (overlay: StateOverlay, effect: Extract<LogEffect, { readonly kind: `topic-${string}` }>): void => {

@@ -114,7 +114,7 @@ export const withSpan = (partition: HasRewrittenRanges, span: SwappedSpan): Read
 const PARTITIONS_PER_GENERATION = 2 ** 14
 const GENERATIONS_PER_ID = 2 ** 17
 assert(
-  limits.partitionsPerTopicMax < PARTITIONS_PER_GENERATION,
+  limits.partitionsPerTopicMax < PARTITIONS_PER_GENERATION - 1,
   "generation keys must not collide with partition numbers"
 )
 
@@ -125,6 +125,12 @@ assert(
 export const abortPageKeyOf = (topicId: Uuid, partition: number): PageKey => ({
   topicId,
   partition: PARTITIONS_PER_GENERATION * (partition + 1) - 1
+})
+
+/** Returns the key of the pages of a partition's offset map (jump-page.ts). It is next to the key of the abort pages. */
+export const jumpPageKeyOf = (topicId: Uuid, partition: number): PageKey => ({
+  topicId,
+  partition: abortPageKeyOf(topicId, partition).partition - 1
 })
 
 export interface PageKey {

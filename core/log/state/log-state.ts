@@ -11,8 +11,6 @@
  *
  * The state is modified in place, because it is large and rows arrive many times per second.
  */
-import { producerExpirationMsOf } from "#core/config/broker-config.ts"
-import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { SortedValues } from "#core/model/sorted-values.ts"
 import { Tally } from "#core/model/tally.ts"
@@ -22,8 +20,9 @@ import { assert } from "#core/model/assert.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
-import { ALL_BROKERS, type ConfigResource } from "#core/log/format/command.ts"
+import { type ConfigResource } from "#core/log/format/command.ts"
 import {
+  type CommitEffect,
   type CommittedRun,
   type Configured,
   type EpochHolder,
@@ -35,7 +34,8 @@ import {
 } from "#core/log/format/effect.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
-import { checkLevel, LEVEL_OF_SECURITY, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+import { type InlineDeclined } from "#core/log/format/inline.ts"
+import { checkLevel, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type RunRef, type SegmentRef, segmentRefOf } from "#core/log/format/run-ref.ts"
 import { GroupLogs, type GroupRecord } from "./group-log.ts"
 import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
@@ -58,6 +58,9 @@ import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
 import { TopicMoves, type TopicMovesView } from "./topic-moves.ts"
 import { Feeds } from "./feed-progress.ts"
+import { expirationMsOf, expireProducers, passProducerTime } from "./producer-expiry.ts"
+import { OffsetMaps } from "./offset-maps.ts"
+import { promotionIn } from "./topic-ownership.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 
@@ -108,6 +111,8 @@ export interface LogState {
   readonly moves: TopicMovesView
   /** The stored progress of reverse feeds. Read it with `feedProgressOf`. */
   readonly feeds: Pick<Feeds, "get">
+  /** How the offsets of promoted topics correspond to those at their mirrors' sources. */
+  readonly offsetMaps: Pick<OffsetMaps, "get">
   /** The format level, which determines what may be written (format-level.ts). */
   readonly formatLevel: number
   /** The log's time, which is the largest append time seen. */
@@ -218,6 +223,8 @@ const decodeAndCheck = (
   return effects
 }
 
+type Applying = { readonly row: LogRow; readonly index: number; readonly grown: Array<PartitionLog> }
+
 /** The scalar fields of a log state, as stored in a checkpoint. */
 export interface StateScalars {
   readonly seq: number
@@ -272,6 +279,7 @@ export class MutableLogState implements LogState {
   usedLocalSets = new Set<string>()
   readonly moves: TopicMoves = new TopicMoves(this)
   readonly feeds = new Feeds()
+  readonly offsetMaps = new OffsetMaps()
   checked: CheckedEntry | undefined = undefined
   readonly segments = new RememberedSegments()
   readonly groupLogs = new GroupLogs()
@@ -363,11 +371,11 @@ export class MutableLogState implements LogState {
     for (let index = 0; index < effects.length; index += 1) this.apply(effects[index]!, { row, index, grown })
     const deleted = effects.filter((effect) => effect.kind === "topic-deleted")
     if (deleted.length > 0) this.groupLogs.dropTopics(new Set(deleted.map(({ topicId }) => topicId)))
-    if (row.seq % PRODUCER_EXPIRY_ENTRIES === 0) this.expireProducers(this.producerExpirationMs())
+    if (row.seq % PRODUCER_EXPIRY_ENTRIES === 0) expireProducers(this, this.byId.values())
     return { seq: row.seq, standing: "valid", effects, grown }
   }
 
-  private apply(effect: LogEffect, at: { row: LogRow; index: number; grown: Array<PartitionLog> }): void {
+  private apply(effect: LogEffect, at: Applying): void {
     switch (effect.kind) {
       case "genesis":
         this.clusterId = effect.clusterId
@@ -390,11 +398,8 @@ export class MutableLogState implements LogState {
       case "segment-committed":
       case "inline-committed":
       case "inline-declined":
-        if (effect.kind === "segment-committed") this.commitSegment(effect, at.grown)
-        if (effect.kind === "inline-committed") this.commitInline(effect, at.grown)
-        return this.segments.add(effect, { seq: at.row.seq, effectIndex: at.index, entry: at.row.entry })
       case "runs-inlined":
-        return this.commitInline(effect, at.grown)
+        return this.commit(effect, at)
       case "runs-packed":
         return applyPack(this, effect.pack)
       case "segment-at-risk":
@@ -417,7 +422,10 @@ export class MutableLogState implements LogState {
       case "move-ended":
         return this.moves.end(effect)
       case "feed-advanced":
-        return this.feeds.advance(effect)
+      case "jumps-paged":
+      case "late-records-carried":
+        if (effect.kind === "feed-advanced") this.feeds.advance(effect)
+        return this.offsetMaps.apply(effect)
       case "group-changed":
       case "offsets-committed":
       case "offsets-removed":
@@ -427,7 +435,7 @@ export class MutableLogState implements LogState {
       case "security-changed":
         return this.security[effect.table].change(effect.rows)
       case "time-passed":
-        return this.passProducerTime(effect.elapsedMs)
+        return passProducerTime(this, this.byId.values(), effect.elapsedMs)
       case "format-raised":
         this.formatLevel = effect.level
         return
@@ -477,12 +485,17 @@ export class MutableLogState implements LogState {
   }
 
   private configure({ resource, configs }: Configured): void {
-    if (resource.type !== "topic") return this.configs.set(resource, configMapOf(configs))
+    if (resource.type !== "topic") {
+      this.configs.set(resource, configMapOf(configs))
+      const promotion = promotionIn(this, resource)
+      return promotion === undefined ? undefined : this.offsetMaps.notePromoted(promotion)
+    }
     const topic = this.byId.get(resource.name)!
     const oldTarget = bucketSetOfTopic(topic.configs)
     topic.configure(configs)
     this.liveByName.set(topic.name, topic)
     this.moves.noteConfigured(topic, oldTarget)
+    this.offsetMaps.noteConfigured(topic)
     this.noteUseOf(bucketSetOfTopic(topic.configs))
   }
 
@@ -563,6 +576,7 @@ export class MutableLogState implements LogState {
     this.deletedTopicIds.set(topicId, this.seq)
     this.moves.notePurged(topicId)
     this.feeds.notePurged(topicId)
+    this.offsetMaps.notePurged(topicId)
     for (const partition of partitions) this.residentRuns -= partition.runCount
   }
 
@@ -589,6 +603,13 @@ export class MutableLogState implements LogState {
     }
   }
 
+  private commit(effect: CommitEffect | InlineEffect | InlineDeclined, { row, index, grown }: Applying): void {
+    if (effect.kind === "runs-inlined") return this.commitInline(effect, grown)
+    if (effect.kind === "segment-committed") this.commitSegment(effect, grown)
+    if (effect.kind === "inline-committed") this.commitInline(effect, grown)
+    this.segments.add(effect, { seq: row.seq, effectIndex: index, entry: row.entry })
+  }
+
   private commitSegment(effect: SegmentCommitted, grown: Array<PartitionLog>): void {
     this.noteUseOf(effect.bucketSet)
     this.commitRuns(segmentRefOf(effect, this.seq), effect.runs, grown)
@@ -604,7 +625,7 @@ export class MutableLogState implements LogState {
     const at = {
       segment,
       producerTimeMs: this.producerTimeMs,
-      expirationMs: this.producerExpirationMs(),
+      expirationMs: expirationMsOf(this),
       totals: this.producersByOwner
     }
     const moment = { seq: this.seq, atMs: segment.appendTimeMs }
@@ -626,35 +647,5 @@ export class MutableLogState implements LogState {
 
   private countProducers({ partitions }: TopicLog, sign: 1 | -1): void {
     for (const { producers } of partitions) producers?.addTo(this.producersByOwner, sign)
-  }
-
-  /**
-   * Advances the producer clock. If a principal uses more than half of its producer limit, its producers expire early
-   * to make room for new ones.
-   */
-  private passProducerTime(elapsedMs: number): void {
-    const isSweepDue = (this.producerTimeMs % logLimits.producerSweepMs) + elapsedMs >= logLimits.producerSweepMs
-    this.producerTimeMs += elapsedMs
-    if (!isSweepDue || this.formatLevel < LEVEL_OF_SECURITY) return
-    const { producersMax } = principalLimitsOf(this.configsOf(ALL_BROKERS))
-    const owners = new Set<ProducerOwner>()
-    for (const [owner, count] of this.producersByOwner.entries()) if (count > producersMax(owner) / 2) owners.add(owner)
-    if (owners.size > 0) this.expireProducers(logLimits.producerEarlyExpirationMs, owners)
-  }
-
-  private expireProducers(expirationMs: number, owners?: ReadonlySet<ProducerOwner>): void {
-    for (const topic of this.byId.values()) {
-      for (const partition of topic.partitions) {
-        partition.expireProducers(this.producerTimeMs, expirationMs, this.producersByOwner, owners)
-      }
-    }
-  }
-
-  /**
-   * Returns the idle time after which producers expire. At format level 1 it is always the default, because some agents
-   * may ignore the setting and all agents must expire the same producers.
-   */
-  private producerExpirationMs(): number {
-    return producerExpirationMsOf(this.formatLevel < 2 ? NO_CONFIGS : this.configsOf(ALL_BROKERS))
   }
 }

@@ -7,7 +7,13 @@
  */
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { ALL_BROKERS, type ConfigResource, type Configs, type SecurityTableName } from "#core/log/format/command.ts"
+import {
+  ALL_BROKERS,
+  type ConfigResource,
+  type Configs,
+  type SecurityTableName,
+  type TopicPartition
+} from "#core/log/format/command.ts"
 import { type Pack } from "#core/log/format/inline.ts"
 import { type LogEffect, type CommitEffect, type TopicRestored } from "#core/log/format/effect.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
@@ -28,6 +34,7 @@ import { type TopicMoves } from "./topic-moves.ts"
 import { type FeedProgress, type FeedUpdate } from "#core/log/format/feed.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { feedProgressOf } from "./feed-progress.ts"
+import { residentJumpsOf } from "./offset-maps.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid
@@ -93,6 +100,7 @@ export class StateOverlay {
   private readonly declined = new Set<Uuid>()
   private readonly configured = new Map<string, Configs>()
   private readonly feeds = new Map<string, FeedProgress>()
+  private readonly carried = new Map<string, number>()
   private readonly security: Partial<Record<SecurityTableName, SecurityTableOverlay>> = {}
   /** Caches decoded entries by seq, because after a failover agents resend many commits that are in the same entry. */
   private readonly decoded = new Map<number, ReadonlyArray<LogEffect>>()
@@ -255,6 +263,20 @@ export class StateOverlay {
 
   advanceFeed({ topicId, partition, progress }: FeedUpdate): void {
     this.feeds.set(`${topicId}/${partition}`, progress)
+  }
+
+  /** Returns the number of jumps of a partition that the log state held before this entry. */
+  residentJumps({ topicId, partition }: TopicPartition): number {
+    return residentJumpsOf(this.state.offsetMaps.get(topicId, partition))
+  }
+
+  /** Returns the source offset at which the last step of a partition's carry-over ended. */
+  carriedOffset({ topicId, partition }: TopicPartition): number {
+    return this.carried.get(`${topicId}/${partition}`) ?? this.state.offsetMaps.get(topicId, partition).carriedOffset
+  }
+
+  carryTo({ topicId, partition }: TopicPartition, sourceOffset: number): void {
+    this.carried.set(`${topicId}/${partition}`, sourceOffset)
   }
 
   hasTopicConfig(topicId: Uuid, name: string): boolean {

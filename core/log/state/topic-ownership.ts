@@ -120,6 +120,15 @@ export const promotionOf = (
 export const lastPromotionOf = (state: Pick<LogState, "configsOf">, topicId: Uuid): PromotionRecord | undefined =>
   decodePromotion(state.configsOf(promotionResourceOf(topicId)))
 
+/** Returns the record that the resource holds, or undefined if it holds none. */
+export const promotionIn = (
+  state: Pick<LogState, "configsOf">,
+  resource: ConfigResource
+): PromotionRecord | undefined =>
+  resource.type === "broker" && resource.name.startsWith(PREFIX)
+    ? decodePromotion(state.configsOf(resource))
+    : undefined
+
 /** Returns `lastPromotionOf` for all topics of the mirror that have a record. */
 export const lastPromotionsOf = (
   state: Pick<LogState, "configured" | "configsOf">,
@@ -127,7 +136,7 @@ export const lastPromotionsOf = (
 ): ReadonlyArray<PromotionRecord> =>
   state
     .configured("broker")
-    .flatMap(({ name }) => (name.startsWith(PREFIX) ? (lastPromotionOf(state, name.slice(PREFIX.length)) ?? []) : []))
+    .flatMap((resource) => promotionIn(state, resource) ?? [])
     .filter((record) => record.mirror === mirror)
 
 /** Returns the promoted topics whose new records the mirror writes to its source. */

@@ -17,6 +17,7 @@ import { checkedEntry, type LogState, type PartitionState } from "#core/log/stat
 import {
   abortPageKeyOf,
   frontierOf,
+  jumpPageKeyOf,
   LAST_MERGE_GENERATION,
   nextGeneration,
   pageKeyOf
@@ -144,7 +145,7 @@ export const cutAfter = Effect.fnUntraced(function* (
 
 const cutPages = Effect.fnUntraced(function* (
   store: MetadataStore["Service"],
-  { formatLevel }: LogState,
+  { formatLevel, offsetMaps }: LogState,
   state: PartitionState
 ): Effect.fn.Return<void, MetadataError> {
   const { topic, partition, residentOffset: offset } = state
@@ -152,6 +153,8 @@ const cutPages = Effect.fnUntraced(function* (
   yield* store.cutIndexPages({ topicId, partition, offset })
   const pagedOffset = state.transactions?.aborts.pagedOffset ?? 0
   yield* store.cutIndexPages({ ...abortPageKeyOf(topicId, partition), offset: pagedOffset })
+  const { nextPage } = offsetMaps.get(topicId, partition)
+  yield* store.cutIndexPages({ ...jumpPageKeyOf(topicId, partition), offset: nextPage })
   // Delete the pages of unfinished rewrites. If the entry that sealed a rewrite was lost, that rewrite's pages would
   // conflict with those of the next rewrite. If the entry survived, the pages are written again.
   for (const generation of formatLevel < LEVEL_OF_STORAGE ? [] : generationsAtWork(state)) {

@@ -31,6 +31,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { feedGroups } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { namesText } from "../problems.ts"
 import { promotedOf } from "../promoted-topics.ts"
@@ -76,7 +77,9 @@ export const rollBack = Effect.fnUntraced(function* (
   const checked = fed.length === 0 ? { refusals: [], warnings: [] } : yield* checkRollback(mirror, fed)
   const refusals = [...withoutWayBack(state, name, patterns), ...checked.refusals]
   if (!isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))) {
-    refusals.push(...(yield* returnUnderHold(mirror, fed)))
+    // A group that the source rejects is found before the hold, so that producers are not paused in vain.
+    refusals.push(...(yield* feedCommittedOffsets(mirror, fed)))
+    if (refusals.length === 0) refusals.push(...(yield* returnUnderHold(mirror, fed)))
   }
   const open = isDryRun ? openTransactionsOf(state, fed) : []
   return {
@@ -170,6 +173,9 @@ const returnUnderHold = Effect.fnUntraced(function* (
       const ends = new Map(
         fed.flatMap(({ topic }) => topic.partitions.map((each) => [each, feedProgressOf(log.state, each)!]))
       )
+      awaited = "the source did not store the committed offsets"
+      const rejected = yield* feedCommittedOffsets(mirror, fed)
+      if (rejected.length > 0) return rejected
       awaited = "the source did not report its end offsets"
       const unexpected = yield* findUnexpectedEnds(mirror, fed, ends)
       if (unexpected.length > 0) return unexpected
@@ -182,6 +188,20 @@ const returnUnderHold = Effect.fnUntraced(function* (
   if (outcome !== "expired") return outcome
   return [`writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`]
 })
+
+/** Returns a refusal for each group that has failed. The offsets of other groups are still fed after the rollback. */
+const feedCommittedOffsets = (mirror: OpenMirror, fed: ReadonlyArray<FedTopic>): Effect.Effect<Lines, Failure> =>
+  Effect.map(
+    feedGroups(
+      mirror,
+      fed.map(({ topic }) => topic)
+    ),
+    (groups) =>
+      groups
+        .filter(({ state }) => state === "failed")
+        .slice(0, mirrorLimits.mirrorProblemsShown)
+        .map(({ group, why }) => `group ${group}: ${why}: try again, or add it to groups.exclude`)
+  )
 
 const stillOpenText = (transactionalIds: Lines): string =>
   `the ${transactionsText(transactionalIds)} did not end within ${mirrorLimits.mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`

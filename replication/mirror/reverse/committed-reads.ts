@@ -8,6 +8,7 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type Budget } from "#core/model/budget.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { feedLimits } from "./limits.ts"
 
@@ -16,7 +17,7 @@ export interface Reading extends Pick<MirrorServices, "log" | "pages" | "runs"> 
 }
 
 export interface CommittedRead {
-  /** One view for each batch of committed records. The first batch may start before the requested offset. */
+  /** One view for each batch of committed records, except carried ones. The first may start before the requested offset. */
   readonly batches: ReadonlyArray<Buffer>
   /** The offset after all that was read, including markers and aborted records. */
   readonly nextOffset: number
@@ -72,7 +73,8 @@ export const committedIn = (
       const hasGap = baseOffset > nextOffset || (baseOffset === nextOffset && baseOffset + count < endOffset)
       if (hasGap) gapOffset = Math.min(gapOffset, nextOffset)
       nextOffset = endOffset
-      if (count > 0 && !batchHeader.isControl(batch, 0) && !isAborted(batch, endOffset - 1)) batches.push(batch)
+      const isSkipped = count === 0 || batchHeader.isControl(batch, 0) || isCarriedBatch(batch, 0)
+      if (!isSkipped && !isAborted(batch, endOffset - 1)) batches.push(batch)
       else skipped++
     })
   }

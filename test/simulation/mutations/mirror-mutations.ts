@@ -60,8 +60,8 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/mirror/mirror-groups.ts",
-        find: "offset <= (topic.partitions[partition]?.highWatermark ?? -1)",
-        replace: "offset >= 0"
+        find: "groupOffset.offset <= (endOf(groupOffset) ?? -1)",
+        replace: "groupOffset.offset >= 0"
       }
     ],
     scenario: "mirror",

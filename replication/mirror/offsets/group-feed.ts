@@ -1,0 +1,214 @@
+/**
+ * Feeds the offsets that clients commit in this cluster to the source, with their metadata. two-way-topics.ts explains
+ * which offsets those are. The log holds all state, so any agent may do this at any time.
+ *
+ * Invariants:
+ * - The source never gets an offset beyond the records that it has. Such an offset is fed again when they have arrived.
+ * - The commits have no member id, so the source itself rejects them while the group has members there.
+ * - An offset is marked as fed only after the source has stored its final translation, and only if it has not changed.
+ */
+import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
+import { commitOffsets } from "#core/client/commit-offsets.ts"
+import { type CommittedOffset } from "#core/client/groups.ts"
+import { type GroupRecord } from "#core/log/state/group-log.ts"
+import { type PartitionOffset } from "#core/log/state/group-offsets.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, failureText } from "../mirror-error.ts"
+import { type GroupSync } from "../mirror-report.ts"
+import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
+import { isIncluded } from "../topic-patterns.ts"
+import { toSourceOffset } from "./translation.ts"
+import { hasDiverged, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
+
+/** A committed offset in this cluster. */
+export interface LocalOffset extends PartitionOffset {
+  readonly groupId: string
+  readonly state: PartitionState
+}
+
+/** What the source has stored for each offset that is not final yet. It saves repeating the same commit every second. */
+export type ProvisionalOffsets = Map<string, number>
+
+interface Outcome {
+  readonly local: LocalOffset
+  /** Whether the source has stored the final translation. */
+  readonly isFed: boolean
+  /** The state that the offset gives its group, unless it is fed. */
+  readonly pending?: Omit<GroupSync, "group">
+}
+
+export const isOwnedHere = (offset: Pick<PartitionOffset, "expiresAtMs">): boolean =>
+  copiedAtSeqOf(offset) === undefined
+
+/** Returns the offsets of the selected groups in those of the topics that are synced in both directions. */
+export const localOffsetsOf = (
+  { log, document }: Pick<OpenMirror, "log" | "document">,
+  topics: ReadonlyArray<TopicState>
+): ReadonlyArray<{ readonly group: GroupRecord; readonly offsets: ReadonlyArray<LocalOffset> }> => {
+  const byId = new Map(topics.filter((topic) => isTwoWay(log.state, topic)).map((topic) => [topic.topicId, topic]))
+  const topicIds: ReadonlySet<Uuid> = new Set(byId.keys())
+  return (topicIds.size === 0 ? [] : [...log.state.groups()])
+    .filter(({ groupId, offsets }) => offsets.hasAnyOf(topicIds) && isIncluded(document.groups, groupId))
+    .map((group) => ({
+      group,
+      offsets: [...group.offsets].flatMap((each) => {
+        const state = byId.get(each.topicId)?.partitions[each.partition]
+        return state === undefined || each.offset < 0 ? [] : [{ ...each, groupId: group.groupId, state }]
+      })
+    }))
+}
+
+/** Feeds all offsets that were committed before the call, and returns the state of each group, sorted by id. */
+export const feedGroups = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  topics: ReadonlyArray<TopicState>,
+  provisional: ProvisionalOffsets = new Map()
+): Effect.fn.Return<ReadonlyArray<GroupSync>, Failure> {
+  const syncedAtMs = Math.floor(mirror.log.databaseMs())
+  yield* mirror.log.ownBarrier
+  const groups = localOffsetsOf(mirror, topics)
+  const due = groups.flatMap(({ offsets }) => offsets.filter(isOwnedHere))
+  const outcomes = Map.groupBy(yield* feedOffsets(mirror, due, provisional), ({ local }) => local.groupId)
+  return groups
+    .map(({ group: { groupId } }): GroupSync => {
+      const pending = (outcomes.get(groupId) ?? []).flatMap((outcome) => outcome.pending ?? [])
+      const worst = pending.find(({ state }) => state === "failed") ?? pending[0]
+      return { group: groupId, ...(worst ?? { state: "synced", syncedAtMs }) }
+    })
+    .toSorted((left, right) => (left.group < right.group ? -1 : 1))
+})
+
+/** Commits the offsets at the source, and passes those that are final to the source's ownership. */
+export const feedOffsets = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  due: ReadonlyArray<LocalOffset>,
+  provisional: ProvisionalOffsets = new Map()
+): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
+  const before = new Map(provisional)
+  provisional.clear()
+  if (due.length === 0) return []
+  const outcomes = yield* sendAll(mirror, due, { before, after: provisional })
+  yield* mirror.log.ownBarrier
+  // Kafka has no conditional commit. If another agent has fed a newer offset meanwhile, this agent may have overwritten it.
+  const overtaken = outcomes.flatMap(({ local, isFed }) => {
+    const current = currentOf(mirror, local)
+    const isSame = isFed && current?.offset === local.offset && current.metadata === local.metadata
+    return current === undefined || isOwnedHere(current) || isSame ? [] : [current]
+  })
+  yield* sendAll(mirror, overtaken, { before: new Map(), after: new Map() })
+  const fed = outcomes.flatMap(({ local, isFed }) => (isFed ? [local] : []))
+  yield* passToSource(mirror, fed)
+  return outcomes
+})
+
+const currentOf = ({ log }: Pick<MirrorServices, "log">, local: LocalOffset): LocalOffset | undefined => {
+  const current = log.state.group(local.groupId)?.offsets.get(local.topicId, local.partition)
+  return current && { ...local, ...current }
+}
+
+/** Makes the source the owner of these offsets, except for those that a client has committed again. */
+export const passToSource = (
+  { log }: Pick<MirrorServices, "log">,
+  offsets: ReadonlyArray<LocalOffset>
+): Effect.Effect<void, Failure> =>
+  Effect.forEach(
+    chunksOf(offsets.filter(isOwnedHere), mirrorLimits.mirrorOffsetsMarkedAtOnce),
+    (some) => {
+      const groups = Array.from(
+        Map.groupBy(some, ({ groupId }) => groupId),
+        ([groupId, own]) => ({
+          groupId,
+          offsets: own.map(({ topicId, partition, offset, committedAtMs }) => {
+            return { topicId, partition, offset, committedAtMs }
+          })
+        })
+      )
+      return log.submit({ kind: "mark-fed-offsets", groups })
+    },
+    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+  )
+
+interface Rounds {
+  readonly before: ReadonlyMap<string, number>
+  readonly after: ProvisionalOffsets
+}
+
+const sendAll = (
+  mirror: OpenMirror,
+  offsets: ReadonlyArray<LocalOffset>,
+  rounds: Rounds
+): Effect.Effect<ReadonlyArray<Outcome>> =>
+  Effect.map(
+    Effect.forEach(
+      Map.groupBy(offsets, ({ groupId }) => groupId),
+      ([groupId, own]) =>
+        Effect.catch(sendGroup(mirror, groupId, own, rounds), (failure) => {
+          const pending = { state: "failed", why: failureText(failure) } as const
+          return Effect.succeed(own.map((local): Outcome => ({ local, isFed: false, pending })))
+        }),
+      { concurrency: mirrorLimits.mirrorGroupsAtOnce }
+    ),
+    (all) => all.flat()
+  )
+
+const sendGroup = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  groupId: string,
+  own: ReadonlyArray<LocalOffset>,
+  { before, after }: Rounds
+): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
+  const { log, source } = mirror
+  const outcomes: Array<Outcome> = []
+  const sent: Array<CommittedOffset & { readonly local: LocalOffset; readonly isFinal: boolean }> = []
+  for (const local of own) {
+    if (hasDiverged(log.state, local.state)) {
+      outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged"))
+      continue
+    }
+    const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
+    if (!isFinal && before.get(keyOf(local)) === offset) {
+      after.set(keyOf(local), offset)
+      outcomes.push(waiting(local, NOT_FED))
+      continue
+    }
+    // The metadata describes the group's state at its real offset.
+    const [topic, metadata] = [sourceTopicOf(log.state, local.state.topic), isFinal ? local.metadata : ""]
+    sent.push({ topic, partition: local.partition, offset, metadata, local, isFinal })
+  }
+  if (sent.length === 0) return outcomes
+  const codes = yield* commitOffsets(source, { groupId, offsets: sent, timeoutMs: mirrorLimits.mirrorRequestMs })
+  for (const [index, { local, offset, isFinal }] of sent.entries()) {
+    const code = codes[index]!
+    if (code === errorCodes.NONE && !isFinal) after.set(keyOf(local), offset)
+    if (code !== errorCodes.NONE) outcomes.push({ local, isFed: false, pending: refusalOf(local, code) })
+    else outcomes.push(isFinal ? { local, isFed: true } : waiting(local, NOT_FED))
+  }
+  return outcomes
+})
+
+const NOT_FED = "waits for the reverse feed of its records"
+
+const keyOf = ({ groupId, topicId, partition }: LocalOffset): string => `${topicId}/${partition}/${groupId}`
+
+const offsetText = ({ offset, partition, state }: LocalOffset): string =>
+  `offset ${offset} of ${state.topic.name}/${partition}`
+
+const waiting = (local: LocalOffset, why: string): Outcome => ({
+  local,
+  isFed: false,
+  pending: { state: "waiting", why: `${offsetText(local)} ${why}` }
+})
+
+const refusalOf = (local: LocalOffset, code: number): Omit<GroupSync, "group"> => {
+  if (code === errorCodes.UNKNOWN_MEMBER_ID) {
+    return { state: "moved", why: "it has members at the source, or their sessions have not expired yet" }
+  }
+  const fix = code === errorCodes.GROUP_AUTHORIZATION_FAILED ? ": grant the mirror's user Read on the group" : ""
+  const why = `the source rejects ${offsetText(local)} with ${errorName(code)}${fix}`
+  return { state: isRetriable(code) ? "waiting" : "failed", why }
+}

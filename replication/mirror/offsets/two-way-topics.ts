@@ -1,0 +1,35 @@
+/**
+ * Selects the topics whose committed offsets are synced in both directions [pure]. These are the topics that are fed
+ * back, and the mirror topics that have been rolled back.
+ *
+ * Each committed offset of such a topic has one owner, which the mark of core/model/copied-offset.ts determines:
+ *
+ *                    a client commits in this cluster
+ *     marked      -------------------------------------->  unmarked
+ *     follows     <--------------------------------------  is fed to
+ *     the source      the source has stored the offset     the source
+ *
+ * An offset is only ever copied from its owner, so the two directions neither overwrite nor echo each other.
+ */
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { fedBackTopicsOf, promotionOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { divergedOf, sourceNameOf } from "../mirrored-topic.ts"
+import { topicsOfMirror } from "../mirrors-in-log.ts"
+
+export const isTwoWay = (state: LogState, topic: TopicState): boolean =>
+  termOf(topic) > 0 || promotionOf(state, topic)?.isFedBack === true
+
+/** Returns all topics for which the mirror syncs committed offsets, in one direction or in both. */
+export const syncedTopicsOf = (state: LogState, mirror: string): ReadonlyArray<TopicState> => [
+  ...topicsOfMirror(state, mirror),
+  ...fedBackTopicsOf(state, mirror).map(({ topic }) => topic)
+]
+
+/** Returns the source's name for a mirror topic or a topic that is fed back. */
+export const sourceTopicOf = (state: LogState, topic: TopicState): string =>
+  promotionOf(state, topic)?.sourceTopic ?? sourceNameOf(topic)
+
+/** Returns whether the source no longer has the records that the partition's offsets refer to. */
+export const hasDiverged = (state: LogState, place: Pick<PartitionState, "topic" | "partition">): boolean =>
+  divergedOf(place.topic).includes(place.partition) || feedProgressOf(state, place)?.stop?.kind === "diverged"
