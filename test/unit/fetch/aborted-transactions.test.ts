@@ -299,7 +299,11 @@ describe("ListOffsets with read_committed", () => {
       log.write(undefined, "k", "v")
       log.nowMs += 1
       for (const key of "ab") log.write("open", key, "v")
-      const services = { log: { state: log.state, barrier: Effect.void }, runs: lending((run) => log.readRun(run)) }
+      const services = {
+        log: { state: log.state, barrier: Effect.void },
+        cluster: { region: "east" },
+        runs: lending((run) => log.readRun(run))
+      }
       const offsetsAt = (isolationLevel: number) =>
         Effect.forEach([LATEST, MAX_TIMESTAMP, log.nowMs - 1, log.nowMs], (timestamp) => {
           const topics = [{ name: "t", partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }]

@@ -56,7 +56,7 @@ const CHANGES: Record<string, (partition: PartitionLog, topic: TopicLog) => unkn
   },
   "a retired producer": (partition) => partition.retireProducer(7, new Tally()),
   "an expired producer": (partition) => partition.expireProducers(Infinity, 1, new Tally()),
-  "a pack": (partition) => partition.moveRuns(new Map([[0, { ...partition.run(0), byteOffset: 77 }]])),
+  "a pack": (partition) => partition.moveRuns([{ ...partition.run(0), byteOffset: 77 }]),
   "aborted transactions": (partition) => partition.abortOpenTransactions(),
   "a new log start": (partition) => partition.moveLogStart(5, 0),
   "a swap": (partition) => {

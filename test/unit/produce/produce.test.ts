@@ -43,6 +43,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
       producerAdmission: new ProducerAdmission(state, () => 0),
       traffic: new TopicTraffic(1, () => true),
       buffer: {
+        isForwarded: () => false,
         append: (pending: ReadonlyArray<SegmentBatch>, resolved: (outcomes: unknown) => void) => {
           kept.push(...pending)
           resolved(pending.map(() => ({ result: "accepted", baseOffset: 0, appendTimeMs: -1 })))

@@ -50,6 +50,7 @@ const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []
     producerAdmission: new ProducerAdmission(state, () => 0),
     traffic: new TopicTraffic(1, () => true),
     buffer: {
+      isForwarded: () => false,
       append: (batches: ReadonlyArray<SegmentBatch>, onResolved: (outcomes: unknown) => void) => {
         appended.push(...batches)
         onResolved(batches.map(() => ({ result: "accepted", baseOffset: 0, appendTimeMs: -1 })))

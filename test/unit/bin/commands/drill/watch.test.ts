@@ -9,7 +9,8 @@ import { startWatch } from "../../../../../bin/commands/drill/watch.ts"
 it.effect("a region has healed when it has as many agents as before, under any names", () =>
   Effect.gen(function* () {
     const clock = yield* Clock.Clock
-    const agentsOf = (...names: ReadonlyArray<string>) => names.map((name) => ({ name, region: name.split("-")[0] }))
+    const agentsOf = (...names: ReadonlyArray<string>) =>
+      names.map((name) => ({ name, region: name.split("-")[0], session: "0".repeat(32) }))
     let agents = agentsOf("west-a", "west-b", "east-a")
     const { healed } = yield* startWatch({
       store: {
