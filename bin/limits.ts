@@ -27,6 +27,8 @@ export const programLimits = {
    */
   mirrorGroupsShown: 20,
   mirrorCaughtUpMs: 2_000,
+  /** Without `--verbose`, a line of `meridian mirror plan` names at most this many topics. */
+  mirrorPlanTopicsNamed: 5,
   /** The maximum number of topic ids in one request. The arguments of a request are limited to 32 KB. */
   mirrorTopicIdsPerRequest: 500,
   /** The interval at which `meridian mirror promote` repeats its request while it waits. */

@@ -1,5 +1,7 @@
 /** Status documents of a playground with three regions, for the tests of the status page. */
 import { type AgentStatus, type BucketStatus, type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type MirrorPlan, type TopicPlan } from "#regions/status/mirror-plan.ts"
+import { commandOf } from "#regions/status/mirror-words.ts"
 
 const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 const WEST = REGIONS[1]
@@ -121,3 +123,34 @@ export const sampleTransactions = (openIds: ReadonlyArray<string>): NonNullable<
   },
   stableOffsetLag: null
 })
+
+/** Returns the plan of a mirror with 200 applications. Every second topic still has a producer at the source. */
+export const samplePlan = (topicCount: number): MirrorPlan => {
+  const one = <Item>(item: Item) => ({ total: 1, shown: [item] })
+  const shown = Array.from({ length: topicCount }, (_, index): TopicPlan => {
+    const [topic, application, isBlocked] = [`topic-${index + 1}`, `application-${index % 200}`, index % 2 === 0]
+    const step = isBlocked ? "move-producers" : "promote"
+    const producer = { producerId: 7, isTransactional: false, lastWriteAt: SINCE }
+    return {
+      topic,
+      sourceTopic: topic,
+      stage: "forwarded",
+      sourceProducers: isBlocked ? one(producer) : { total: 0, shown: [] },
+      sourceGroups: one({ group: application, hasMembers: true, lastCommitAt: null }),
+      movedProducers: one({ clientId: application, lastWriteAt: SINCE }),
+      movedGroups: null,
+      blockers: isBlocked ? ["it is written directly at the source"] : [],
+      step,
+      command: commandOf(step, "old", [topic])
+    }
+  })
+  return {
+    name: "old",
+    isPaused: false,
+    time: "2026-01-01T12:00:00.000Z",
+    stages: { forwarded: topicCount },
+    sync: { copiedRecords: 420_000, totalRecords: 1_000_000, secondsLeft: 90 },
+    problems: [],
+    topics: { total: topicCount, shown }
+  }
+}

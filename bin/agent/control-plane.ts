@@ -37,7 +37,7 @@ export const clusterCommandsOf = (handlers: () => Handlers | undefined): Cluster
       handlers()?.[name](args, caller) ??
       Effect.fail(new CommandRefused({ reason: "unavailable", message: "the agent is starting: try again soon" }))
   return {
-    mirror: Object.assign(reading(gated("mirror"), ["list", "status", "topics"]), {
+    mirror: Object.assign(reading(gated("mirror"), ["list", "plan", "status", "topics"]), {
       auditedArguments: auditedMirrorArguments,
       timeoutMs: mirrorTimeoutMs
     }),

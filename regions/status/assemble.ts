@@ -163,7 +163,7 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
   }
 }
 
-const reportsOf = (agents: ReadonlyArray<AgentFacts>): ReadonlyArray<Reporter> =>
+export const reportsOf = (agents: ReadonlyArray<AgentFacts>): ReadonlyArray<Reporter> =>
   agents.flatMap(({ name, region, response }) =>
     response.kind === "report" ? [{ name, region, report: response.report }] : []
   )

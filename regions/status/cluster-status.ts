@@ -6,6 +6,8 @@
  * means that a value is unknown or does not apply. `since` is a time in UTC.
  */
 
+import { type MirrorPlan } from "./mirror-plan.ts"
+
 /** The status page compiles this file without Node's types, so the roles of agent-profile.ts are repeated here. */
 type Role = "serve" | "sequence" | "background" | "mirror"
 
@@ -56,6 +58,8 @@ export interface ClusterStatus {
   readonly transactions?: TransactionsStatus
   /** Older agents omit this field. */
   readonly limits?: LimitsStatus
+  /** The plan of each mirror, which may be a few seconds old. Older agents omit this field. */
+  readonly mirrors?: ReadonlyArray<MirrorPlan>
 }
 
 export interface LimitsStatus {

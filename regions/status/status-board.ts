@@ -17,18 +17,20 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { risksByRegion } from "#core/log/state/segment-risks.ts"
 import { type PlacementFacts } from "./placement-status.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { type AgentReport, decodeReport } from "./agent-report.ts"
-import { type AgentResponse, type AgentFacts, assemble } from "./assemble.ts"
+import { type AgentReport, decodeReport, type Reporter } from "./agent-report.ts"
+import { type AgentResponse, type AgentFacts, assemble, reportsOf } from "./assemble.ts"
 import { type ClusterStatus } from "./cluster-status.ts"
 import { GoneAgents } from "./gone-agents.ts"
 import { statusLimits } from "./limits.ts"
 import { logFacts } from "./log-facts.ts"
+import { type MirrorPlan } from "./mirror-plan.ts"
 import { transactionFacts } from "./transaction-facts.ts"
 
 export interface StatusBoardOptions {
   readonly topology: Topology
   readonly ownReport: () => AgentReport
   readonly moves: () => PlacementFacts["moves"]
+  readonly mirrorPlans: (reports: ReadonlyArray<Reporter>) => ReadonlyArray<MirrorPlan>
 }
 
 interface Board extends StatusBoardOptions {
@@ -105,17 +107,19 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
   const facts = yield* inSlices(logFacts(log.state))
   forgetAbsent(board.silentSinceMs, [...members, ...board.gone.all.map(({ agent }) => agent)])
   const report = board.ownReport()
-  return assemble({
+  const agents = [factsOf(self)({ kind: "report", report }), ...there, ...unasked, ...left].toSorted(byName)
+  const status = assemble({
     nowMs: yield* Clock.currentTimeMillis,
     topology,
     self: { name: self.name, report },
-    agents: [factsOf(self)({ kind: "report", report }), ...there, ...unasked, ...left].toSorted(byName),
+    agents,
     holder: log.state.holder,
     log: facts,
     transactions: transactionFacts(log.state, log.databaseMs()),
     placement: { risks: risksByRegion(log.state, log.nowMs()), moves: board.moves() },
     shownMax: statusLimits.statusListedMax
   })
+  return { ...status, mirrors: board.mirrorPlans(reportsOf(agents)) }
 })
 
 const AT_ONCE = { concurrency: "unbounded" } as const

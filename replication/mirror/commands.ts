@@ -3,7 +3,7 @@
  *
  * Its decisions are stored in the log (mirrors-in-log.ts), so a request can go to any agent, and can be repeated.
  */
-import { Context, Effect, Layer, Option, Schema, type Scope } from "effect"
+import { Context, Effect, Layer, Schema, type Scope } from "effect"
 import { CommandRefused, type CommandArguments, simpleArguments } from "#core/agent/cluster-commands.ts"
 import { reachesLevel } from "#core/agent/security-tables.ts"
 import { type AuditFields } from "#core/authorization/change-audit.ts"
@@ -14,14 +14,14 @@ import { type ConfigResource } from "#core/log/format/command.ts"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { fedBackTopicsOf, holdOf, lastPromotionsOf, promotionResourceOf } from "#core/log/state/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
-import { requestReport } from "#core/peer/peer-report.ts"
+import { collectReports } from "./collected-reports.ts"
 import { type RangeKeys, readKeys } from "./deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./mirror-acls.ts"
 import { checkedMirrorDocument, isMirrorDocument } from "./mirror-document.ts"
 import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
 import { documentPlacementProblem, foreignReadProblem } from "./mirror-placement.ts"
-import { type TopicProblem, MirrorReport } from "./mirror-report.ts"
+import { type TopicProblem } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 import { type MirrorStatus, buildStatus } from "./mirror-status.ts"
 import { isSealed } from "./mirrored-topic.ts"
@@ -38,6 +38,7 @@ import {
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
+import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
 import { buildPreview, type SourcePreview } from "./preview.ts"
 import { forgetPromotions, promotedOf } from "./promoted-topics.ts"
@@ -46,8 +47,7 @@ import { Baseline } from "./source-activity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./topic-sync.ts"
 import { type VerifiedPartition, verifyPartition } from "./verify.ts"
-import { decodeReport } from "#regions/status/agent-report.ts"
-import { statusLimits } from "#regions/status/limits.ts"
+import { type MirrorPlan } from "#regions/status/mirror-plan.ts"
 import { plural } from "#regions/status/words.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
 
@@ -63,6 +63,7 @@ export interface MirrorResponses {
   readonly apply: { readonly preview: SourcePreview; readonly applied: MirrorSummary | undefined }
   readonly list: ReadonlyArray<MirrorSummary>
   readonly status: MirrorStatus
+  readonly plan: MirrorPlan
   readonly pause: MirrorSummary
   readonly resume: MirrorSummary
   readonly promote: Promotion
@@ -156,30 +157,24 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 
-/** Collects the status from all agents. Each reports the partitions that it copies. */
 const status: Act<MirrorStatus> = Effect.fnUntraced(function* (cluster, args) {
-  const { directory, links, log } = cluster
   const mirror = yield* findMirror(cluster, args)
-  const reports = yield* Effect.forEach(
-    directory.allMembers(),
-    Effect.fnUntraced(function* (agent) {
-      const response =
-        agent.session === directory.self.session
-          ? undefined
-          : yield* requestReport(links, agent, mirrorLimits.mirrorReportMs)
-      const all =
-        response === undefined ? cluster.reports() : response.kind === "report" ? mirrorReportsIn(response.report) : []
-      return all.flatMap((each) => (each.mirror === mirror.document.name ? [[agent.name, each] as const] : []))
-    }),
-    { concurrency: statusLimits.statusAgentsMax }
-  )
-  return buildStatus(mirror, { state: log.state, atMs: Math.round(log.databaseMs()) }, new Map(reports.flat()))
+  const collected = yield* collectReports(cluster, mirror.document.name)
+  return buildStatus(mirror, collected, collected.reports)
 })
 
-const decodeMirrorReports = Schema.decodeUnknownOption(Schema.Array(MirrorReport))
-
-const mirrorReportsIn = (agentReport: Uint8Array): ReadonlyArray<MirrorReport> =>
-  Option.getOrElse(decodeMirrorReports(decodeReport(agentReport)?.mirrors), () => [])
+const plan: Act<MirrorPlan> = Effect.fnUntraced(function* (cluster, args) {
+  const mirror = yield* findMirror(cluster, args)
+  const { name } = mirror.document
+  const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
+  const options = {
+    patterns,
+    topicsMax: Infinity,
+    clientsMax: mirrorLimits.mirrorPlanClientsMax,
+    showsPrincipals: true
+  }
+  return buildPlan(mirror, yield* collectReports(cluster, name), options)
+})
 
 const pausing = (state: "paused" | "running"): Act<MirrorSummary> =>
   Effect.fnUntraced(function* (cluster, args) {
@@ -387,6 +382,7 @@ const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses
   apply,
   list: (cluster) => Effect.sync(() => mirrorsOf(cluster.log.state).map((mirror) => summaryOf(cluster, mirror))),
   status,
+  plan,
   pause: pausing("paused"),
   resume: pausing("running"),
   promote: promoteTopics,

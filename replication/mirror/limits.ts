@@ -138,6 +138,14 @@ export const mirrorLimits = {
   /** The bytes that one step of a carry-over reads from the source, and the time after which a request returns. */
   mirrorCarryBytes: 1 * MiB,
   mirrorCarryMs: 2_000,
+  /** The plan treats what the controller has observed at the source as unknown when it is older than this. */
+  mirrorObservedKnownMs: 20_000,
+  /** The number of clients of each kind that `meridian mirror plan` lists for one topic. */
+  mirrorPlanClientsMax: 500,
+  /** The cluster status lists this many topics of each mirror, with this many clients of each kind, and caches them. */
+  mirrorPageTopicsMax: 500,
+  mirrorPageClientsMax: 10,
+  mirrorPageCacheMs: 3_000,
   /** The maximum number of problems that are reported for each mirror. */
   mirrorProblemsShown: 100,
   /**

@@ -15,7 +15,7 @@ import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
 import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
-import { type ControlReport, type GroupSync } from "./mirror-report.ts"
+import { type ControlReport, type GroupSync, type Observed } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { feedGroups, type ProvisionalOffsets } from "./offsets/group-feed.ts"
@@ -23,6 +23,7 @@ import { reconcileHomes } from "./offsets/group-homes.ts"
 import { pageOffsetMaps } from "./offsets/map-pages.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { GroupActivity, observeWayBack } from "./plan/observations.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { release } from "./promotion.ts"
 import { type SourceTopic, listSourceTopics } from "./source-cluster.ts"
@@ -36,7 +37,7 @@ export interface MirrorController {
   readonly report: () => ControlReport | undefined
 }
 
-type Findings = Partial<Pick<ControlReport, "troubles" | "skipped" | "warnings">>
+type Findings = Partial<Pick<ControlReport, "troubles" | "skipped" | "warnings" | "observed">>
 
 interface Controller extends OpenMirror {
   /** The findings of the last execution of each task. */
@@ -47,6 +48,7 @@ interface Controller extends OpenMirror {
   /** The groups whose offsets are fed to the source. */
   fedGroups: ReadonlyArray<GroupSync>
   readonly provisional: ProvisionalOffsets
+  readonly groupActivity: GroupActivity
   lateWrites: ReadonlyArray<WatchedPartition>
 }
 
@@ -63,6 +65,7 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
     groups: [],
     fedGroups: [],
     provisional: new Map(),
+    groupActivity: new GroupActivity(),
     lateWrites: []
   }
   const { mirrorSourceCheckMs, mirrorLateCheckMs, mirrorGroupFeedMs } = mirrorLimits
@@ -75,7 +78,8 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
     ...(mirror.document.reverse === true
       ? [
           { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
-          { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: storeOffsetMaps }
+          { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: storeOffsetMaps },
+          { name: "checking the way back", everyMs: mirrorSourceCheckMs, round: checkWayBack }
         ]
       : [])
   ]
@@ -84,7 +88,8 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
     report: () => {
       if (!isMine(mirror)) return undefined
       const { findings, groups, fedGroups, lateWrites } = controller
-      const all = (kind: keyof Findings) => [...findings.values()].flatMap((each) => each[kind] ?? [])
+      const all = (kind: Exclude<keyof Findings, "observed">) =>
+        [...findings.values()].flatMap((each) => each[kind] ?? [])
       const unchecked = tasks.filter(({ name }) => !findings.has(name)).map(({ name }) => name)
       const starting = unchecked.length === 0 ? [] : [`the first check has not finished yet: ${unchecked.join(", ")}`]
       return {
@@ -93,6 +98,7 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
         warnings: all("warnings"),
         groups: groups.map(withShortName),
         ...(fedGroups.length > 0 && { fedGroups: fedGroups.map(withShortName) }),
+        observed: [...findings.values()].reduce<Observed>((merged, { observed }) => ({ ...merged, ...observed }), {}),
         lateWrites: lateWrites.filter(isLoss)
       }
     }
@@ -150,7 +156,7 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic)))).pipe(
       Effect.tap((source) => reconcileHomes(controller, topics, source)),
       Effect.flatMap((source) =>
-        Effect.map(syncGroups(controller, topics, source), ({ groups }) => ({ source, groups }))
+        Effect.map(syncGroups(controller, topics, source), (synced) => ({ ...synced, source }))
       )
     )
   )
@@ -159,9 +165,13 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     controller.groups = controller.groups.map((known) => ({ ...known, state: "failed", why }))
     return yield* Effect.fail(found.failure)
   }
-  const { source, groups } = found.success
+  const { source, groups, outdated } = found.success
   controller.groups = withLastSync(groups, controller.groups)
-  return { skipped: source.areListed ? [] : [NO_GROUPS], warnings: groupWarningsOf(controller, topics, source) }
+  return {
+    skipped: source.areListed ? [] : [NO_GROUPS],
+    warnings: groupWarningsOf(controller, topics, source),
+    observed: yield* controller.groupActivity.observe(controller, source, outdated)
+  }
 })
 
 const feedCommittedOffsets: Task["round"] = Effect.fnUntraced(function* (controller) {
@@ -176,6 +186,8 @@ const storeOffsetMaps: Task["round"] = (controller) =>
   Effect.as(pageOffsetMaps(controller, controller.document.name), {})
 
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
+
+const checkWayBack: Task["round"] = (controller) => Effect.map(observeWayBack(controller), (observed) => ({ observed }))
 
 /** Completes the promotion of sealed topics, because the agent that started the promotion may have died. */
 const finishPromotion: Task["round"] = (controller) => {
@@ -196,5 +208,5 @@ const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
       ...late
     })
   }
-  return {}
+  return { observed: { lateWrites: { atMs: Math.round(controller.log.databaseMs()) } } }
 })

@@ -32,6 +32,8 @@ import { isIncluded } from "./topic-patterns.ts"
 
 export interface SyncedGroups {
   readonly groups: ReadonlyArray<GroupSync>
+  /** The ids of the groups for which the source had an offset that this cluster lacked. */
+  readonly outdated: ReadonlySet<string>
   /** False if an offset still has to be committed, for example because another agent committed at the same time. */
   readonly isComplete: boolean
 }
@@ -66,8 +68,9 @@ export const syncGroups = Effect.fnUntraced(function* (
     ? yield* findRecreated(mirror, mirrorTopics)
     : new Set<TopicState>()
   if (recreated.size > 0) plans = planAll(recreated)
+  const outdated = new Set(plans.flatMap(({ groupId, due }) => (due.length > 0 ? [groupId] : [])))
   let codes: ReadonlyArray<number> = []
-  if (!isDryRun && plans.some(({ due }) => due.length > 0)) {
+  if (!isDryRun && outdated.size > 0) {
     codes = yield* Effect.forEach(plans, ({ groupId, due }) => commit(mirror, groupId, due, readAtSeq), {
       concurrency: mirrorLimits.mirrorGroupsAtOnce
     })
@@ -83,6 +86,7 @@ export const syncGroups = Effect.fnUntraced(function* (
         ? { group, state: "failed", why: offsets.message }
         : { group, ...stateOf(mirror, plans[index]!, codeOf(index)) }
     ),
+    outdated,
     isComplete: plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
   }
 })

@@ -3,7 +3,8 @@
  *
  * The fields `trouble` and `troubles` hold problem messages. Their names are part of the released JSON format.
  */
-import { Schema } from "effect"
+import { Option, Schema } from "effect"
+import { type AgentReport } from "#regions/status/agent-report.ts"
 
 const Count = Schema.Finite
 const Texts = Schema.Array(Schema.String)
@@ -19,6 +20,10 @@ const Lag = Schema.Struct({
 })
 export type Lag = typeof Lag.Type
 
+/** A producer that writes to the source directly. An id of -1 stands for all producers that are not idempotent. */
+const DirectProducer = Schema.Struct({ producerId: Count, isTransactional: Schema.Boolean, lastAtMs: Count })
+export type DirectProducer = typeof DirectProducer.Type
+
 const PartitionReport = Schema.Struct({
   topic: Schema.String,
   partition: Count,
@@ -29,7 +34,15 @@ const PartitionReport = Schema.Struct({
    * so since this agent was assigned the partition.
    */
   lastContactAtMs: Schema.optional(Count),
-  trouble: Schema.optional(Schema.String)
+  trouble: Schema.optional(Schema.String),
+  /**
+   * The number of records that are not copied yet, of those that the source had when this agent started to copy. Older
+   * agents omit this field and the next two.
+   */
+  backlog: Schema.optional(Count),
+  /** The number of offsets that the mirror partition has. */
+  copied: Schema.optional(Count),
+  direct: Schema.optional(Schema.Array(DirectProducer))
 })
 export type PartitionReport = typeof PartitionReport.Type
 
@@ -66,6 +79,24 @@ const LateWrite = Schema.Struct({
 })
 export type LateWrite = typeof LateWrite.Type
 
+const ActiveGroup = Schema.Struct({
+  group: Schema.String,
+  hasMembers: Schema.Boolean,
+  /** The time at which the controller last saw the group's offsets change. */
+  committedAtMs: Schema.optional(Count)
+})
+export type ActiveGroup = typeof ActiveGroup.Type
+
+/** What the controller has observed at the source, and when (plan/observations.ts). A failed check has no entry. */
+const Observed = Schema.Struct({
+  groups: Schema.optional(Schema.Struct({ atMs: Count, active: Schema.Array(ActiveGroup) })),
+  wayBack: Schema.optional(
+    Schema.Struct({ atMs: Count, topics: Schema.Array(Schema.Struct({ topic: Schema.String, refusals: Texts })) })
+  ),
+  lateWrites: Schema.optional(Schema.Struct({ atMs: Count }))
+})
+export type Observed = typeof Observed.Type
+
 const ControlReport = Schema.Struct({
   troubles: Texts,
   /** Describes what is not mirrored because one of the two clusters does not support it. */
@@ -81,6 +112,7 @@ const ControlReport = Schema.Struct({
    * lacks an offset that was committed here, and `moved` means that it rejects the offset because the group has members there.
    */
   fedGroups: Schema.optional(Schema.Array(GroupSync)),
+  observed: Schema.optional(Observed),
   lateWrites: Schema.Array(LateWrite)
 })
 export type ControlReport = typeof ControlReport.Type
@@ -138,3 +170,9 @@ export const MirrorReport = Schema.Struct({
   control: Schema.optional(ControlReport)
 })
 export type MirrorReport = typeof MirrorReport.Type
+
+const decodeMirrorReports = Schema.decodeUnknownOption(Schema.Array(MirrorReport))
+
+/** Returns the valid reports on mirrors in an agent's report. */
+export const mirrorReportsIn = ({ mirrors }: Pick<AgentReport, "mirrors">): ReadonlyArray<MirrorReport> =>
+  Option.getOrElse(decodeMirrorReports(mirrors), () => [])

@@ -44,6 +44,7 @@ import { classifyMissed, type MissedNotes } from "./missed-notes.ts"
 import { markIfTombstonesMissed, missedTombstonesText, unverifiedEndOf } from "./missed-tombstones.ts"
 import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "./partition-lag.ts"
+import { DirectProducers } from "./plan/direct-producers.ts"
 import { updateContact } from "./source-contact.ts"
 import { changeTopics } from "./topic-changes.ts"
 import { compareRange } from "./verify.ts"
@@ -66,6 +67,7 @@ export interface Follower {
   readonly shift: number
   readonly copier: PartitionCopier
   readonly lag: PartitionLag
+  readonly direct: DirectProducers
   isReading: boolean
   /** The time at which reading may restart, or undefined if the backoff has not been computed yet. */
   retryAtMs: number | undefined
@@ -92,11 +94,13 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     copier: new PartitionCopier(state, following, ({ batch: { batch, summary }, nextOffset }) => {
       const { offsetCount: offsets, maxTimestampMs: timestampMs } = summary
       follower.lag.copied({ nextOffset, offsets, bytes: batch.length, timestampMs })
+      follower.direct.add(batch, follower.lag.backlogEnd, following.log.databaseMs())
       follower.failures = 0
       if (follower.isReading) follower.problem = undefined
       following.bytesCopied += batch.length
     }),
     lag: new PartitionLag(),
+    direct: new DirectProducers(following.log.state),
     isReading: false,
     retryAtMs: 0,
     failures: 0,
@@ -201,10 +205,14 @@ export const reportOf = (following: Following, follower: Follower): PartitionRep
   const isStopped = isDiverged(follower) || isOtherTopic(following, follower)
   const isKnown = !isStopped && silentMs <= mirrorLimits.mirrorLagKnownMs
   const unverified = unverifiedEndOf(follower.state) > 0 ? missedTombstonesText(document.name, topic.name) : undefined
+  const nextOffset = Math.max(highWatermark, follower.startOffset)
   return {
     topic: topic.name,
     partition,
-    lag: isKnown ? follower.lag.at(Math.max(highWatermark, follower.startOffset), nowMs) : undefined,
+    lag: isKnown ? follower.lag.at(nextOffset, nowMs) : undefined,
+    backlog: Math.max(0, follower.lag.backlogEnd - nextOffset),
+    copied: nextOffset - Math.max(follower.state.logStartOffset, follower.startOffset),
+    direct: follower.direct.report(nowMs),
     lastContactAtMs: Number.isFinite(silentMs) ? Math.round(nowMs - silentMs) : undefined,
     trouble: isStopped ? divergedText(document.name, topic.name) : (follower.problem ?? unverified)
   }

@@ -28,6 +28,11 @@ export class PartitionLag {
   #bytesPerOffset = 0
   #timestampMs = -1
 
+  /** The source's end offset in its first response. */
+  get backlogEnd(): number {
+    return this.#backlogEnd
+  }
+
   sourceEnded(offset: number, nowMs: number): void {
     const isNew = offset > this.#sourceEnd
     this.#sourceEnd = offset

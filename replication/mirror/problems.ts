@@ -11,8 +11,7 @@ export const problemsOf = (status: MirrorStatus): Lines => [
   ...status.troubles,
   ...status.topics.flatMap((topic) => partitionProblems(topic, status.troubles)),
   ...feedLines(status),
-  ...failedGroupLines(status.groups, "copied"),
-  ...failedGroupLines(status.fedGroups ?? [], "fed to the source"),
+  ...groupProblemsOf(status),
   ...lossesOf(status)
 ]
 
@@ -85,6 +84,11 @@ const feedLines = ({ fedBack = [], isPaused }: MirrorStatus): Lines =>
       why === undefined ? [] : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${why}`]
     )
   })
+
+export const groupProblemsOf = ({ groups, fedGroups = [] }: MirrorStatus): Lines => [
+  ...failedGroupLines(groups, "copied"),
+  ...failedGroupLines(fedGroups, "fed to the source")
+]
 
 const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines => {
   const failed = groups.filter(({ state }) => state === "failed").map(({ group }) => group)

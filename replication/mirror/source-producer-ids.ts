@@ -92,7 +92,7 @@ export const forwardedFieldsOf = (scope: IdScope, fields: ProducerFields): Produ
 const anonymousMarkOf = (clusterId: string): number => originOf(clusterId) % 2 ** 31
 
 /** The log state has these fields. */
-interface Issuer {
+export interface Issuer {
   readonly clusterId: string | undefined
   readonly nextProducerId: number
 }

@@ -15,6 +15,7 @@ import { type BucketSets } from "#regions/topology/topology.ts"
 import { type TopologyWatch } from "#regions/topology/watch.ts"
 import { type KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { type Ownership } from "#replication/buckets/ownership.ts"
+import { makeStatusPlans } from "#replication/mirror/plan/status-plans.ts"
 import { BackgroundScrubStatus } from "#replication/scrub/background-scrub.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { makeOwnReport } from "./own-report.ts"
@@ -100,7 +101,8 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const cluster = yield* makeStatusBoard({
         topology: file.topology,
         ownReport: report,
-        moves: () => movesOf(state)
+        moves: () => movesOf(state),
+        mirrorPlans: makeStatusPlans(yield* CommitLog)
       })
       return { notReady, degraded, logStopped: readiness.logStopped, report, cluster }
     })

@@ -15,6 +15,7 @@ import {
   BUCKET_DOWN,
   drainStatus,
   outageStatus,
+  samplePlan,
   sampleStatus,
   sampleTopics,
   sampleTransactions
@@ -34,7 +35,7 @@ export const statusPageStates: SystemTest = {
   needs: ["chromium"],
   deadlineMs: 120_000,
   run: async ({ dir, onEnd }) => {
-    const tables = { topics: sampleTopics(35), groups: { total: 2, shown: groups } }
+    const tables = { topics: sampleTopics(35), groups: { total: 2, shown: groups }, mirrors: [samplePlan(12)] }
     let status: ClusterStatus = sampleStatus({}, { ...tables, transactions: sampleTransactions([MARKUP]) })
     const { html, policy } = await statusPage()
     const server = createServer(({ url }, response) => {
@@ -65,6 +66,7 @@ export const statusPageStates: SystemTest = {
     await shows(desktop, "#transactions-summary", "1 open")
     await checkPaging(desktop)
     for (const page of [desktop, phone]) await checkPartitions(page)
+    for (const page of [desktop, phone]) await checkMirror(page)
     await showsEverywhere("healthy", "All three regions are serving.")
 
     status = drainStatus()
@@ -101,7 +103,7 @@ const searchTopics = (page: Page, text: string) =>
 
 async function checkPaging(page: Page): Promise<void> {
   await shows(page, "#topics .pager", "1–8 of 35")
-  assert(Number(await page.evaluate(`${rectOf("#agents")}.top`)) < 1_700, "the topics do not push the agents far down")
+  assert(Number(await page.evaluate(`${rectOf("#agents")}.top`)) < 2_300, "the topics do not push the agents far down")
   await click(page, "#topics .turn:last-child")
   await shows(page, "#topics tbody th", "topic-9")
   await searchTopics(page, "IC-3")
@@ -109,6 +111,16 @@ async function checkPaging(page: Page): Promise<void> {
   await searchTopics(page, "absent")
   await shows(page, "#topics .pager", "No matches")
   await searchTopics(page, "")
+}
+
+async function checkMirror(page: Page): Promise<void> {
+  await shows(page, "#mirror-summaries", "mirror old: 12 topics: 12 forwarded initial sync: 42 %")
+  assert.equal(await page.evaluate("document.querySelector('#mirror-summaries progress').position"), 0.42)
+  await click(page, "#mirrors .select")
+  await shows(page, "#mirror-topic", "producers at the source producer id 7 (40 s ago)")
+  await shows(page, "#mirror-topic", "moved groups unknown")
+  await shows(page, "#mirror-topic", "meridian mirror plan old --topic topic-1")
+  await page.evaluate("scrollTo(0, 0)")
 }
 
 async function checkPartitions(page: Page): Promise<void> {

@@ -48,6 +48,13 @@ const status = command(
   (flags) => lazily(async () => (await load()).status(flags))
 )
 
+const plan = command(
+  "plan",
+  "Shows the stage of each topic, which clients still use the source, what blocks the promotion, and the next step",
+  { name, topics, excludedTopics, json: toggle("json", "Print JSON"), verbose, ...clusterFlags },
+  (flags) => lazily(async () => (await load()).plan(flags))
+)
+
 const changing = (action: "pause" | "resume", description: string) =>
   command(action, description, { name, ...clusterFlags }, (flags) =>
     lazily(async () => (await load()).change({ action, ...flags }))
@@ -141,6 +148,7 @@ export const mirror = Command.make("mirror").pipe(
     apply,
     list,
     status,
+    plan,
     changing("pause", "Stops copying until the mirror is resumed"),
     changing("resume", "Continues copying from where the mirror was paused"),
     verify,

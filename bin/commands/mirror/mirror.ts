@@ -19,8 +19,9 @@ import { type CommandFailed, failed, invalid } from "../../process/command-faile
 import { readTextFile } from "../../process/read-text-file.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
 import { linesText, listed, print, quietly } from "../shared/output.ts"
+import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
-import { previewText, summaryText } from "./text.ts"
+import { type Detail, previewText, summaryText } from "./text.ts"
 
 export type MirrorFlags = ClusterFlags & { readonly name: string }
 
@@ -108,6 +109,13 @@ export const showStatus = Effect.fnUntraced(function* (send: Send, name: string,
   if (flags.check && problems.length > 0)
     return yield* failed(`mirror ${name} has ${plural(problems.length, "problem")}`)
 })
+
+export const plan = ({ name, ...flags }: TopicFlags & Detail & { readonly json: boolean }) =>
+  withCluster(flags, (send) =>
+    Effect.flatMap(send("plan", { name, topics: patternsOf(flags) }), (response) =>
+      print(flags.json ? `${JSON.stringify(response)}\n` : planText(response, flags))
+    )
+  )
 
 export const change = ({ action, name, ...flags }: MirrorFlags & { readonly action: "pause" | "resume" }) =>
   withCluster(flags, (send) =>

@@ -9,6 +9,7 @@ import { drillCommandOf } from "./drill-command.ts"
 import { byId, make, setClass, setText } from "./dom.ts"
 import { type Headline, headlineOf } from "./headline.ts"
 import { RegionMap } from "./map.ts"
+import { MirrorPanel } from "./mirrors.ts"
 import { LossPanel, ProblemPanel } from "./panels.ts"
 import { Spark } from "./spark.ts"
 import { Tables } from "./tables.ts"
@@ -33,6 +34,7 @@ const map = new RegionMap(byId("stage"))
 const losses = new LossPanel((region) => map.without(region))
 const problems = new ProblemPanel()
 const tables = new Tables()
+const mirrors = new MirrorPanel()
 
 /** Prevents line breaks at the hyphens in region names. */
 const unbroken = (text: string): string => text.replaceAll("-", "-\u2060")
@@ -76,6 +78,7 @@ const show = (status: ClusterStatus): void => {
   losses.update(status)
   problems.update(status)
   tables.update(status)
+  mirrors.update(status)
   setText(byId("source"), `Reported by ${status.answeredBy}. Every agent serves this page for the whole cluster.`)
 }
 

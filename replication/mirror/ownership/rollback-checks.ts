@@ -36,29 +36,39 @@ export const checkRollback = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   fed: ReadonlyArray<FedTopic>
 ): Effect.fn.Return<Findings, Failure> {
-  const { source, log, document } = mirror
-  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
-  const names = fed.map(({ promotion }) => promotion.sourceTopic).filter((name) => there.has(name))
-  const described = yield* readSourceConfigs(source, names)
-  const found = fed.map((each): Findings => {
-    const { topic, promotion } = each
-    const configs = described?.get(promotion.sourceTopic)
-    const problem = sourceProblem(each, there.get(promotion.sourceTopic)) ?? snapshotProblem(log.state, topic)
-    const { refusals, warnings } =
-      problem === undefined
-        ? checkConfigs(mirror, topic, configs === undefined || "_tag" in configs ? undefined : configs)
-        : { refusals: [problem], warnings: [] }
-    const named = (lines: Lines): Lines => lines.map((line) => `topic ${topic.name}: ${line}`)
-    return { refusals: named(refusals), warnings: named(warnings) }
-  })
+  const { document } = mirror
+  const found = yield* checkFedTopics(mirror, fed)
+  const linesOf = (kind: keyof Findings): Lines =>
+    found.flatMap((each) => each[kind].map((line) => `topic ${each.topic}: ${line}`))
   return {
-    refusals: [...stoppedFeedsOf(mirror, fed), ...found.flatMap(({ refusals }) => refusals)],
+    refusals: [...stoppedFeedsOf(mirror, fed), ...linesOf("refusals")],
     warnings: [
       document.forward === true ? TRANSACTIONAL_WRITES : ALL_WRITES,
       ...(document.acls === undefined ? [] : [ACLS]),
-      ...found.flatMap(({ warnings }) => warnings)
+      ...linesOf("warnings")
     ]
   }
+})
+
+/** Compares each topic with its source topic. */
+export const checkFedTopics = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  fed: ReadonlyArray<FedTopic>
+): Effect.fn.Return<ReadonlyArray<Findings & { readonly topic: string }>, Failure> {
+  const { source, log } = mirror
+  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const names = fed.map(({ promotion }) => promotion.sourceTopic).filter((name) => there.has(name))
+  const described = yield* readSourceConfigs(source, names)
+  return fed.map((each) => {
+    const { topic, promotion } = each
+    const configs = described?.get(promotion.sourceTopic)
+    const problem = sourceProblem(each, there.get(promotion.sourceTopic)) ?? snapshotProblem(log.state, topic)
+    const findings =
+      problem === undefined
+        ? checkConfigs(mirror, topic, configs === undefined || "_tag" in configs ? undefined : configs)
+        : { refusals: [problem], warnings: [] }
+    return { topic: topic.name, ...findings }
+  })
 })
 
 const TRANSACTIONAL_WRITES =

@@ -57,6 +57,7 @@ describe("a cluster command", () => {
   it.effect.each([
     ["status", undefined, "Describe,Alter"],
     ["mirror", "list", "Describe,Alter"],
+    ["mirror", "plan", "Describe,Alter"],
     ["mirror", "apply", "Alter"],
     ["mirror", "verify", "Alter"],
     ["mirror", undefined, "Alter"],

@@ -1,0 +1,113 @@
+/**
+ * Formats the output of `meridian mirror plan` [pure]. Clients and steps are listed once with all of their topics, so the
+ * output stays short for thousands of topics.
+ */
+import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#regions/status/mirror-plan.ts"
+import {
+  blockersHeading,
+  CLIENT_COLUMNS,
+  commandOf,
+  listText,
+  movedProducerName,
+  planSummaryText,
+  sourceGroupText,
+  sourceProducerText,
+  stageText,
+  STEP_WORDS,
+  syncText
+} from "#regions/status/mirror-words.ts"
+import { plural } from "#regions/status/words.ts"
+import { programLimits } from "../../limits.ts"
+import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
+import { type Detail, shortened } from "./text.ts"
+
+type Topics = ReadonlyArray<TopicPlan>
+
+export const planText = (plan: MirrorPlan, detail: Detail): string => {
+  const { name, time, sync } = plan
+  const topics = plan.topics.shown
+  const section = (heading: string, lines: Lines): Lines => listed(heading, shortened(lines, detail))
+  const byClient = <Item>(
+    listOf: (topic: TopicPlan) => Shortened<Item> | null,
+    textOf: (item: Item) => string
+  ): Lines => withTopics(topics, (topic) => listOf(topic)?.shown.map(textOf) ?? [], detail).toSorted()
+  return linesText(
+    [planSummaryText(plan), ...(sync === undefined ? [] : [`initial sync: ${syncText(sync)}`])],
+    tableLines(topics, detail),
+    section(
+      "producers that write to the source directly",
+      topics.flatMap(({ topic, sourceProducers: all }) =>
+        all?.total ? [`${topic}: ${listText(all, (each) => sourceProducerText(each, time))}`] : []
+      )
+    ),
+    section(
+      "groups that read at the source",
+      byClient(
+        ({ sourceGroups }) => sourceGroups,
+        (each) => sourceGroupText(each, time)
+      )
+    ),
+    section(
+      "producers that have moved",
+      byClient(({ movedProducers }) => movedProducers, movedProducerName)
+    ),
+    section(
+      "groups that have moved",
+      byClient(({ movedGroups }) => movedGroups, String)
+    ),
+    ...Array.from(Map.groupBy(topics, blockersHeading), ([heading, some]) =>
+      section(heading, blockerLines(some, detail))
+    ),
+    section("problems", plan.problems),
+    listed(
+      "next steps",
+      [...Map.groupBy(topics, ({ step }) => step)].flatMap(([step, some]) => stepLines(name, step, some, detail))
+    )
+  )
+}
+
+const tableLines = (topics: Topics, detail: Detail): Lines => {
+  if (topics.length === 0) return []
+  const [heading, ...rows] = textTable(
+    ["topic", "stage", ...CLIENT_COLUMNS.map(({ head }) => head), "next step"],
+    topics.map((each) => [
+      each.topic,
+      stageText(each),
+      ...CLIENT_COLUMNS.map(({ textOf }) => textOf(each)),
+      STEP_WORDS[each.step].title
+    ])
+  )
+  return [heading!, ...shortened(rows, detail)]
+}
+
+const topicsText = (topics: Topics, { verbose }: Detail): string => {
+  const shown = verbose ? topics : topics.slice(0, programLimits.mirrorPlanTopicsNamed)
+  return listText({ total: topics.length, shown }, ({ topic }) => topic)
+}
+
+const groupByTexts = (
+  topics: Topics,
+  textsOf: (topic: TopicPlan) => Lines
+): ReadonlyArray<readonly [string, Topics]> => {
+  const pairs = topics.flatMap((topic) => textsOf(topic).map((text) => ({ text, topic })))
+  return Array.from(
+    Map.groupBy(pairs, ({ text }) => text),
+    ([text, some]) => [text, some.map(({ topic }) => topic)]
+  )
+}
+
+const withTopics = (topics: Topics, textsOf: (topic: TopicPlan) => Lines, detail: Detail): Lines =>
+  groupByTexts(topics, textsOf).map(([text, some]) => `${text}: ${topicsText(some, detail)}`)
+
+const blockerLines = (topics: Topics, detail: Detail): Lines =>
+  groupByTexts(topics, ({ blockers }) => blockers).map(([text, some]) => `${topicsText(some, detail)}: ${text}`)
+
+/** A command never names only some of a step's topics, because the topics of an application must be promoted together. */
+const stepLines = (mirror: string, step: Step, topics: Topics, detail: Detail): Lines => {
+  const { advice, takesTopics } = STEP_WORDS[step]
+  const isTooLong = takesTopics && !detail.verbose && topics.length > programLimits.mirrorPlanTopicsNamed
+  const command = commandOf(step, mirror, isTooLong ? ["TOPIC"] : topics.map(({ topic }) => topic))
+  if (command === null) return []
+  const note = isTooLong ? `  # --verbose names all ${plural(topics.length, "topic")}` : ""
+  return [`${topicsText(topics, detail)}: ${advice}`, `    ${command}${note}`]
+}

@@ -1,0 +1,117 @@
+/**
+ * The state of a migration, topic by topic [pure]. `meridian mirror plan --json` prints it, and the cluster status has
+ * one plan for each mirror. The rules of cluster-status.ts apply: the field names are a public interface, `null` means
+ * that a value is unknown, and times are in UTC.
+ */
+
+/** The first items of a list, and the length of the whole list. */
+export interface Shortened<Item> {
+  readonly total: number
+  readonly shown: ReadonlyArray<Item>
+}
+
+export interface MirrorPlan {
+  readonly name: string
+  readonly isPaused: boolean
+  readonly time: string
+  /** The number of topics in each stage. A stage without topics is omitted. */
+  readonly stages: Readonly<Partial<Record<Stage, number>>>
+  /** The initial sync of all topics together. It is absent if no topic is in the stage `syncing`. */
+  readonly sync?: SyncProgress
+  /** The problems that do not belong to one of the listed topics. */
+  readonly problems: ReadonlyArray<string>
+  /** The topics that need attention come first. */
+  readonly topics: Shortened<TopicPlan>
+}
+
+/**
+ * - `syncing`: the mirror is copying the records that the source had when the mirror was created or resumed.
+ * - `mirrored`, `forwarded`: the source owns the topic, and this cluster rejects or forwards writes.
+ * - `promoted`, `fed-back`: this cluster owns the topic. Only a topic that is fed back can be rolled back.
+ * - `rolled-back`: the source owns the topic again.
+ */
+export const STAGES = [
+  "syncing",
+  "mirrored",
+  "forwarded",
+  "promoting",
+  "fed-back",
+  "promoted",
+  "rolling-back",
+  "rolled-back"
+] as const
+export type Stage = (typeof STAGES)[number]
+
+export const isOwnedHere = (stage: Stage): boolean =>
+  stage === "promoted" || stage === "fed-back" || stage === "rolling-back"
+
+export interface SyncProgress {
+  readonly copiedRecords: number
+  readonly totalRecords: number
+  /** Null if the mirror is not catching up. */
+  readonly secondsLeft: number | null
+}
+
+export interface TopicPlan {
+  readonly topic: string
+  readonly sourceTopic: string
+  readonly stage: Stage
+  /** Present in the stage `syncing`. */
+  readonly sync?: SyncProgress
+  /** The producers that have written to the source directly in the last minutes, or since the promotion. */
+  readonly sourceProducers: Shortened<SourceProducer> | null
+  /** The groups that have members at the source, or have committed offsets there in the last minutes. */
+  readonly sourceGroups: Shortened<SourceGroup> | null
+  /** The producers whose writes this cluster has forwarded. The list is empty after the promotion. */
+  readonly movedProducers: Shortened<MovedProducer>
+  /** The groups that read the topic in this cluster. */
+  readonly movedGroups: Shortened<string> | null
+  /** What prevents the promotion or, if this cluster owns the topic, the rollback. */
+  readonly blockers: ReadonlyArray<string>
+  readonly step: Step
+  /** The command of the next step. It is null if nothing remains to be done. */
+  readonly command: string | null
+}
+
+export interface SourceProducer {
+  /** The id at the source. It is -1 for all producers that are not idempotent. */
+  readonly producerId: number | null
+  readonly isTransactional: boolean | null
+  readonly lastWriteAt: string | null
+}
+
+export interface SourceGroup {
+  readonly group: string
+  readonly hasMembers: boolean
+  readonly lastCommitAt: string | null
+}
+
+export interface MovedProducer {
+  readonly clientId: string
+  /** The cluster status omits this field, because the status page may be open to everyone in the network. */
+  readonly principal?: string
+  readonly lastWriteAt: string
+}
+
+/** The next steps, with the most urgent first. mirror-words.ts explains each. */
+export const STEPS = [
+  "resume",
+  "inspect",
+  "restart",
+  "verify",
+  "carry-over",
+  "give-up-feed",
+  "finish-rollback",
+  "finish-promotion",
+  "move-late-producers",
+  "wait",
+  "move-producers",
+  "move-groups",
+  "stop-producers",
+  "confirm-producers",
+  "promote",
+  "end-feed",
+  "delete",
+  "none"
+] as const
+export type Step = (typeof STEPS)[number]

@@ -1,0 +1,40 @@
+/**
+ * Remembers the producers that write to a source partition directly [pure]. It looks at the batches that the mirror
+ * copies anyway, so it adds no load to the source.
+ */
+import { BoundedMap } from "#core/model/bounded-map.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type DirectProducer } from "../mirror-report.ts"
+import { isForwardedBatch, type Issuer } from "../source-producer-ids.ts"
+
+export class DirectProducers {
+  readonly #issuer: Issuer
+  readonly #byId = new BoundedMap<number, DirectProducer>(mirrorLimits.mirrorLateProducersShown)
+
+  constructor(issuer: Issuer) {
+    this.#issuer = issuer
+  }
+
+  /**
+   * Producers may set any timestamp, so a batch counts as written at `nowMs`. Its timestamp is used only below
+   * `backlogEnd`, which is the source's end offset at the time when this agent started to copy.
+   */
+  add(batches: Buffer, backlogEnd: number, nowMs: number): void {
+    batchHeader.walkBatches(batches, (at) => {
+      if (batchHeader.isControl(batches, at) || batchHeader.recordCount(batches, at) === 0) return
+      const atMs = batchHeader.baseOffset(batches, at) < backlogEnd ? batchHeader.maxTimestamp(batches, at) : nowMs
+      if (!isRecent(atMs, nowMs) || isForwardedBatch(this.#issuer, batches, at)) return
+      const producerId = batchHeader.producerId(batches, at)
+      const isTransactional = batchHeader.isTransactional(batches, at)
+      this.#byId.set(producerId, { producerId, isTransactional, lastAtMs: Math.round(Math.min(atMs, nowMs)) })
+    })
+  }
+
+  report(nowMs: number): ReadonlyArray<DirectProducer> {
+    return [...this.#byId.values()].filter(({ lastAtMs }) => isRecent(lastAtMs, nowMs))
+  }
+}
+
+export const isRecent = (atMs: number, nowMs: number): boolean =>
+  Math.abs(nowMs - atMs) <= mirrorLimits.mirrorRecentWritesMs

@@ -1,0 +1,237 @@
+/**
+ * Builds the plan of a mirror from the log state and the agents' reports [pure]. It has the same inputs as the status
+ * (mirror-status.ts), so it needs no request to the source.
+ */
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { holdOf, isHeldForPromotion, termOf } from "#core/log/state/topic-ownership.ts"
+import {
+  type MirrorPlan,
+  type MovedProducer,
+  type Shortened,
+  type SourceProducer,
+  type Stage,
+  STEPS,
+  type SyncProgress,
+  type TopicPlan
+} from "#regions/status/mirror-plan.ts"
+import { commandOf } from "#regions/status/mirror-words.ts"
+import { isoTime } from "#regions/status/words.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type CollectedReports } from "../collected-reports.ts"
+import { buildStatus, type TopicStatus } from "../mirror-status.ts"
+import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
+import { formatLevelRefusals } from "../open-transactions.ts"
+import { recordRefusals } from "../ownership/promotion-records.ts"
+import { groupProblemsOf } from "../problems.ts"
+import { type PromotedTopic, promotedOf } from "../promoted-topics.ts"
+import { type FedTopicStatus } from "../reverse/feed-status.ts"
+import { isSelected } from "../topic-patterns.ts"
+import {
+  conclude,
+  type Finding,
+  promotedFindings,
+  promotionFindings,
+  rollbackFindings,
+  type Situation
+} from "./next-step.ts"
+import { movedGroupsOf, movedProducersOf, readersByTopic, sourceGroupsOf, sourceProducersOf } from "./topic-clients.ts"
+
+export interface PlanOptions {
+  /** Topic patterns. An empty list selects all topics of the mirror. */
+  readonly patterns: ReadonlyArray<string>
+  readonly topicsMax: number
+  /** The maximum length of each of a topic's lists of clients. */
+  readonly clientsMax: number
+  readonly showsPrincipals: boolean
+}
+
+export const buildPlan = (mirror: Mirror, input: CollectedReports, options: PlanOptions): MirrorPlan => {
+  const facts = gatherFacts(mirror, input, options)
+  const { name, isPaused, topics, fedBack = [] } = facts.status
+  const isChosen = ({ topic }: { readonly topic: string }): boolean => isSelected(options.patterns, topic)
+  const fed = new Set(fedBack.map(({ topic }) => topic))
+  const mirrored = new Set(topics.map(({ topic }) => topic))
+  const promoted = [...promotedOf(input.state, name).values()].filter(
+    ({ topic }) => !fed.has(topic) && !mirrored.has(topic) && input.state.topicByName(topic) !== undefined
+  )
+  const plans = [
+    ...topics.filter(isChosen).map((each) => planMirrored(facts, each)),
+    ...fedBack.filter(isChosen).map((each) => planFedBack(facts, each)),
+    ...promoted.filter(isChosen).map((each) => planPromoted(facts, each, fed.size + mirrored.size === 0))
+  ].toSorted(
+    (left, right) => STEPS.indexOf(left.step) - STEPS.indexOf(right.step) || (left.topic < right.topic ? -1 : 1)
+  )
+  const sync = syncOf(facts, topics.filter(isChosen))
+  return {
+    name,
+    isPaused,
+    time: isoTime(input.atMs),
+    stages: Object.fromEntries(
+      Array.from(
+        Map.groupBy(plans, (each) => each.stage),
+        ([stage, some]) => [stage, some.length]
+      )
+    ),
+    ...(sync && { sync }),
+    problems: mirrorProblemsOf(facts, mirrored),
+    topics: shortenedTo(plans, options.topicsMax)
+  }
+}
+
+type Facts = ReturnType<typeof gatherFacts>
+
+/** Indexes the reports by topic, and drops the observations that are too old to describe the source. */
+const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptions) => {
+  const reports = mirror.isPaused ? [] : [...input.reports.values()]
+  const observed = reports.find(({ control }) => control !== undefined)?.control?.observed
+  const ifFresh = <A extends { readonly atMs: number }>(observation: A | undefined): A | undefined =>
+    input.atMs - (observation?.atMs ?? -Infinity) <= mirrorLimits.mirrorObservedKnownMs ? observation : undefined
+  const activeGroups = ifFresh(observed?.groups)?.active
+  const status = buildStatus(mirror, input, mirror.isPaused ? new Map() : input.reports)
+  const byTopic = <A extends { readonly topic: string }>(items: ReadonlyArray<A>) =>
+    Map.groupBy(items, (each) => each.topic)
+  return {
+    ...mirror,
+    ...input,
+    options,
+    status,
+    partitions: byTopic(reports.flatMap(({ partitions }) => partitions)),
+    writers: byTopic([...input.reports.values()].flatMap(({ forwarded }) => forwarded?.writers ?? [])),
+    readers: readersByTopic(input.state),
+    activeGroups: activeGroups && new Map(activeGroups.map((each) => [each.group, each])),
+    wayBack: byTopic(ifFresh(observed?.wayBack)?.topics ?? []),
+    lateWrites: ifFresh(observed?.lateWrites) && byTopic(status.lateWrites),
+    troubles: Map.groupBy(status.troubles, (line) => TOPIC_PREFIX.exec(line)?.[1])
+  }
+}
+
+/** The controller starts the problems of a topic with these words. */
+const TOPIC_PREFIX = /^topic (\S+): /
+
+const mirrorProblemsOf = ({ state, document, status, troubles }: Facts, mirrored: ReadonlySet<string>) => {
+  const topics = topicsOfMirror(state, document.name)
+  return [
+    ...[...troubles].flatMap(([topic, lines]) => (topic !== undefined && mirrored.has(topic) ? [] : lines)),
+    ...groupProblemsOf(status),
+    ...formatLevelRefusals(state, topics, { allowsTransactional: false }),
+    ...recordRefusals(state, document, topics)
+  ].slice(0, mirrorLimits.mirrorProblemsShown)
+}
+
+const isSyncing = ({ partitions }: Facts, { topic, lag }: TopicStatus): boolean =>
+  lag !== undefined && partitions.get(topic)!.some(({ backlog = 0 }) => backlog > 0)
+
+/** Returns the progress of the topics together, or undefined if none of them is syncing. */
+const syncOf = (facts: Facts, topics: ReadonlyArray<TopicStatus>): SyncProgress | undefined => {
+  const syncing = topics.filter((topic) => isSyncing(facts, topic))
+  if (syncing.length === 0) return undefined
+  const partitions = topics.flatMap(({ topic }) => facts.partitions.get(topic) ?? [])
+  const copiedRecords = partitions.reduce((sum, { copied = 0 }) => sum + copied, 0)
+  const lagRecords = partitions.reduce((sum, { lag }) => sum + (lag?.records ?? 0), 0)
+  const seconds = syncing.reduce((most, { secondsLeft = Infinity }) => Math.max(most, secondsLeft), 0)
+  return { copiedRecords, totalRecords: copiedRecords + lagRecords, secondsLeft: seconds === Infinity ? null : seconds }
+}
+
+const stageOfMirrored = (facts: Facts, topic: TopicState, status: TopicStatus): Stage => {
+  if (status.isBeingPromoted || isHeldForPromotion(topic)) return "promoting"
+  if (termOf(topic) > 0) return "rolled-back"
+  if (isSyncing(facts, status)) return "syncing"
+  return facts.document.forward === true ? "forwarded" : "mirrored"
+}
+
+const planMirrored = (facts: Facts, status: TopicStatus): TopicPlan => {
+  const topic = facts.state.topicByName(status.topic)!
+  const stage = stageOfMirrored(facts, topic, status)
+  const partitions = facts.partitions.get(topic.name) ?? []
+  // The mirror finds producers in the records that it copies, so it must have reached the newest records.
+  const areProducersKnown =
+    status.lag !== undefined && partitions.every(({ direct, backlog }) => direct !== undefined && backlog === 0)
+  const problems = facts.troubles.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
+  const plan = planTopic(facts, {
+    topic,
+    sourceTopic: status.sourceTopic,
+    stage,
+    sourceProducers: areProducersKnown ? sourceProducersOf(partitions.flatMap(({ direct }) => direct!)) : null,
+    movedProducers: movedProducersOf(facts.writers.get(topic.name) ?? [], facts.options),
+    findingsOf: (situation) => promotionFindings(situation, { topic, status, problems })
+  })
+  return stage === "syncing" ? { ...plan, sync: syncOf(facts, [status])! } : plan
+}
+
+const lateProducer = (producerId: number | null): SourceProducer => ({
+  producerId,
+  isTransactional: null,
+  lastWriteAt: null
+})
+
+const planFedBack = (facts: Facts, status: FedTopicStatus): TopicPlan => {
+  const topic = facts.state.topicByName(status.topic)!
+  const refusals = facts.wayBack.get(topic.name)?.[0]!.refusals
+  const hasLateRecords = status.partitions.some(({ foreign }) => foreign.length > 0)
+  const isWatched =
+    refusals !== undefined &&
+    status.partitions.every(({ agent, problem }) => agent !== undefined && problem === undefined)
+  return planTopic(facts, {
+    topic,
+    sourceTopic: status.sourceTopic,
+    stage: holdOf(topic) === undefined ? "fed-back" : "rolling-back",
+    sourceProducers: hasLateRecords ? [lateProducer(null)] : isWatched ? [] : null,
+    movedProducers: [],
+    findingsOf: (situation) => rollbackFindings(situation, status, refusals)
+  })
+}
+
+const planPromoted = (facts: Facts, { topic, sourceTopic }: PromotedTopic, isMirrorDone: boolean): TopicPlan => {
+  const late = facts.lateWrites && (facts.lateWrites.get(sourceTopic) ?? [])
+  const producerIds = new Set(
+    late?.flatMap<number | null>((each) => (each.producerIds.length === 0 ? [null] : each.producerIds))
+  )
+  return planTopic(facts, {
+    topic: facts.state.topicByName(topic)!,
+    sourceTopic,
+    stage: "promoted",
+    sourceProducers: late === undefined ? null : Array.from(producerIds, lateProducer),
+    movedProducers: [],
+    findingsOf: (situation) => promotedFindings(situation, isMirrorDone)
+  })
+}
+
+interface TopicFacts extends Pick<Situation, "stage" | "sourceProducers"> {
+  readonly topic: TopicState
+  readonly sourceTopic: string
+  readonly movedProducers: ReadonlyArray<MovedProducer>
+  readonly findingsOf: (situation: Situation) => ReadonlyArray<Finding>
+}
+
+const PAUSED: Finding = { step: "resume", blocker: "the mirror is paused" }
+
+const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
+  const { document, atMs, activeGroups, groupsWithMembers } = facts
+  const { topic, sourceTopic, stage, sourceProducers } = given
+  const readers = (facts.readers.get(topic.topicId) ?? []).toSorted((left, right) =>
+    left.group < right.group ? -1 : 1
+  )
+  // The controller no longer reads the source's groups for a topic that is neither mirrored nor fed back.
+  const sourceGroups = activeGroups === undefined || stage === "promoted" ? null : sourceGroupsOf(readers, activeGroups)
+  const movedGroups = groupsWithMembers === undefined ? null : movedGroupsOf(topic, readers, groupsWithMembers)
+  const situation = { document, atMs, stage, sourceProducers, sourceGroups }
+  const { blockers, step } = conclude(facts.isPaused ? [PAUSED] : given.findingsOf(situation))
+  const shortened = <Item>(items: ReadonlyArray<Item> | null) => items && shortenedTo(items, facts.options.clientsMax)
+  return {
+    topic: topic.name,
+    sourceTopic,
+    stage,
+    sourceProducers: shortened(sourceProducers),
+    sourceGroups: shortened(sourceGroups),
+    movedProducers: shortenedTo(given.movedProducers, facts.options.clientsMax),
+    movedGroups: shortened(movedGroups),
+    blockers: blockers.slice(0, mirrorLimits.mirrorNamesShown),
+    step,
+    command: commandOf(step, document.name, [topic.name])
+  }
+}
+
+const shortenedTo = <Item>(items: ReadonlyArray<Item>, countMax: number): Shortened<Item> => ({
+  total: items.length,
+  shown: items.slice(0, countMax)
+})

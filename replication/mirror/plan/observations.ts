@@ -1,0 +1,50 @@
+/**
+ * What a mirror's controller observes at the source for the plan. The controller reports the results, so neither
+ * `meridian mirror plan` nor the status page sends a request to the source.
+ */
+import { Effect } from "effect"
+import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
+import { truncate } from "#core/model/user-text.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type Observed } from "../mirror-report.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { checkFedTopics } from "../ownership/rollback-checks.ts"
+import { changesBetween, type Snapshot, takeSnapshot } from "../source-activity.ts"
+import { type SourceGroups } from "../source-groups.ts"
+import { isRecent } from "./direct-producers.ts"
+
+/** Finds the groups that use the source. A consumer that assigns its own partitions is noticed only by its commits. */
+export class GroupActivity {
+  #last: Snapshot | undefined
+  readonly #committedAtMs = new Map<string, number>()
+
+  /**
+   * A change counts as a commit only for the groups in `outdated`, whose offsets the mirror had to copy. The offsets of a
+   * group also change when the reverse feed commits them, and when a topic leaves the mirror.
+   */
+  observe(mirror: OpenMirror, groups: SourceGroups, outdated: ReadonlySet<string>): Effect.Effect<Observed, Failure> {
+    return Effect.map(takeSnapshot(mirror, [], groups), (snapshot) => {
+      const atMs = Math.round(mirror.log.databaseMs())
+      const committedAtMs = this.#committedAtMs
+      const changed = changesBetween(this.#last ?? snapshot, snapshot).groups
+      this.#last = snapshot
+      for (const group of changed) if (outdated.has(group)) committedAtMs.set(group, atMs)
+      for (const [group, lastAtMs] of committedAtMs) if (!isRecent(lastAtMs, atMs)) committedAtMs.delete(group)
+      const withMembers = new Set(snapshot.groupsWithMembers)
+      const active = Array.from(new Set([...withMembers, ...committedAtMs.keys()]), (group) => ({
+        group: truncate(group),
+        hasMembers: withMembers.has(group),
+        committedAtMs: committedAtMs.get(group)
+      }))
+      return groups.areListed ? { groups: { atMs, active } } : {}
+    })
+  }
+}
+
+/** Makes the checks of a rollback that need the source. */
+export const observeWayBack = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<Observed, Failure> {
+  const fed = fedBackTopicsOf(mirror.log.state, mirror.document.name)
+  if (fed.length === 0) return {}
+  const topics = (yield* checkFedTopics(mirror, fed)).map(({ topic, refusals }) => ({ topic, refusals }))
+  return { wayBack: { atMs: Math.round(mirror.log.databaseMs()), topics } }
+})
