@@ -23,6 +23,7 @@ import { idleConnections } from "./idle-connections.ts"
 import { latency } from "./latency.ts"
 import { memory } from "./memory.ts"
 import { mirrorFeed } from "./mirror-feed.ts"
+import { mirrorForward } from "./mirror-forward.ts"
 import { mirrorLoad } from "./mirror-load.ts"
 import { lightLoad } from "./light-load.ts"
 import { mirror } from "./mirror.ts"
@@ -59,6 +60,7 @@ const benchmarks: readonly Benchmark[] = [
   abortedReads,
   tls,
   mirror,
+  mirrorForward,
   mirrorLoad,
   mirrorFeed,
   partitions,

@@ -17,6 +17,7 @@ import {
   type ChangeSecurity,
   type Command,
   type CopiedRun,
+  type CommitBatches,
   type CommitSegment,
   type Configs,
   type Configure,
@@ -36,6 +37,7 @@ import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
 import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
 import { assertFeedUpdate, updateBytesMax } from "./feed.ts"
 import { assertCarryStep, assertOffsetMapCommand, CARRY_STEP_BYTES_MAX, offsetMapBytesMax } from "./offset-map.ts"
+import { CLAIM_BYTES_MAX, type ProducerClaim } from "./producer-claim.ts"
 
 const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
@@ -82,11 +84,8 @@ export const assertCommand = (command: Command): void => {
   assert(ENTRY_BASE_BYTES + commandBytesMax(command) <= portLimits.entryBytesMax, "a command must fit into one entry")
   switch (command.kind) {
     case "commit-segment":
-      assertSegment(command)
-      return assertRuns(command.runs)
     case "commit-inline":
-      assertRuns(command.runs)
-      return assertInline(command)
+      return assertCommit(command)
     case "create-topic":
       return assertCreateTopic(command)
     case "delete-topic":
@@ -114,6 +113,8 @@ export const assertCommand = (command: Command): void => {
     case "mark-fed-offsets":
     case "skip-late-records":
       return assertOffsetMapCommand(command)
+    case "claim-producers":
+      return command.claims.forEach(assertClaim)
     case "end-move":
       assertCount(command.changedSeq, "changedSeq")
       return assert(isUuid(command.topicId), "topicId must be a UUID")
@@ -221,6 +222,8 @@ export const commandBytesMax = (command: Command): number => {
       return offsetMapBytesMax(command)
     case "delete-records":
       return command.starts.length * LOG_START_BYTES_MAX
+    case "claim-producers":
+      return SEGMENT_BYTES_MAX + command.claims.length * CLAIM_BYTES_MAX
     case "pack-runs":
       return addressBytesMax(command.pack) + command.pack.partitions.length * RUN_BYTES_MAX
     default:
@@ -475,6 +478,18 @@ const assertIdentity = ({ producerId, producerEpoch }: ProducerIdentity): void =
     Number.isInteger(producerEpoch) && producerEpoch >= 0 && producerEpoch <= EPOCH_MAX,
     "an epoch must be an int16"
   )
+}
+
+const assertCommit = (command: CommitBatches): void => {
+  if (command.kind === "commit-segment") assertSegment(command)
+  assertRuns(command.runs)
+  if (command.kind === "commit-inline") assertInline(command)
+}
+
+const assertClaim = (claim: ProducerClaim): void => {
+  assertPartition(claim)
+  assertIdentity(claim)
+  assertOwner(claim.owner)
 }
 
 const assertOwner = (owner = 0): void => {

@@ -22,6 +22,7 @@ import {
   type TransactionRole
 } from "./transaction.ts"
 import { type EndMove, type EndMoveResult } from "./move.ts"
+import { type ClaimProducers } from "./producer-claim.ts"
 import { type AdvanceFeed, type AdvanceFeedResult } from "./feed.ts"
 import { type CarryStep, type OffsetMapCommand, type OffsetMapResults } from "./offset-map.ts"
 
@@ -423,6 +424,7 @@ export type Command =
   | SnapshotCommand
   | AdvanceFeed
   | OffsetMapCommand
+  | ClaimProducers
   | PackRuns
   | RiskCommand
   | EndRecoveredTransaction
@@ -460,6 +462,7 @@ export interface ResultByKind
   readonly rewrite: RewriteResult
   readonly "end-move": EndMoveResult
   readonly "advance-feed": AdvanceFeedResult
+  readonly "claim-producers": { readonly result: "claimed" }
   readonly "create-topic": CreateTopicResult
   readonly "delete-topic": DeleteTopicResult
   readonly "restore-topic": RestoreTopicResult

@@ -22,6 +22,7 @@ import { type RiskEffect } from "./risk.ts"
 import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
 import { type MoveEnded } from "./move.ts"
+import { type ProducersClaimed } from "./producer-claim.ts"
 import { type FeedAdvanced } from "./feed.ts"
 import { type OffsetMapEffect } from "./offset-map.ts"
 
@@ -249,4 +250,5 @@ export type LogEffect =
   | SnapshotEffect
   | FeedAdvanced
   | OffsetMapEffect
+  | ProducersClaimed
   | TransactionEffect

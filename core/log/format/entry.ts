@@ -46,6 +46,7 @@
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
  *     51      move-ended              topic id (16 bytes), seq of the move's last change
+ *     60      producers-claimed (producer-claim.ts)
  *     67      feed-advanced (feed.ts)
  *     70, 72  jumps-paged, late-records-carried (offset-map.ts)
  *
@@ -112,6 +113,7 @@ import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
 import { moveVersionField } from "./move.ts"
+import { claimsField } from "./producer-claim.ts"
 import { feedUpdatesField } from "./feed.ts"
 import { OFFSET_MAP_EFFECT_FIELDS } from "./offset-map.ts"
 
@@ -154,6 +156,7 @@ const KINDS = {
   "copies-confirmed": 44,
   "region-abandoned": 45,
   "move-ended": 51,
+  "producers-claimed": 60,
   "feed-advanced": 67,
   "jumps-paged": 70,
   "late-records-carried": 72
@@ -330,6 +333,7 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   }),
   "rewrite-stepped": record({ step: stepField }),
   "move-ended": moveVersionField,
+  "producers-claimed": claimsField,
   "feed-advanced": feedUpdatesField,
   ...OFFSET_MAP_EFFECT_FIELDS,
   "time-passed": record({ elapsedMs: number("elapsed time") }),

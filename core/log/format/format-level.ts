@@ -60,6 +60,7 @@ const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "topic-purged": LEVEL_OF_STORAGE,
   "security-changed": LEVEL_OF_SECURITY,
   "move-ended": LEVEL_OF_MOVES,
+  "producers-claimed": LEVEL_OF_SOURCE_WRITES,
   "feed-advanced": LEVEL_OF_SOURCE_WRITES,
   "jumps-paged": LEVEL_OF_SOURCE_WRITES,
   "late-records-carried": LEVEL_OF_SOURCE_WRITES,

@@ -25,6 +25,7 @@
  *     44      confirm-copies         result u8
  *     45      abandon-region         result u8
  *     47-49   snapshots              result u8, and for request-snapshot: snapshot id
+ *     60      claim-producers        result u8
  *     67      advance-feed           [is stored u8]
  *     70-72   offset maps            result u8
  *
@@ -70,6 +71,7 @@ const FIELDS: {
   rewrite: record({ result: result(...REWRITE_RESULTS) }),
   "advance-feed": feedResultField,
   ...OFFSET_MAP_RESULT_FIELDS,
+  "claim-producers": record({ result: result("claimed") }),
   "end-move": record({ result: result("ended", "outdated") }),
   "init-producer": transactionResultField,
   "extend-transaction": transactionResultField,

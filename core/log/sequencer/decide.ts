@@ -49,7 +49,7 @@ import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { commitInline } from "./inline-commit-rules.ts"
 import { packRuns } from "./inline-rules.ts"
-import { dueCopiedOffsets, isOutdatedRollback } from "./mirror-rules.ts"
+import { claimProducers, dueCopiedOffsets, isOutdatedRollback } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
 import { commitSegment } from "./segment-rules.ts"
 import { abandonRegion, confirmCopies } from "./risk-rules.ts"
@@ -219,6 +219,8 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return { result: "done" }
     case "delete-snapshot":
       return deleteSnapshot(context, command)
+    case "claim-producers":
+      return claimProducers(context, command)
     case "advance-feed":
       return advanceFeed(context, command)
     case "page-jumps":

@@ -2,7 +2,8 @@
  * The sequencer's rules for commands from mirrors [pure]. A mirror may act on a stale log state, and several agents may
  * do the same work, so only the sequencer can enforce these rules.
  */
-import { type Configure, type OffsetToCommit, type RunSummary } from "#core/log/format/command.ts"
+import { type Configure, type OffsetToCommit, type ResultOf, type RunSummary } from "#core/log/format/command.ts"
+import { type ClaimProducers } from "#core/log/format/producer-claim.ts"
 import { type StateOverlay } from "#core/log/state/state-overlay.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import {
@@ -14,6 +15,7 @@ import {
 } from "#core/model/mirror-config.ts"
 import { numbersText } from "#core/model/number-list.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type DecideContext } from "./decide-context.ts"
 
 /** Returns the reason for rejecting the run, or undefined if it may be appended at `nextOffset`. */
 export const mirrorRefusal = (
@@ -95,4 +97,17 @@ export const dueCopiedOffsets = (
     if (offset === currentOffset) return [copy]
     return offset > currentOffset ? [marked] : []
   })
+}
+
+/** Drops the claims for promoted topics, in which a producer state without batches would demand sequence 0. */
+export const claimProducers = (
+  { overlay, effects }: DecideContext,
+  command: ClaimProducers
+): ResultOf<ClaimProducers> => {
+  const claims = command.claims.filter(
+    ({ topicId, partition }) =>
+      overlay.topic(topicId)?.partition(partition) !== undefined && overlay.hasTopicConfig(topicId, MIRROR_CONFIG)
+  )
+  if (claims.length > 0) effects.push({ kind: "producers-claimed", claims })
+  return { result: "claimed" }
 }

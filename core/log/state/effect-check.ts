@@ -45,12 +45,15 @@ function check(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(message)
 }
 
+const checkGenesis = (overlay: StateOverlay, clusterId: string, seq: number): void => {
+  check(seq === 1 && overlay.clusterId === undefined, "only the first entry may be a genesis")
+  overlay.clusterId = clusterId
+}
+
 const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): void => {
   switch (effect.kind) {
     case "genesis":
-      check(seq === 1 && overlay.clusterId === undefined, "only the first entry may be a genesis")
-      overlay.clusterId = effect.clusterId
-      return
+      return checkGenesis(overlay, effect.clusterId, seq)
     case "topic-created":
     case "topic-deleted":
     case "topic-kept":
@@ -97,6 +100,7 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
       return checkOffsets(overlay, effect)
     case "offsets-removed":
     case "security-changed":
+    case "producers-claimed":
     case "move-ended":
     case "feed-advanced":
     case "jumps-paged":

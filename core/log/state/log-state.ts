@@ -58,7 +58,7 @@ import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
 import { TopicMoves, type TopicMovesView } from "./topic-moves.ts"
 import { Feeds } from "./feed-progress.ts"
-import { expirationMsOf, expireProducers, passProducerTime } from "./producer-expiry.ts"
+import { claimProducers, expirationMsOf, expireProducers, passProducerTime } from "./producer-expiry.ts"
 import { OffsetMaps } from "./offset-maps.ts"
 import { promotionIn } from "./topic-ownership.ts"
 
@@ -378,8 +378,7 @@ export class MutableLogState implements LogState {
   private apply(effect: LogEffect, at: Applying): void {
     switch (effect.kind) {
       case "genesis":
-        this.clusterId = effect.clusterId
-        return
+        return void (this.clusterId = effect.clusterId)
       case "topic-created":
         return this.addTopic(new TopicLog(effect, this.captures))
       case "topic-deleted":
@@ -407,8 +406,7 @@ export class MutableLogState implements LogState {
       case "region-abandoned":
         return applyRiskEffect(this, effect)
       case "epoch-begun":
-        this.holder = effect.holder
-        return
+        return void (this.holder = effect.holder)
       case "indexed":
         return this.noteIndexed(effect.throughSeq)
       case "rewrite-stepped":
@@ -421,6 +419,8 @@ export class MutableLogState implements LogState {
         return
       case "move-ended":
         return this.moves.end(effect)
+      case "producers-claimed":
+        return claimProducers(this, this.byId, effect)
       case "feed-advanced":
       case "jumps-paged":
       case "late-records-carried":

@@ -10,9 +10,10 @@
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/tally.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type BatchSummary, type TransactionStep } from "#core/log/format/command.ts"
+import { type BatchSummary, type TransactionStep, type ForwardedBatch } from "#core/log/format/command.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
 import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
 import { expectedSequence, isDeferredFirstBatch } from "./producer-states.ts"
 import { ProducerTable } from "./producer-table.ts"
@@ -165,9 +166,7 @@ export class PartitionLog implements PartitionState {
       nextOffset += offsetCount
     }
     assert(excludedAt === run.excluded.length, "excluded batches must be in ascending order")
-    run.copied?.forwarded?.forEach((batch) =>
-      this.producersToChange().acceptForwarded(batch, producerTimeMs, at.totals)
-    )
+    run.copied?.forwarded?.forEach((batch) => this.acceptForwarded(batch, at))
     this.expireProducers(producerTimeMs, at.expirationMs, at.totals)
     this.runs ??= new RunTable()
     // The bytes of an inline run have only the accepted batches, which already carry their append time.
@@ -197,6 +196,17 @@ export class PartitionLog implements PartitionState {
     if (!isDeferredFirstBatch(batch, result)) return
     this.beforeChange()
     this.producersToChange().expectFirstBatch(batch, producerTimeMs, totals)
+  }
+
+  claimProducer(claim: ProducerClaim, producerTimeMs: number, totals: Tally<ProducerOwner>): void {
+    this.beforeChange()
+    this.producersToChange().claim(claim, producerTimeMs, totals)
+  }
+
+  /** A checkpoint cannot store an append time in the future, which a source with a fast clock would cause. */
+  private acceptForwarded(batch: ForwardedBatch, { segment, producerTimeMs, totals }: CommitContext): void {
+    const appendTimeMs = Math.min(batch.appendTimeMs, segment.appendTimeMs)
+    this.producersToChange().acceptForwarded({ ...batch, appendTimeMs }, producerTimeMs, totals)
   }
 
   retireProducer(producerId: number, totals: Tally<ProducerOwner>): void {

@@ -1,8 +1,9 @@
-/** Expires the idle producers in the log state [pure]. */
+/** Expires the idle producers in the log state, and gives forwarded producers their owners [pure]. */
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { producerExpirationMsOf } from "#core/config/broker-config.ts"
 import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { type ProducersClaimed } from "#core/log/format/producer-claim.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { type MutableLogState } from "./log-state.ts"
@@ -42,4 +43,15 @@ export const passProducerTime = (state: State, topics: Iterable<TopicLog>, elaps
   const owners = new Set<ProducerOwner>()
   for (const [owner, count] of state.producersByOwner.entries()) if (count > producersMax(owner) / 2) owners.add(owner)
   if (owners.size > 0) expireProducers(state, topics, logLimits.producerEarlyExpirationMs, owners)
+}
+
+export const claimProducers = (
+  state: State,
+  topics: ReadonlyMap<string, TopicLog>,
+  { claims }: ProducersClaimed
+): void => {
+  for (const claim of claims) {
+    const partition = topics.get(claim.topicId)?.partitions[claim.partition]
+    partition?.claimProducer(claim, state.producerTimeMs, state.producersByOwner)
+  }
 }

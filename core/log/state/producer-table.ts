@@ -11,6 +11,7 @@
 import { Tally } from "#core/model/tally.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
+import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "./log-state.ts"
 import {
@@ -73,6 +74,16 @@ export class ProducerTable {
       startEpoch(known, batch.producerEpoch)
     }
     this.accept(batch.producerId, batch, seenMs, totals)
+  }
+
+  /** Gives a forwarded producer its owner. The mirror may not have copied any of its batches yet. */
+  claim(claim: ProducerClaim, seenMs: number, totals: Tally<ProducerOwner>): void {
+    const known = this.find(claim.producerId)
+    if (known === undefined) this.create(claim.producerId, claim, totals).seenMs = seenMs
+    if (known === undefined || known.owner !== undefined) return
+    this.forget(known, totals)
+    totals.add(claim.owner, 1)
+    this.insert(claim.producerId, { ...known, owner: claim.owner, seenMs })
   }
 
   /** Applies a transaction marker. A marker does not create a producer. */

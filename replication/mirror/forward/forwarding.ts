@@ -28,6 +28,7 @@ import { type Mirror, mirrorIn, mirrorResource, mirrorsOf } from "../mirrors-in-
 import { ForwardingLane } from "./lane.ts"
 import { Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
+import { ProducerClaims } from "./producer-claims.ts"
 import { notSent } from "./source-errors.ts"
 import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
 import { ForwardTally } from "./tally.ts"
@@ -65,7 +66,9 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   const forwarders: Forwarders = new Map()
   const isForwarded: WriteForwarding["isForwarded"] = (topic) => mirrorOf(state, topic)?.document.forward === true
 
-  const onOutcome = ({ topic }: PartitionState, batch: SegmentBatch, outcome: BatchOutcome): void => {
+  const claims = new ProducerClaims()
+  const onOutcome = (partition: PartitionState, batch: SegmentBatch, outcome: BatchOutcome): void => {
+    const { topic } = partition
     const mirror = topic.configs.get(MIRROR_CONFIG) ?? ""
     const tally = forwarders.get(mirror)?.tally
     if (outcome instanceof ForwardError) {
@@ -73,6 +76,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
       if (tally?.addFailed(problemOf(outcome), nowMs()) === true) fork(logEvent("mirror.forwarding_failed", fields))
     } else if ("result" in outcome && outcome.result === "accepted") {
       tally?.addForwarded(topic.name, batch, log.databaseMs())
+      claims.add(partition, batch)
     }
   }
   const lease = new Lease(nowMs)
@@ -89,6 +93,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   fork(repeatOnChanges(log, Effect.map(keepClients, lane.wake)))
   fork(lease.run(log, lane.wake))
   fork(lane.run)
+  fork(claims.run(log))
   yield* (yield* Metrics).observe("mirrorWaitingBytes", () =>
     forwarders.size + lane.bytes === 0 ? [] : [{ value: lane.bytes }]
   )

@@ -29,6 +29,8 @@ export const forwardLimits = {
    */
   forwardProducerKnownMs: 60_000,
   forwardProducersKnownMax: 100_000,
+  /** The number of producers whose principals wait to be reported to the log, which one command does. */
+  forwardClaimsMax: 10_000,
   /** The number of (topic, principal, client id) combinations in an agent's report on one mirror. */
   forwardWritersReported: 1_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */

@@ -73,9 +73,10 @@ export class SourceRoutes {
     const key = addressText(address)
     const broker = this.#brokers.get(key) ?? { address, channels: [], failure: undefined, isProbing: false }
     this.#brokers.set(key, broker)
-    if (broker.failure === undefined) return (broker.channels[connection] ??= this.#openChannel(broker, connection))
+    const { failure } = broker
+    if (failure === undefined) return (broker.channels[connection] ??= this.#openChannel(broker, connection))
     this.#probe(broker)
-    return broker.failure
+    return failure
   }
 
   #openChannel(broker: Broker, connection: number): Channel {

@@ -33,8 +33,8 @@ export const resultInLog = ({ producers }: PartitionState, batch: BatchSummary):
  */
 export const mayOvertakeFirstBatch = (partition: PartitionState, batch: BatchSummary): boolean => {
   const known = partition.producers?.get(batch.producerId)
-  if (known === undefined) return false
-  const lastBaseOffset = known.batches.at(2 - NUMBERS_PER_BATCH) ?? -1
+  const lastBaseOffset = known?.batches.at(2 - NUMBERS_PER_BATCH)
+  if (known === undefined || lastBaseOffset === undefined) return false
   return lastBaseOffset < termStartOf(partition) && sequenceResult(known, batch) !== "accepted"
 }
 
