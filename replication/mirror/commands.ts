@@ -37,6 +37,7 @@ import {
 } from "./mirrors-in-log.ts"
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
+import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
@@ -237,7 +238,7 @@ const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (c
 })
 
 const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
-  const all = yield* mirrorTopicsOf(cluster, args)
+  const all = yield* (args["includesFedBack"] === true ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
   const patterns = yield* patternsOf(
     args,
     all.map(({ name }) => name)
@@ -279,7 +280,7 @@ const readablePartitionOf = (cluster: Cluster, args: CommandArguments & typeof P
 
 const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: CommandArguments & typeof Place.Type) {
   const { document } = yield* findMirror(cluster, args)
-  const topic = (yield* mirrorTopicsOf(cluster, args)).find(({ name }) => name === args.topic)
+  const topic = (yield* comparableTopicsOf(cluster, args)).find(({ name }) => name === args.topic)
   const state = topic?.partitions[args.partition]
   if (state === undefined)
     return yield* invalid(`mirror ${document.name} does not copy ${args.topic}/${args.partition}`)
@@ -417,6 +418,12 @@ const findMirror = ({ log }: Cluster, { name }: CommandArguments): Effect.Effect
 const mirrorTopicsOf = (cluster: Cluster, args: CommandArguments) =>
   Effect.map(findMirror(cluster, args), ({ document }) =>
     topicsOfMirror(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
+  )
+
+/** Returns the topics that `verify` compares with the source. */
+const comparableTopicsOf = (cluster: Cluster, args: CommandArguments) =>
+  Effect.map(findMirror(cluster, args), ({ document }) =>
+    syncedTopicsOf(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
   )
 
 /** Returns the patterns of `--topic`. Each must match at least one of the names. */

@@ -84,11 +84,15 @@ const digestsOf = (batches: Iterable<Buffer>, range: OffsetRange): Map<number, s
     cursor.open(batch)
     while (cursor.next()) {
       if (cursor.offset < range.offset || cursor.offset >= range.endOffset) continue
-      const hash = createHash("sha256").update(String(cursor.timestamp))
-      const headers = cursor.headers().flatMap(({ key, value }) => [key, value])
-      for (const part of [cursor.key(), cursor.value(), ...headers]) hash.update(` ${part?.length} `).update(part ?? "")
-      digests.set(cursor.offset, hash.digest("base64"))
+      digests.set(cursor.offset, digestOfRecord(cursor, cursor.timestamp))
     }
   }
   return digests
+}
+
+export const digestOfRecord = (record: RecordCursor, timestamp: number): string => {
+  const hash = createHash("sha256").update(String(timestamp))
+  const headers = record.headers().flatMap(({ key, value }) => [key, value])
+  for (const part of [record.key(), record.value(), ...headers]) hash.update(` ${part?.length} `).update(part ?? "")
+  return hash.digest("base64")
 }

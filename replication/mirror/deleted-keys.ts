@@ -11,15 +11,14 @@
 import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
-import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
+import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type OffsetRange } from "./compare-batches.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { mirrorStartOf, readMirrorPartition, readSourceOffset, readSourcePartition } from "./verify.ts"
+import { eachCommittedRecord, type IsCommitted, type SourceRead } from "./ownership/translated-ranges.ts"
+import { loadCommitted, mirrorStartOf, readMirrorPartition, readSourceOffset, readSourcePartition } from "./verify.ts"
 
 /**
  * The keys of one offset range, as 48-bit hashes. Each key appears in exactly one of the two lists, depending on the
@@ -99,13 +98,9 @@ export const readKeys = Effect.fnUntraced(function* (
   const range = { offset, endOffset: Math.min(here?.nextOffset ?? Infinity, there.nextOffset, boundedEndOf(batches)) }
   if (range.endOffset <= offset)
     return yield* new MirrorError({ message: `offset ${offset} cannot be read: try again` })
-  // The source's batches are judged by this partition's transactions too, and may include batches that it lacks.
-  const aborted = yield* Effect.mapError(
-    Effect.forEach([batches, there.batches], (some) => findAborted(mirror.pages, search, [some])),
-    ({ message }) => new MirrorError({ message })
-  )
+  const isCommitted = yield* loadCommitted(mirror, search, batches)
   const keys = yield* Effect.try({
-    try: () => keysOf({ batches, source: there.batches, range, isCommitted: committedIn(state, aborted.flat()) }),
+    try: () => keysOf({ batches, source: there, range, isCommitted }),
     catch: (cause) =>
       new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
   })
@@ -126,18 +121,6 @@ const boundedEndOf = (batches: Buffer): number => {
   return endOffset
 }
 
-type IsCommitted = (producerId: number, offset: number) => boolean
-
-/** A record of an aborted or open transaction neither gives its key a value nor replaces an earlier one. */
-const committedIn = ({ transactions }: PartitionState, aborted: ReadonlyArray<AbortedTransaction>): IsCommitted => {
-  const byProducer = Map.groupBy(aborted, ({ producerId }) => producerId)
-  return (producerId, offset) =>
-    offset < (transactions?.open.get(producerId) ?? Infinity) &&
-    !(byProducer.get(producerId) ?? []).some(
-      ({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset
-    )
-}
-
 const keysOf = ({
   batches,
   source,
@@ -145,39 +128,22 @@ const keysOf = ({
   isCommitted
 }: {
   readonly batches: Buffer
-  readonly source: Buffer
+  readonly source: SourceRead
   readonly range: OffsetRange
   readonly isCommitted: IsCommitted
 }): Pick<RangeKeys, "settled" | "orphaned"> => {
-  const atSource = new Set<number>()
-  eachKeyedRecord(source, range, isCommitted, ({ offset }) => atSource.add(offset))
+  const atSource = new Set<number | undefined>()
+  eachCommittedRecord(source.batches, () => true, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
-  eachKeyedRecord(batches, range, isCommitted, (record) => {
+  eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
+    if (record.offset < range.offset || record.offset >= range.endOffset || record.key() === null) return
     const key = hash("sha256", record.key()!, "buffer").readUIntBE(0, HASH_BYTES)
     settled.delete(key)
     orphaned.delete(key)
-    if (record.value() === null || atSource.has(record.offset)) settled.add(key)
+    if (record.value() === null || isCarried || atSource.has(record.offset)) settled.add(key)
     else orphaned.set(key, record.offset)
   })
   return { settled: [...settled], orphaned: [...orphaned] }
 }
 
 const HASH_BYTES = 6
-
-const eachKeyedRecord = (
-  batches: Buffer,
-  { offset, endOffset }: OffsetRange,
-  isCommitted: IsCommitted,
-  visit: (record: RecordCursor) => void
-): void => {
-  const cursor = new RecordCursor()
-  batchHeader.walkBatches(batches, (at) => {
-    if (batchHeader.isControl(batches, at) || batchHeader.baseOffset(batches, at) >= endOffset) return
-    const producerId = batchHeader.isTransactional(batches, at) ? batchHeader.producerId(batches, at) : undefined
-    cursor.open(batches, at)
-    while (cursor.next()) {
-      if (cursor.offset < offset || cursor.offset >= endOffset || cursor.key() === null) continue
-      if (producerId === undefined || isCommitted(producerId, cursor.offset)) visit(cursor)
-    }
-  })
-}

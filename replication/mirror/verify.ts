@@ -4,7 +4,7 @@
  * The mirror partition is read from the cache or the buckets, as for a consumer. The read does not go through a
  * listener, because a listener may require authentication.
  */
-import { Effect } from "effect"
+import { Effect, identity } from "effect"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { type When } from "#core/client/list-offsets.ts"
 import { offsetAt } from "#core/client/topics.ts"
@@ -14,12 +14,16 @@ import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { shiftOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type ClusterError } from "#core/client/cluster-error.ts"
+import { type AbortSearch, abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
+import { toLocalOffset } from "./offsets/translation.ts"
+import { sourceTopicOf } from "./offsets/two-way-topics.ts"
+import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "./ownership/translated-ranges.ts"
 import { shiftBatches } from "./shifted-source.ts"
 
 export interface Verified extends Comparison {
@@ -38,7 +42,7 @@ export interface VerifiedPartition extends Verified {
 }
 
 /**
- * Compares up to `mirrorVerifyBytes` at the start of the range. The default range is everything copied so far. Offsets
+ * Compares up to `mirrorVerifyBytes` at the start of the range. The default range is everything copied or fed so far. Offsets
  * that either cluster has deleted are skipped.
  */
 export const verifyPartition = Effect.fnUntraced(function* (
@@ -46,7 +50,8 @@ export const verifyPartition = Effect.fnUntraced(function* (
   state: PartitionState,
   range: OffsetRange = { offset: 0, endOffset: state.highWatermark }
 ): Effect.fn.Return<VerifiedPartition, Failure> {
-  const endOffset = Math.min(range.endOffset, state.highWatermark)
+  const fed = feedProgressOf(mirror.log.state, state)
+  const endOffset = Math.min(range.endOffset, fed?.offset ?? state.highWatermark)
   const nothing = {
     records: 0,
     markers: 0,
@@ -62,34 +67,44 @@ export const verifyPartition = Effect.fnUntraced(function* (
   const offset = Math.max(range.offset, mirrorStartOf(state), yield* readSourceOffset(mirror, state, "earliest"))
   if (offset >= endOffset) return { ...nothing, uncopied }
   const bytesMax = mirrorLimits.mirrorVerifyBytes
-  return { ...(yield* compareRange(mirror, state, { offset, endOffset, bytesMax })), uncopied }
+  const compared = yield* compareRange(mirror, state, { offset, endOffset, bytesMax })
+  // The command searches for missed tombstones if the source lacks records. A promoted topic has written its own.
+  return { ...compared, uncopied, ...(fed && { goneAtSource: 0 }) }
 })
 
-/** Returns the first offset from which the partition consists of the source's batches. */
-export const mirrorStartOf = (state: PartitionState): number =>
-  Math.max(state.logStartOffset, startOffsetsOf(state.topic)[state.partition] ?? 0, termStartOf(state))
+export const mirrorStartOf = ({ topic, partition, logStartOffset }: PartitionState): number =>
+  Math.max(logStartOffset, startOffsetsOf(topic)[partition] ?? 0)
+
+/** Returns the offset below which the partition does not consist of the source's batches. */
+const translatedEndOf = ({ log }: OpenMirror, state: PartitionState): number =>
+  feedProgressOf(log.state, state)?.offset ?? termStartOf(state)
 
 /** Returns the source's start or end offset, translated into this cluster's offsets. */
-export const readSourceOffset = (
-  { source }: OpenMirror,
+export const readSourceOffset = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
   state: PartitionState,
   when: When
-): Effect.Effect<number, ClusterError> =>
-  Effect.map(
-    offsetAt(source, sourcePlaceOf(state), when, mirrorLimits.mirrorQueryMs),
-    (offset) => offset + shiftOf(state)
-  )
+): Effect.fn.Return<number, Failure> {
+  const place = { topic: sourceTopicOf(mirror.log.state, state.topic), partition: state.partition }
+  const offset = yield* offsetAt(mirror.source, place, when, mirrorLimits.mirrorQueryMs)
+  return (yield* toLocalOffset(mirror, state, offset)).offset
+})
 
-/** Reads from the source partition. The offsets of the request and of the batches are this cluster's. */
+/** Reads the source's records from one of this cluster's offsets on. */
 export const readSourcePartition = Effect.fnUntraced(function* (
-  { source }: OpenMirror,
+  mirror: OpenMirror,
   state: PartitionState,
   { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number }
-) {
+): Effect.fn.Return<SourceRead, Failure> {
+  const translatedEnd = translatedEndOf(mirror, state)
+  if (offset < translatedEnd) {
+    const read = yield* readTranslated(mirror, state, { offset, bytesMax })
+    return { ...read, nextOffset: Math.min(read.nextOffset, translatedEnd) }
+  }
   const shift = shiftOf(state)
   const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs }
-  const [fetched] = yield* fetchOnce(source, [{ ...sourcePlaceOf(state), offset: offset - shift }], bounds)
-  return { batches: shiftBatches(fetched!.batches, shift), nextOffset: fetched!.nextOffset + shift }
+  const [fetched] = yield* fetchOnce(mirror.source, [{ ...sourcePlaceOf(state), offset: offset - shift }], bounds)
+  return { batches: shiftBatches(fetched!.batches, shift), nextOffset: fetched!.nextOffset + shift, localOffsetOf: identity }
 })
 
 /** The mirror partition must contain the range. Offsets that the source does not have are not compared. */
@@ -98,15 +113,32 @@ export const compareRange = Effect.fnUntraced(function* (
   state: PartitionState,
   { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
 ): Effect.fn.Return<Verified, Failure> {
-  const here = yield* readMirrorPartition(mirror, state, { offset, endOffset, bytesMax })
-  const there = yield* readSourcePartition(mirror, state, { offset, bytesMax: here.batches.length })
-  const nextOffset = Math.min(here.nextOffset, there.nextOffset, endOffset)
+  const search = offset < translatedEndOf(mirror, state) ? abortSearchOf(state, offset) : undefined
+  const { batches, ...here } = yield* readMirrorPartition(mirror, state, { offset, endOffset, bytesMax })
+  const there = yield* readSourcePartition(mirror, state, { offset, bytesMax: batches.length })
+  const isCommitted = search && (yield* loadCommitted(mirror, search, batches))
+  const range = { offset, endOffset: Math.min(here.nextOffset, there.nextOffset, endOffset) }
   const comparison = yield* Effect.try({
-    try: () => compareBatches({ source: there.batches, copy: here.batches }, { offset, endOffset: nextOffset }),
+    try: () =>
+      isCommitted === undefined
+        ? compareBatches({ source: there.batches, copy: batches }, range)
+        : compareTranslated(mirror, state, { here: { batches, isCommitted }, there }, range),
     catch: (cause) =>
       new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
   })
-  return { ...comparison, nextOffset, endOffset }
+  return { ...comparison, nextOffset: range.endOffset, endOffset }
+})
+
+/** Returns a test for the records of these batches that belong to no aborted or open transaction. */
+export const loadCommitted = Effect.fnUntraced(function* (
+  { pages }: OpenMirror,
+  search: AbortSearch,
+  batches: Buffer
+): Effect.fn.Return<IsCommitted, Failure> {
+  const byProducer = Map.groupBy(yield* findAborted(pages, search, [batches]), ({ producerId }) => producerId)
+  return (producerId, offset) =>
+    offset < (search.state.transactions?.open.get(producerId) ?? Infinity) &&
+    !(byProducer.get(producerId) ?? []).some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset)
 })
 
 /** Reads from the mirror partition, and returns at least one batch. */

@@ -109,7 +109,7 @@ const endFeed = command(
 
 const verify = command(
   "verify",
-  "Compares the mirror topics with their source, while both stay in use",
+  "Compares the mirror topics, and the promoted topics that are fed back, with their source, while both stay in use",
   {
     name,
     topics,

@@ -19,7 +19,7 @@ export const verify = (flags: TopicFlags) =>
   withCluster(flags, (send) => verifyTopics(send, flags.name, patternsOf(flags)))
 
 export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: string, topics: ReadonlyArray<string>) {
-  const chosen = yield* send("topics", { name, topics })
+  const chosen = yield* send("topics", { name, topics, includesFedBack: true })
   const surveyed = yield* Effect.result(send("uncopied", { name, topics }))
   const uncopied = surveyed._tag === "Success" ? surveyed.success : []
   yield* print(linesText(uncopied.map(({ topic, why }) => `${topic}: not copied (${why})`)))

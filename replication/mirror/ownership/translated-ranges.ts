@@ -1,0 +1,109 @@
+/**
+ * Compares the offset ranges of a partition that are not plain copies of the source's batches: all ranges of a promoted
+ * topic, and those before a rollback.
+ *
+ * The reverse feed writes only committed records, in its own batches and possibly at other offsets. These ranges are
+ * therefore compared record by record, as a `read_committed` consumer sees them, through the partition's offset map.
+ */
+import { Effect } from "effect"
+import { fetchOnce } from "#core/client/fetch-once.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { isCarriedBatch } from "#core/records/carried-batch.ts"
+import { RecordCursor } from "#core/records/record-cursor.ts"
+import { type Comparison, digestOfRecord, type OffsetRange } from "../compare-batches.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { findPage, HERE, SOURCE } from "../offsets/map-pages.ts"
+import { translateIn } from "../offsets/translation.ts"
+import { sourceTopicOf } from "../offsets/two-way-topics.ts"
+
+/** Batches of the source, which contain its records for this cluster's offsets up to `nextOffset`. */
+export interface SourceRead {
+  readonly batches: Buffer
+  readonly nextOffset: number
+  /** Translates the offset of a record in `batches`. Returns undefined for a late record, which has no such offset. */
+  readonly localOffsetOf: (offset: number) => number | undefined
+}
+
+/** Reads the source's committed records that correspond to this cluster's records from `offset` on. */
+export const readTranslated = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  { topic, partition }: PartitionState,
+  { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number }
+): Effect.fn.Return<SourceRead, Failure> {
+  const { source, log } = mirror
+  const map = log.state.offsetMaps.get(topic.topicId, partition)
+  const isResident = offset >= map.jumps[HERE]!
+  const jumps = isResident ? map.jumps : (yield* findPage(mirror, map, HERE, offset))?.jumps
+  if (jumps === undefined) return yield* new MirrorError({ message: `offset ${offset} has been deleted: try again` })
+  const start = { topic: sourceTopicOf(log.state, topic), partition, offset: translateIn(jumps, HERE, offset) }
+  const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs, isReadCommitted: true }
+  const [fetched] = yield* fetchOnce(source, [start], bounds)
+  return {
+    batches: fetched!.batches,
+    nextOffset: Math.min(translateIn(jumps, SOURCE, fetched!.nextOffset), isResident ? Infinity : jumps.at(-2)!),
+    localOffsetOf: (sourceOffset) => {
+      if (sourceOffset < start.offset) return undefined
+      const local = translateIn(jumps, SOURCE, sourceOffset)
+      return translateIn(jumps, HERE, local) === sourceOffset ? local : undefined
+    }
+  }
+})
+
+export type IsCommitted = (producerId: number, offset: number) => boolean
+
+/** Calls `visit` for each record that is not a marker and belongs to no aborted or open transaction. */
+export const eachCommittedRecord = (
+  batches: Buffer,
+  isCommitted: IsCommitted,
+  visit: (record: RecordCursor, isCarried: boolean) => void
+): void => {
+  const cursor = new RecordCursor()
+  batchHeader.walkBatches(batches, (at) => {
+    if (batchHeader.isControl(batches, at)) return
+    const producerId = batchHeader.isTransactional(batches, at) ? batchHeader.producerId(batches, at) : undefined
+    const isCarried = isCarriedBatch(batches, at)
+    cursor.open(batches, at)
+    while (cursor.next()) if (producerId === undefined || isCommitted(producerId, cursor.offset)) visit(cursor, isCarried)
+  })
+}
+
+/**
+ * Both clusters have compacted these ranges independently, so in a compacted topic only the records that both still
+ * have must be equal. A record that was carried over is not compared. Throws RecordError if a batch cannot be decoded.
+ */
+export const compareTranslated = (
+  { log }: Pick<OpenMirror, "log">,
+  { topic }: PartitionState,
+  { here, there }: { readonly here: { batches: Buffer; isCommitted: IsCommitted }; readonly there: SourceRead },
+  { offset, endOffset }: OffsetRange
+): Comparison => {
+  const { isCompacted, timestampType } = effectiveTopicConfig(topic.configs, log.state.configsOf(ALL_BROKERS))
+  // With LogAppendTime, each cluster gives a record its own timestamp.
+  const digestOf = (record: RecordCursor): string => digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)
+  const isWithin = (local: number): boolean => local >= offset && local < endOffset
+  const unmatched = new Map<number, string>()
+  eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
+    if (isWithin(record.offset) && !isCarried) unmatched.set(record.offset, digestOf(record))
+  })
+  let [records, differsAt] = [0, Infinity]
+  eachCommittedRecord(there.batches, () => true, (record) => {
+    const local = there.localOffsetOf(record.offset)
+    if (local === undefined || !isWithin(local) || (isCompacted && !unmatched.has(local))) return
+    if (unmatched.get(local) === digestOf(record)) records += 1
+    else differsAt = Math.min(differsAt, local)
+    unmatched.delete(local)
+  })
+  if (!isCompacted) differsAt = Math.min(differsAt, unmatched.keys().next().value ?? Infinity)
+  return {
+    records,
+    markers: 0,
+    bytes: there.batches.length,
+    goneAtSource: isCompacted ? unmatched.size : 0,
+    differsAt: differsAt === Infinity ? undefined : differsAt
+  }
+}
