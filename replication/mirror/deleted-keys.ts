@@ -133,7 +133,11 @@ const keysOf = ({
   readonly isCommitted: IsCommitted
 }): Pick<RangeKeys, "settled" | "orphaned"> => {
   const atSource = new Set<number | undefined>()
-  eachCommittedRecord(source.batches, () => true, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
+  eachCommittedRecord(
+    source.batches,
+    () => true,
+    ({ offset }) => atSource.add(source.localOffsetOf(offset))
+  )
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
   eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
     if (record.offset < range.offset || record.offset >= range.endOffset || record.key() === null) return

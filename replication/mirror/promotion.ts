@@ -23,6 +23,7 @@ import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { isSealed, isTransactional, sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { isUnverified } from "./missed-tombstones.ts"
+import { type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { formatLevelRefusals, uncheckedTransactionWarnings } from "./open-transactions.ts"
 import { sealUnderHold } from "./ownership/held-seal.ts"
 import { liftExpiredHolds } from "./ownership/holds.ts"
@@ -53,6 +54,8 @@ export interface Promotion
   readonly refusals: ReadonlyArray<string>
   /** The promoted topics, including those that earlier requests promoted. */
   readonly promoted: ReadonlyArray<PromotedTopic>
+  /** In a dry run with `reverse`, whether the source will get each topic's new records at the same offsets. */
+  readonly forecasts?: ReadonlyArray<OffsetForecast>
 }
 
 type Mirror = Omit<OpenMirror, "source">
@@ -102,8 +105,8 @@ const advance = Effect.fnUntraced(function* (
   const refusals = [...found.refusals, ...refusalsOf(topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
-    if ("source" in mirror && document.forward === true)
-      refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
+    const needsHold = "source" in mirror && document.forward === true
+    if (needsHold) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
     else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"), isDue)
   }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
@@ -121,6 +124,8 @@ const advance = Effect.fnUntraced(function* (
       }
     }),
     refusals,
+    ...(options.isDryRun &&
+      document.reverse === true && { forecasts: topics.map((topic) => offsetForecastOf(log.state, topic)) }),
     promoted: [...promoted.values()]
       .filter(({ topic }) => isSelected(options.topics, topic) && !isSealed(log.state.topicByName(topic) ?? NO_TOPIC))
       .toSorted((left, right) => (left.topic < right.topic ? -1 : 1))

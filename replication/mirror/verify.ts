@@ -87,7 +87,7 @@ export const readSourceOffset = Effect.fnUntraced(function* (
 ): Effect.fn.Return<number, Failure> {
   const place = { topic: sourceTopicOf(mirror.log.state, state.topic), partition: state.partition }
   const offset = yield* offsetAt(mirror.source, place, when, mirrorLimits.mirrorQueryMs)
-  return (yield* toLocalOffset(mirror, state, offset)).offset
+  return yield* toLocalOffset(mirror, state, offset)
 })
 
 /** Reads the source's records from one of this cluster's offsets on. */
@@ -104,7 +104,11 @@ export const readSourcePartition = Effect.fnUntraced(function* (
   const shift = shiftOf(state)
   const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs }
   const [fetched] = yield* fetchOnce(mirror.source, [{ ...sourcePlaceOf(state), offset: offset - shift }], bounds)
-  return { batches: shiftBatches(fetched!.batches, shift), nextOffset: fetched!.nextOffset + shift, localOffsetOf: identity }
+  return {
+    batches: shiftBatches(fetched!.batches, shift),
+    nextOffset: fetched!.nextOffset + shift,
+    localOffsetOf: identity
+  }
 })
 
 /** The mirror partition must contain the range. Offsets that the source does not have are not compared. */
@@ -138,7 +142,9 @@ export const loadCommitted = Effect.fnUntraced(function* (
   const byProducer = Map.groupBy(yield* findAborted(pages, search, [batches]), ({ producerId }) => producerId)
   return (producerId, offset) =>
     offset < (search.state.transactions?.open.get(producerId) ?? Infinity) &&
-    !(byProducer.get(producerId) ?? []).some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset)
+    !(byProducer.get(producerId) ?? []).some(
+      ({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset
+    )
 })
 
 /** Reads from the mirror partition, and returns at least one batch. */

@@ -2,6 +2,7 @@
 import { durationText, plural } from "#regions/status/words.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type MirrorStatus } from "#replication/mirror/mirror-status.ts"
+import { forecastText } from "#replication/mirror/offsets/forecast.ts"
 import { contactText, producersText } from "#replication/mirror/problems.ts"
 import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promoted-topics.ts"
 import { type Promotion } from "#replication/mirror/promotion.ts"
@@ -21,10 +22,11 @@ const OLDER_AGENT =
   "the agent runs an older version, which does not check the source for active clients or the mirror topics for missed tombstones"
 
 export const promotionText = (promotion: Promotion, detail: PromotionDetail = { verbose: false }): string => {
-  const { pending, promoted, groups, warnings = [OLDER_AGENT] } = promotion
+  const { pending, promoted, groups, forecasts = [], warnings = [OLDER_AGENT] } = promotion
   const { status } = detail
   const short = (lines: Lines): Lines => shortened(lines, detail)
   const noteworthyFirst = pending.toSorted((left, right) => Number(isReady(left)) - Number(isReady(right)))
+  const translatedFirst = forecasts.toSorted((left, right) => Number(left.isIdentical) - Number(right.isIdentical))
   return linesText(
     [
       ...short(noteworthyFirst.map((topic) => pendingText(topic, status))),
@@ -34,6 +36,7 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
         (line) => `  ${line}`
       )
     ],
+    listed("offsets after the promotion", short(translatedFirst.map(forecastText))),
     listed("recent writers at the source", short(writerLines(promotion, detail))),
     listed("active groups at the source", short(activeGroupLines(promotion, detail))),
     listed("warnings", [

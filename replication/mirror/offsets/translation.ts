@@ -78,7 +78,7 @@ const translate = Effect.fnUntraced(function* (
 })
 
 /** The first jump must be at or below the offset. Of several jumps at the offset, the last one applies. */
-const translateIn = (jumps: Jumps, side: Side, offset: number): number => {
+export const translateIn = (jumps: Jumps, side: Side, offset: number): number => {
   let [low, high] = [0, jumps.length / 2]
   while (high - low > 1) {
     const middle = (low + high) >>> 1

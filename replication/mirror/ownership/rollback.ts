@@ -13,7 +13,7 @@ import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { type FeedProgress } from "#core/log/format/feed.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { fedBackTopicsOf, promotionOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { fedBackTopicsOf, promotionOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import {
   MIRROR_CONFIG,
@@ -31,6 +31,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { offsetForecastOf } from "../offsets/forecast.ts"
 import { feedGroups } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { namesText } from "../problems.ts"
@@ -51,7 +52,7 @@ export interface RollbackOptions {
 export interface RollbackTopic {
   readonly topic: string
   /** Whether the topic's offsets in this cluster differ from those at the source, in any partition. */
-  readonly isShifted: boolean
+  readonly isTranslated: boolean
 }
 
 /** No topic is rolled back unless `refusals` is empty. */
@@ -88,10 +89,10 @@ export const rollBack = Effect.fnUntraced(function* (
       ...(open.length === 0 ? [] : [`the rollback will wait for the open ${transactionsText(open)}`]),
       ...checked.warnings
     ],
-    pending: selectFed().map(({ topic }) => pendingOf(state, topic)),
+    pending: selectFed().map(({ topic }) => ({ ...describe(state, topic), behind: backlogOf(state, topic) })),
     rolledBack: topicsOfMirror(state, name)
       .filter((topic) => termOf(topic) > 0 && isSelected(patterns, topic.name))
-      .map((topic) => ({ topic: topic.name, isShifted: topic.partitions.some((each) => shiftOf(each) !== 0) }))
+      .map((topic) => describe(state, topic))
   }
 })
 
@@ -109,14 +110,13 @@ const withoutWayBack = (state: LogState, mirror: string, patterns: ReadonlyArray
       ]
 }
 
-const pendingOf = (state: LogState, { name, partitions }: TopicState): Rollback["pending"][number] => {
-  const all = partitions.map((each) => ({ ...feedProgressOf(state, each)!, endOffset: each.highWatermark }))
-  return {
-    topic: name,
-    behind: all.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0),
-    isShifted: all.some(({ offset, sourceOffset }) => offset !== sourceOffset)
-  }
-}
+const describe = (state: LogState, topic: TopicState): RollbackTopic => ({
+  topic: topic.name,
+  isTranslated: !offsetForecastOf(state, topic).isIdentical
+})
+
+const backlogOf = (state: LogState, { partitions }: TopicState): number =>
+  partitions.reduce((sum, each) => sum + each.highWatermark - feedProgressOf(state, each)!.offset, 0)
 
 /** Waits until the feed has passed the partitions' present last stable offsets, or has stopped before them. */
 const awaitFed = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<void> =>

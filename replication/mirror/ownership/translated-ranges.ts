@@ -68,7 +68,8 @@ export const eachCommittedRecord = (
     const producerId = batchHeader.isTransactional(batches, at) ? batchHeader.producerId(batches, at) : undefined
     const isCarried = isCarriedBatch(batches, at)
     cursor.open(batches, at)
-    while (cursor.next()) if (producerId === undefined || isCommitted(producerId, cursor.offset)) visit(cursor, isCarried)
+    while (cursor.next())
+      if (producerId === undefined || isCommitted(producerId, cursor.offset)) visit(cursor, isCarried)
   })
 }
 
@@ -84,20 +85,25 @@ export const compareTranslated = (
 ): Comparison => {
   const { isCompacted, timestampType } = effectiveTopicConfig(topic.configs, log.state.configsOf(ALL_BROKERS))
   // With LogAppendTime, each cluster gives a record its own timestamp.
-  const digestOf = (record: RecordCursor): string => digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)
+  const digestOf = (record: RecordCursor): string =>
+    digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)
   const isWithin = (local: number): boolean => local >= offset && local < endOffset
   const unmatched = new Map<number, string>()
   eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
     if (isWithin(record.offset) && !isCarried) unmatched.set(record.offset, digestOf(record))
   })
   let [records, differsAt] = [0, Infinity]
-  eachCommittedRecord(there.batches, () => true, (record) => {
-    const local = there.localOffsetOf(record.offset)
-    if (local === undefined || !isWithin(local) || (isCompacted && !unmatched.has(local))) return
-    if (unmatched.get(local) === digestOf(record)) records += 1
-    else differsAt = Math.min(differsAt, local)
-    unmatched.delete(local)
-  })
+  eachCommittedRecord(
+    there.batches,
+    () => true,
+    (record) => {
+      const local = there.localOffsetOf(record.offset)
+      if (local === undefined || !isWithin(local) || (isCompacted && !unmatched.has(local))) return
+      if (unmatched.get(local) === digestOf(record)) records += 1
+      else differsAt = Math.min(differsAt, local)
+      unmatched.delete(local)
+    }
+  )
   if (!isCompacted) differsAt = Math.min(differsAt, unmatched.keys().next().value ?? Infinity)
   return {
     records,

@@ -2,41 +2,9 @@
  * Goal: what an agent decided for a mirror before it froze does no harm when it reaches the sequencer after a promotion or deletion.
  * Method: scripts on simulated agents, whose first command of a kind is held back until the script delivers it.
  */
-import { Deferred, Effect } from "effect"
 import { assert, describe, it } from "vitest"
+import { beginAsking, holdBack } from "./delayed-commands.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
-
-/** `begin` leads to the command. The answer is a function that delivers it, also where its sender has given up. */
-const holdBack = (m: ScriptedMirror, wanted: RegExp, begin: () => void) => {
-  const answered = Deferred.makeUnsafe()
-  let held
-  for (const { running } of m.cluster.agents) {
-    const { log } = running.mirrors.services
-    const { submit } = log
-    log.submit = (command) => {
-      if (held !== undefined || !wanted.test(JSON.stringify(command))) return submit(command)
-      held = command
-      return Deferred.await(answered)
-    }
-  }
-  begin()
-  m.until("the command is on its way", () => held !== undefined)
-  return () => {
-    m.run(Effect.flatMap(m.agent.log.submit(held), (answer) => Deferred.succeed(answered, answer)))
-    m.pass(1_000)
-  }
-}
-
-/** Answers with a function that tells how it has ended. */
-const beginAsking = (m: ScriptedMirror, action: string, args = {}) => {
-  const { process, running } = m.cluster.agents[2]
-  let outcome = "under way"
-  const asked = running.changeMirror({ action, name: "old", ...args })
-  process.fork(
-    Effect.match(asked, { onFailure: ({ message }) => (outcome = message), onSuccess: () => (outcome = "done") })
-  )
-  return () => outcome
-}
 
 const withOrders = (fields = {}) => {
   const m = new ScriptedMirror()
