@@ -9,7 +9,7 @@
  * batches count against the budget of the request that brought them.
  *
  * A lane may resolve batches as `declined`, if it does so in order and also declines all later batches that it has.
- * The router then chooses their lane again, and holds them ahead of the partition's other held batches.
+ * The router then chooses their lane again, and holds them in the order in which they arrived.
  */
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
@@ -61,6 +61,8 @@ export interface Waiting {
 interface Routed extends Waiting {
   readonly lane: Lane
   readonly flight: Flight
+  /** The number of batches that reached the router before this one. */
+  readonly arrival: number
 }
 
 /** The unresolved batches of one partition. */
@@ -69,14 +71,14 @@ interface Flight {
   /** The lane that the partition is in, and the number of its batches there. */
   lane: Lane
   inLane: number
-  /** The batches that the lane has declined, and then the batches that have not entered a lane yet. */
+  /** The batches that the lane has declined and those that have not entered a lane yet, sorted by arrival. */
   readonly held: Array<Routed>
-  declinedCount: number
 }
 
 export class LaneRouter implements Lane {
   readonly #laneOf: (batch: SegmentBatch) => Lane
   readonly #flights = new Map<string, Flight>()
+  #arrivals = 0
 
   /** `laneOf` is called when a batch arrives, and again if a lane declines it. */
   constructor(laneOf: (batch: SegmentBatch) => Lane) {
@@ -89,7 +91,7 @@ export class LaneRouter implements Lane {
     for (const [index, batch] of batches.entries()) {
       const lane = this.#laneOf(batch)
       const flight = this.#flightOf(batch, lane)
-      const routed = { pending, index, batch, lane, flight }
+      const routed = { pending, index, batch, lane, flight, arrival: this.#arrivals++ }
       if (flight.lane === lane && flight.held.length === 0) {
         flight.inLane++
         entering.push(routed)
@@ -109,7 +111,7 @@ export class LaneRouter implements Lane {
   #flightOf(batch: SegmentBatch, lane: Lane): Flight {
     const key = partitionKeyOf(batch)
     let flight = this.#flights.get(key)
-    if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [], declinedCount: 0 }))
+    if (flight === undefined) this.#flights.set(key, (flight = { key, lane, inLane: 0, held: [] }))
     return flight
   }
 
@@ -130,10 +132,12 @@ export class LaneRouter implements Lane {
       if (!isDeclined(outcomes[at]!)) pending.resolve(index, outcomes[at]!)
   }
 
+  /** A lane reports a whole append at once, so an append that also waits for another partition can be reported last. */
   #holdAgain(routed: Routed): void {
-    const { flight, batch } = routed
+    const { flight, batch, arrival } = routed
     bufferPool.retain(batch.batch)
-    flight.held.splice(flight.declinedCount++, 0, { ...routed, lane: this.#laneOf(batch) })
+    const at = flight.held.findLastIndex((other) => other.arrival < arrival) + 1
+    flight.held.splice(at, 0, { ...routed, lane: this.#laneOf(batch) })
   }
 
   /** Moves a partition whose lane is empty to the lane of its first held batch. Returns the batches that may enter. */
@@ -143,7 +147,6 @@ export class LaneRouter implements Lane {
       this.#flights.delete(flight.key)
       return held
     }
-    flight.declinedCount = 0
     flight.lane = held[0]!.lane
     const end = held.findIndex(({ lane }) => lane !== flight.lane)
     flight.inLane = end < 0 ? held.length : end

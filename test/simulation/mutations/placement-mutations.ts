@@ -84,7 +84,7 @@ const INLINE: ReadonlyArray<Mutation> = [
   {
     name: "declined-batches-reversed",
     doc: "declined batches go to a segment in reverse order",
-    edits: [{ file: LANES, find: "flight.declinedCount++", replace: "0" }],
+    edits: [{ file: LANES, find: "flight.held.splice(at,", replace: "flight.held.splice(0," }],
     scenario: "placements",
     caughtBy: ["order", "fenced"]
   },
@@ -124,9 +124,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
   {
     name: "risk-ended-by-trying",
     doc: "repair confirms a segment that it could not copy",
-    edits: [
-      { file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }
-    ],
+    edits: [{ file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }],
     scenario: "placements-outage",
     caughtBy: ["at-risk"]
   },

@@ -6,6 +6,7 @@ import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type CommitPath, QuorumLanePath } from "#core/produce/commit-path.ts"
+import { DECLINED, LaneRouter } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { BATCH, pending, quorumNotReached, setUp, TOPIC } from "./buffer-world.ts"
 
@@ -163,3 +164,24 @@ it.effect("an agent with one placement lets batches wait for slow buckets", () =
     assert.equal(append(pending(1)).value, undefined)
   })
 )
+
+it("declined batches keep their order if the lane reports a later append first", () => {
+  const recordingLane = () => {
+    const appends = []
+    return { appends, append: (batches, onResolved) => void appends.push({ batches, onResolved }) }
+  }
+  const [forwarding, local] = [recordingLane(), recordingLane()]
+  let lane = forwarding
+  const router = new LaneRouter(() => lane)
+  const [first, otherPartition, second, third] = [pending(0), pending(1), pending(0), pending(0)]
+  router.append([first, otherPartition], () => undefined)
+  router.append([second], () => undefined)
+  lane = local
+  router.append([third], () => undefined)
+  for (const { batches, onResolved } of forwarding.appends.toReversed()) onResolved(batches.map(() => DECLINED))
+  const entered = local.appends.flatMap(({ batches }) => batches)
+  assert.deepEqual(
+    [first, second, third].map((batch) => entered.indexOf(batch)),
+    [0, 1, 2]
+  )
+})
