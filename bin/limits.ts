@@ -34,6 +34,14 @@ export const programLimits = {
   /** The interval at which `meridian mirror promote` repeats its request while it waits. */
   mirrorPromoteCheckMs: 500,
   /**
+   * `meridian mirror carry-over` handles this many partitions at once, and looks for new late records this many times. It
+   * waits for an open transaction a little longer than Kafka's default transaction timeout.
+   */
+  mirrorCarryPartitionsAtOnce: 4,
+  mirrorCarryPasses: 3,
+  mirrorCarryCheckMs: 1_000,
+  mirrorCarryWaitMs: 75_000,
+  /**
    * Limits for `meridian region evacuate`: the interval between progress queries, and the number of consecutive failed
    * queries after which the command stops.
    */

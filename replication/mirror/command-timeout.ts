@@ -5,7 +5,14 @@
 import { type CommandArguments } from "#core/agent/cluster-commands.ts"
 import { mirrorLimits } from "./limits.ts"
 
-const SURVEYS: ReadonlySet<unknown> = new Set(["apply", "promote", "rollback", "end-feed", "uncopied"])
+const SURVEYS: ReadonlySet<unknown> = new Set([
+  "apply",
+  "promote",
+  "rollback",
+  "end-feed",
+  "late-partitions",
+  "uncopied"
+])
 
 export const mirrorTimeoutMs = ({ action }: CommandArguments): number =>
   SURVEYS.has(action) ? mirrorLimits.mirrorSurveyMs : mirrorLimits.mirrorCommandMs

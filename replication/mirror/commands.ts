@@ -38,6 +38,8 @@ import {
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
 import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
+import { type Carried, carryOver } from "./carry-over/carry-over.ts"
+import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
@@ -69,6 +71,8 @@ export interface MirrorResponses {
   readonly resume: MirrorSummary
   readonly promote: Promotion
   readonly rollback: Rollback
+  readonly "late-partitions": LatePartitions
+  readonly "carry-over": Carried
   /** The selected topics that were fed back until now. */
   readonly "end-feed": ReadonlyArray<string>
   readonly topics: ReadonlyArray<{
@@ -115,7 +119,7 @@ const run = (cluster: Cluster, args: CommandArguments): Effect.Effect<unknown, C
  * change nothing. A document is logged without the source's credentials.
  */
 export const auditedMirrorArguments = (args: CommandArguments): AuditFields | undefined => {
-  if (["verify", "keys", "uncopied"].some((action) => action === args["action"])) return undefined
+  if (["verify", "keys", "uncopied", "late-partitions"].some((action) => action === args["action"])) return undefined
   const document = args["action"] === "apply" ? checkedMirrorDocument(args["document"]) : undefined
   if (document === undefined || !isMirrorDocument(document)) return simpleArguments(args)
   return { ...simpleArguments(args), document: { ...document, source: { bootstrap: document.source.bootstrap } } }
@@ -127,6 +131,13 @@ interface Cluster extends MirrorServices, Pick<Mirrors["Service"], "open" | "rep
 
 type Act<Response> = (cluster: Cluster, args: CommandArguments) => Effect.Effect<Response, Failure, Scope.Scope>
 
+const requireSourceWrites = ({ log }: Cluster, feature: string): Effect.Effect<void, CommandRefused> =>
+  log.state.formatLevel >= LEVEL_OF_SOURCE_WRITES
+    ? Effect.void
+    : invalid(
+        `${feature}: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
+      )
+
 const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluster, { document: written, isDryRun }) {
   const document = checkedMirrorDocument(written)
   if (!isMirrorDocument(document)) return yield* invalid(document.map(problemText).join("\n"))
@@ -137,11 +148,7 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
   }
   const writing = (["forward", "reverse"] as const).find((field) => document[field] === true)
-  if (writing !== undefined && log.state.formatLevel < LEVEL_OF_SOURCE_WRITES) {
-    return yield* invalid(
-      `${writing}: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
-    )
-  }
+  if (writing !== undefined) yield* requireSourceWrites(cluster, writing)
   const placementProblem = documentPlacementProblem(cluster, document)
   if (placementProblem !== undefined) return yield* invalid(placementProblem)
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
@@ -288,6 +295,33 @@ const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: Command
   return yield* invalid(`topic ${args.topic} was restarted meanwhile: verify it again`)
 })
 
+const latePartitions: Act<LatePartitions> = Effect.fnUntraced(function* (cluster, args) {
+  const { document, isPaused } = yield* findMirror(cluster, args)
+  const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
+  if (isPaused) return yield* invalid(`mirror ${document.name} is paused: resume it, so that it may read the source`)
+  return yield* findLatePartitions(yield* cluster.open(document, "carry-over"), patterns)
+})
+
+const isCarryRequest = Schema.is(
+  Schema.Struct({ ...Place.fields, fromOffset: Schema.Natural, endOffset: Schema.Natural, isDryRun: Schema.Boolean })
+)
+
+const carryOverPartition: Act<Carried> = Effect.fnUntraced(function* (cluster, args) {
+  if (!isCarryRequest(args)) {
+    return yield* invalid("arguments: must be { name, topic, partition, fromOffset, endOffset, isDryRun }")
+  }
+  const { document } = yield* findMirror(cluster, args)
+  if (!args.isDryRun) yield* requireSourceWrites(cluster, "carry-over")
+  const found = promotedTopicsOf(cluster.log.state, document.name).find(({ topic }) => topic.name === args.topic)
+  const state = found?.topic.partitions[args.partition]
+  if (found === undefined || state === undefined || (args.topicId ?? found.topic.topicId) !== found.topic.topicId) {
+    return yield* invalid(`${args.topic}/${args.partition} is not a promoted partition of mirror ${document.name}`)
+  }
+  const problem = foreignReadProblem(state.topic, cluster.directory.self.region)
+  if (problem !== undefined) return yield* unavailable(problem)
+  return yield* carryOver(yield* cluster.open(document, "carry-over"), { promoted: found.promoted, state }, args)
+})
+
 const verify: Act<VerifiedPartition> = Effect.fnUntraced(function* (cluster, args) {
   if (!isVerifyRequest(args)) return yield* invalid("arguments: must be { name, topic, partition, range }")
   const { document, state } = yield* readablePartitionOf(cluster, args)
@@ -389,6 +423,8 @@ const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses
   promote: promoteTopics,
   rollback: rollBackTopics,
   "end-feed": endFeed,
+  "late-partitions": latePartitions,
+  "carry-over": carryOverPartition,
   topics,
   uncopied,
   verify,

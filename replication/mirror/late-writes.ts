@@ -1,8 +1,8 @@
 /**
- * Finds producers that still write to the source after a topic was promoted. Their records are never copied.
+ * Finds producers that still write to the source after a topic was promoted. Only a carry-over copies their records.
  *
- * Records are counted by offset, from the offset at which mirroring ended. Each check samples the first few new batches
- * to find producers and transaction markers. An abort marker is harmless. A commit marker may end a transaction that
+ * Records are counted by offset, from the offset at which mirroring or the last carry-over ended. Each check samples
+ * the first few new batches to find producers and transaction markers. An abort marker is harmless. A commit marker may end a transaction that
  * the promotion has aborted in this cluster.
  *
  * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count starts
@@ -25,6 +25,8 @@ import { feedIdOf } from "./source-producer-ids.ts"
 /** A partition that has grown at the source since its promotion. */
 export interface WatchedPartition extends LateWrite {
   readonly commits: number
+  /** The offset at which the count starts. */
+  readonly fromOffset: number
   /** The source's end offset at the last check. */
   readonly nextOffset: number
 }
@@ -47,12 +49,15 @@ export const findLateWrites = Effect.fnUntraced(function* (
   const known = new Map(before.map((late) => [placeText(late), late]))
   const ends = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
   const late = ends.flatMap(({ offset: nextOffset, ...place }) => {
-    const { copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
+    const { topic, copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
     const record = records.get(place.topic)
     const fedOffset = record && progressSince(log.state, record, place.partition).sourceOffset
-    const copiedOffset = fedOffset ?? sourceOffsets[place.partition] ?? 0
-    const first = { ...place, records: 0, commits: 0, producerIds: [], nextOffset: copiedOffset }
-    return nextOffset > copiedOffset ? [{ last: known.get(placeText(place)) ?? first, nextOffset }] : []
+    const topicId = log.state.topicByName(topic)?.topicId
+    const carriedOffset = topicId === undefined ? 0 : log.state.offsetMaps.get(topicId, place.partition).carriedOffset
+    const fromOffset = Math.max(fedOffset ?? sourceOffsets[place.partition] ?? 0, carriedOffset)
+    const first = { ...place, records: 0, commits: 0, producerIds: [], fromOffset, nextOffset: fromOffset }
+    const last = known.get(placeText(place))
+    return nextOffset > fromOffset ? [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset }] : []
   })
   const unnamedFirst = late
     .filter(({ last, nextOffset }) => nextOffset > last.nextOffset)

@@ -135,8 +135,8 @@ export const mirrorLimits = {
   mirrorOffsetsMarkedAtOnce: 256,
   /** The number of translations of old offsets that an agent remembers. */
   mirrorTranslationsKept: 50_000,
-  /** The bytes that one step of a carry-over reads from the source, and the time after which a request returns. */
-  mirrorCarryBytes: 1 * MiB,
+  /** The size of a batch of late records before compression, and the time after which a request returns. */
+  mirrorCarryBytes: 512 * KiB,
   mirrorCarryMs: 2_000,
   /** The plan treats what the controller has observed at the source as unknown when it is older than this. */
   mirrorObservedKnownMs: 20_000,

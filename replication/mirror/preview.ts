@@ -13,6 +13,7 @@ import { type OpenMirror } from "./mirror-services.ts"
 import { type TopicPlan } from "./topic-plan.ts"
 import { isTransactional, placesOf } from "./mirrored-topic.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { checkGroupPermissions } from "./offsets/group-permissions.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
@@ -39,6 +40,8 @@ export interface SourcePreview {
     readonly copied?: ReadonlyArray<string>
   }
   readonly warnings?: ReadonlyArray<string>
+  /** With `reverse`, whether the offsets of each topic will stay the same as the source's after its promotion. */
+  readonly forecasts?: ReadonlyArray<OffsetForecast>
   readonly acls: { readonly here: number; readonly all: number } | undefined
   readonly skipped: ReadonlyArray<string>
   readonly troubles: ReadonlyArray<string>
@@ -50,9 +53,9 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
   const { topics, groups, acls } = mirror.document
   const { all, planned, skipped } = yield* surveyTopics(mirror)
   const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
-  const fedBack = fedBackTopicsOf(mirror.log.state, mirror.document.name).map(({ promotion }) => promotion.sourceTopic)
   const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
   const sampled = yield* Effect.result(findTransactional(mirror, planned))
+  const transactional = sampled._tag === "Success" ? sampled.success : new Set<string>()
   const newTopics = planned.flatMap(({ source, name, plan }) =>
     plan.kind === "create" ? [[source.name, name] as const] : []
   )
@@ -68,10 +71,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
       partitions: source.partitions,
       plan: plan.kind,
       why: plan.kind === "trouble" ? plan.why : undefined,
-      isTransactional:
-        plan.kind === "follow"
-          ? isTransactional(plan.topic)
-          : sampled._tag === "Success" && sampled.success.has(source.name)
+      isTransactional: plan.kind === "follow" ? isTransactional(plan.topic) : transactional.has(source.name)
     })),
     others: all
       .filter(({ name }) => !chosen.has(name))
@@ -85,6 +85,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
       copied: listed.groups.map(({ groupId }) => groupId)
     },
     warnings: [...feed.warnings, ...listed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
+    ...(mirror.document.reverse === true && { forecasts: forecastsOf(mirror, copied, transactional) }),
     acls: found && { here: found.wanted.length, all: found.all.length },
     skipped: [...skipped, ...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
     troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
@@ -92,7 +93,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
       ...nothingToCopy(mirror, planned),
       ...feed.problems,
       ...(yield* checkWritePermission(mirror, copied)),
-      ...(yield* checkGroupPermissions(mirror, listed, [...copied.map(({ source }) => source.name), ...fedBack][0])),
+      ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
       ...unmatched("topics.include", topics.include, names),
       ...unmatched("topics.exclude", topics.exclude, names),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
@@ -101,6 +102,17 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
     ]
   }
 })
+
+const forecastsOf = (
+  { log }: OpenMirror,
+  copied: ReadonlyArray<PlannedTopic>,
+  transactional: ReadonlySet<string>
+): ReadonlyArray<OffsetForecast> =>
+  copied.map(({ source, name, plan }) =>
+    plan.kind === "follow"
+      ? offsetForecastOf(log.state, plan.topic)
+      : newTopicForecastOf(name, transactional.has(source.name))
+  )
 
 /**
  * Rejects a document under which no topic can be copied. The check does not apply to a mirror that already has topics,

@@ -15,9 +15,9 @@ export const problemsOf = (status: MirrorStatus): Lines => [
   ...lossesOf(status)
 ]
 
-/** Describes the records that existed at the source and will never be copied. */
-export const lossesOf = ({ lateWrites, missed: { ranges, others } }: MirrorStatus): Lines => [
-  ...lateWrites.map(lateText),
+/** Describes the records that reached the source and that the mirror does not copy. */
+export const lossesOf = ({ name, lateWrites, missed: { ranges, others } }: MirrorStatus): Lines => [
+  ...lateWrites.map((late) => lateText(name, late)),
   ...ranges
     .filter(({ kind }) => kind === "lost")
     .map(
@@ -102,7 +102,7 @@ export const namesText = (names: Lines): string => {
   return hidden <= 0 ? names.join(", ") : `${names.slice(0, -hidden).join(", ")} and ${hidden} more`
 }
 
-const lateText = ({ topic, partition, records, producerIds }: LateWrite): string =>
+const lateText = (mirror: string, { topic, partition, records, producerIds }: LateWrite): string =>
   records === 0
     ? `${topic}/${partition}: a transaction that the promotion aborted here was later committed at the source${producersText(producerIds)}: send its records again`
-    : `${topic}/${partition}: ${plural(records, "record")} written to the source after the promotion${producersText(producerIds)}: move the producers here, and send those records again`
+    : `${topic}/${partition}: ${plural(records, "record")} written to the source after the promotion${producersText(producerIds)}: move the producers here, and run \`meridian mirror carry-over ${mirror}\``

@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { termOf } from "#core/log/state/topic-ownership.ts"
-import { isMirrorConfig, MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
+import { isMirrorConfig, MIRROR_CONFIG, MIRROR_SEALED_CONFIG, SEALED_UNDRAINED } from "#core/model/mirror-config.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
@@ -106,8 +106,11 @@ const advance = Effect.fnUntraced(function* (
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
     const needsHold = "source" in mirror && document.forward === true
+    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
+    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
+    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
     if (needsHold) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
-    else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"), isDue)
+    else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, seal), isDue)
   }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
   const promoted = new Map([
@@ -143,7 +146,7 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
 
 const WITHOUT_SOURCE = {
   forward:
-    "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster",
+    "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster: if the source returns, `meridian mirror carry-over` recovers them",
   reverse:
     "if the source returns with records that were not copied, the reverse feed stops for their partitions, and a rollback is refused until they are carried over"
 } as const

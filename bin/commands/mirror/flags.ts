@@ -107,6 +107,19 @@ const endFeed = command(
   (flags) => lazily(async () => (await load()).endFeed(flags))
 )
 
+const carryOver = command(
+  "carry-over",
+  "Appends the records that reached the source after the promotion to the promoted topics, exactly once",
+  {
+    name,
+    topics,
+    excludedTopics,
+    dryRun: toggle("dry-run", "Count the late records, without changing anything"),
+    ...clusterFlags
+  },
+  (flags) => lazily(async () => (await import("./carry-over.ts")).carryOver(flags))
+)
+
 const verify = command(
   "verify",
   "Compares the mirror topics, and the promoted topics that are fed back, with their source, while both stay in use",
@@ -155,6 +168,7 @@ export const mirror = Command.make("mirror").pipe(
     restart,
     promote,
     rollback,
+    carryOver,
     endFeed,
     remove
   ])

@@ -2,13 +2,12 @@
 import { durationText, plural } from "#regions/status/words.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type MirrorStatus } from "#replication/mirror/mirror-status.ts"
-import { forecastText } from "#replication/mirror/offsets/forecast.ts"
 import { contactText, producersText } from "#replication/mirror/problems.ts"
 import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promoted-topics.ts"
 import { type Promotion } from "#replication/mirror/promotion.ts"
 import { changesBetween, type Snapshot } from "#replication/mirror/source-activity.ts"
 import { type Lines, linesText, listed } from "../shared/output.ts"
-import { type Detail, groupsText, shortened, TRANSACTIONAL } from "./text.ts"
+import { type Detail, forecastLines, groupsText, shortened, TRANSACTIONAL } from "./text.ts"
 
 export interface PromotionDetail extends Detail {
   /** The mirror's status before a promotion with `--without-source`. */
@@ -26,7 +25,6 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
   const { status } = detail
   const short = (lines: Lines): Lines => shortened(lines, detail)
   const noteworthyFirst = pending.toSorted((left, right) => Number(isReady(left)) - Number(isReady(right)))
-  const translatedFirst = forecasts.toSorted((left, right) => Number(left.isIdentical) - Number(right.isIdentical))
   return linesText(
     [
       ...short(noteworthyFirst.map((topic) => pendingText(topic, status))),
@@ -36,7 +34,7 @@ export const promotionText = (promotion: Promotion, detail: PromotionDetail = { 
         (line) => `  ${line}`
       )
     ],
-    listed("offsets after the promotion", short(translatedFirst.map(forecastText))),
+    forecastLines(forecasts, detail),
     listed("recent writers at the source", short(writerLines(promotion, detail))),
     listed("active groups at the source", short(activeGroupLines(promotion, detail))),
     listed("warnings", [

@@ -51,7 +51,7 @@ const rollbackText = ({ pending, rolledBack, warnings }: Rollback, detail: Detai
   return linesText(shortened(lines, detail), listed("warnings", shortened(warnings, detail)))
 }
 
-const offsetsText = ({ isTranslated }: RollbackTopic): string =>
+const offsetsText = ({ isTranslated, why }: RollbackTopic): string =>
   isTranslated
-    ? "its offsets differ at the source, so committed offsets are translated"
+    ? `its offsets differ at the source, so committed offsets are translated (${why})`
     : "its offsets are the same at the source"

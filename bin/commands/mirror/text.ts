@@ -6,6 +6,7 @@ import { plural } from "#regions/status/words.ts"
 import { type MirrorSummary } from "#replication/mirror/commands.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/mirror-report.ts"
+import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
 import { type SourcePreview } from "#replication/mirror/preview.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 
@@ -59,6 +60,7 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
           ).join(", ")}: ${why}`
       )
     ),
+    forecastLines(preview.forecasts ?? [], detail),
     listed("skipped", skipped),
     listed("warnings", warnings),
     listed("problems", troubles),
@@ -67,6 +69,23 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
       ...(acls === undefined ? [] : [`ACLs: ${acls.here} here, from ${acls.all} at the source`])
     ]
   )
+}
+
+/** Lists the topics by the reason why their offsets are the same at the source, or are not. */
+export const forecastLines = (forecasts: ReadonlyArray<OffsetForecast>, detail: Detail): Lines => {
+  const lines = Array.from(
+    Map.groupBy(forecasts, ({ why }) => why),
+    ([why, some]) => {
+      const topics = shortened(
+        some.map(({ topic }) => topic),
+        detail
+      ).join(", ")
+      return some[0]!.isIdentical
+        ? `${topics}: identical in both clusters, because ${why}`
+        : `${topics}: different, because ${why}; committed offsets are translated, but offsets that are stored outside Kafka are not`
+    }
+  )
+  return listed("offsets after the promotion", lines)
 }
 
 const copiedText = ({ matched, copied }: SourcePreview["groups"], detail: Detail): string => {

@@ -90,6 +90,8 @@ export interface PromotionRecord {
   readonly term: number
   /** Whether the topic's new records are written to the source. */
   readonly isFedBack: boolean
+  /** Set if the source may have acknowledged forwarded writes that were not copied before the promotion. */
+  readonly isUndrained?: true
   /**
    * For each partition, the offset of the first record after the promotion, in this cluster and at the source. A
    * partition that was added later has no entry, and starts at 0 in both clusters.

@@ -121,6 +121,7 @@ export const STORAGE_EVENTS = {
   "mirror.records_expired": warning("records expired in the source cluster before the mirror copied them"),
   "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),
   "mirror.feed_resumed": info("the reverse feed of a partition has resumed"),
+  "mirror.records_carried_over": info("records that reached the source after the promotion were carried over"),
   "mirror.source_still_written": warning(
     "a mirror topic was promoted, but clients still write to the original topic in the source cluster"
   )

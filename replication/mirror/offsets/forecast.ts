@@ -13,10 +13,10 @@ export interface OffsetForecast {
 type Reason = keyof typeof REASONS
 
 const REASONS = {
-  late: "late records have reached the source, so the clusters have some records in a different order",
+  late: "late records have reached the source",
   skipped: "transaction markers, aborted records or gaps already occupy offsets in only one of the clusters",
-  transactional: "it has transactional producers, and their markers and aborted records are not fed to the source",
-  none: "it has no transactional producers, and each record is fed to the same offset"
+  transactional: "the markers and aborted records of transactional producers are not fed to the source",
+  none: "no transactional producer was found, and each record is fed to the same offset"
 } as const
 
 const forecastOf = (topic: string, reason: Reason): OffsetForecast => ({
@@ -39,8 +39,3 @@ export const offsetForecastOf = (state: LogState, topic: TopicState): OffsetFore
   const isOpen = partitions.some(({ transactions }) => transactions?.firstOpenOffset !== undefined)
   return newTopicForecastOf(name, isOpen || isTransactional(topic))
 }
-
-export const forecastText = ({ topic, isIdentical, why }: OffsetForecast): string =>
-  isIdentical
-    ? `topic ${topic}: offsets stay identical in both clusters, because ${why}`
-    : `topic ${topic}: committed offsets are translated, because ${why}; offsets that an application stores elsewhere are valid in only one cluster`

@@ -15,7 +15,12 @@ import {
   termOf
 } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
-import { MIRROR_CONFIG, MIRROR_SOURCE_ID_CONFIG } from "#core/model/mirror-config.ts"
+import {
+  MIRROR_CONFIG,
+  MIRROR_SEALED_CONFIG,
+  MIRROR_SOURCE_ID_CONFIG,
+  SEALED_UNDRAINED
+} from "#core/model/mirror-config.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
@@ -97,6 +102,7 @@ export const buildPromotionRecord = (
     sourceTopicId: configs.get(MIRROR_SOURCE_ID_CONFIG),
     term: termOf(topic),
     isFedBack,
+    ...(configs.get(MIRROR_SEALED_CONFIG) === SEALED_UNDRAINED && { isUndrained: true }),
     offsets: partitions.map(({ partition, highWatermark }) => highWatermark + aborted[partition]!),
     sourceOffsets: partitions.map((each) => each.highWatermark - shiftOf(each)),
     aborted

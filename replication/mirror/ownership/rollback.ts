@@ -53,6 +53,9 @@ export interface RollbackTopic {
   readonly topic: string
   /** Whether the topic's offsets in this cluster differ from those at the source, in any partition. */
   readonly isTranslated: boolean
+  readonly why: string
+  readonly why: string
+  readonly why: string
 }
 
 /** No topic is rolled back unless `refusals` is empty. */
@@ -110,10 +113,10 @@ const withoutWayBack = (state: LogState, mirror: string, patterns: ReadonlyArray
       ]
 }
 
-const describe = (state: LogState, topic: TopicState): RollbackTopic => ({
-  topic: topic.name,
-  isTranslated: !offsetForecastOf(state, topic).isIdentical
-})
+const describe = (state: LogState, topic: TopicState): RollbackTopic => {
+  const { isIdentical, why } = offsetForecastOf(state, topic)
+  return { topic: topic.name, isTranslated: !isIdentical, why }
+}
 
 const backlogOf = (state: LogState, { partitions }: TopicState): number =>
   partitions.reduce((sum, each) => sum + each.highWatermark - feedProgressOf(state, each)!.offset, 0)

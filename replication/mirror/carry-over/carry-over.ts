@@ -1,0 +1,163 @@
+/**
+ * Appends the committed records that reached the source after the promotion to their promoted partition, in steps of one
+ * batch. The command repeats its request until the partition is done.
+ *
+ * Invariants:
+ * - The log stores the source offset at which the last step ended, in the same entry as the step's records. It accepts
+ *   only a step that continues from there, so no record is carried over twice, however often a step is repeated.
+ * - The reverse feed resumes only after the steps have passed all of its foreign ranges.
+ */
+import { Effect } from "effect"
+import { fetchOnce } from "#core/client/fetch-once.ts"
+import { offsetAt } from "#core/client/topics.ts"
+import { type CarryStep } from "#core/log/format/offset-map.ts"
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
+import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { limits } from "#core/model/limits.ts"
+import { type BatchOutcome } from "#core/produce/lanes.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
+import { submitFeedUpdates } from "../reverse/stored-progress.ts"
+import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
+import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
+
+export interface CarryRequest {
+  /** The `nextOffset` of the previous response, or 0. A dry run stores nothing, so it needs this to continue. */
+  readonly fromOffset: number
+  readonly endOffset: number
+  readonly isDryRun: boolean
+}
+
+export interface CarriedCounts extends LateCounts {
+  /** The late offsets that the source has deleted. */
+  readonly lost: number
+}
+
+/** The counts cover only this request. */
+export interface Carried extends CarriedCounts {
+  readonly nextOffset: number
+  /** The number of late offsets below `endOffset` that remain. */
+  readonly offsetsLeft: number
+  /** Whether a transaction that is open at the source blocks the next step. */
+  readonly isBlocked: boolean
+  readonly isFedBack: boolean
+}
+
+export const NOTHING_CARRIED: CarriedCounts = { records: 0, retried: 0, unacknowledged: 0, lost: 0 }
+
+export const sumOfCounts = (left: CarriedCounts, right: CarriedCounts): CarriedCounts => ({
+  records: left.records + right.records,
+  retried: left.retried + right.retried,
+  unacknowledged: left.unacknowledged + right.unacknowledged,
+  lost: left.lost + right.lost
+})
+
+export const carryOver = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  late: PromotedPartition,
+  { fromOffset, endOffset, isDryRun }: CarryRequest
+): Effect.fn.Return<Carried, Failure> {
+  const { log, document } = mirror
+  const { topic, partition } = late.state
+  const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorCarryMs
+  let [counts, nextOffset, isBlocked] = [NOTHING_CARRIED, fromOffset, false]
+  const remaining = () => lateRangesOf(log.state, late, { fromOffset: nextOffset, nextOffset: endOffset })
+  while (!isBlocked && (yield* monotonicMs) < untilMs) {
+    const [range] = remaining()
+    if (range === undefined) break
+    const afterOffset = log.state.offsetMaps.get(topic.topicId, partition).carriedOffset
+    const found = yield* readStep(mirror, late, range)
+    isBlocked = found === undefined
+    if (found === undefined) continue
+    const step = { afterOffset, fromOffset: range.fromOffset, nextOffset: found.nextOffset }
+    if (isDryRun) nextOffset = step.nextOffset
+    if (isDryRun || (yield* commitStep(mirror, late.state, step, found.batch))) counts = sumOfCounts(counts, found)
+  }
+  if (!isDryRun) yield* releaseFeed(mirror, late.state)
+  if (!isDryRun && Object.values(counts).some((count) => count > 0)) {
+    yield* logEvent("mirror.records_carried_over", { mirror: document.name, topic: topic.name, partition, ...counts })
+  }
+  const isFedBack = feedProgressOf(log.state, late.state) !== undefined
+  return { ...counts, nextOffset, offsetsLeft: offsetCountOf(remaining()), isBlocked, isFedBack }
+})
+
+/** Returns undefined if the range starts with a transaction that is still open, or behind one. */
+const readStep = Effect.fnUntraced(function* (
+  { log, source, document }: OpenMirror,
+  { promoted, state }: PromotedPartition,
+  { fromOffset, nextOffset }: LateRange
+): Effect.fn.Return<(LateBatch & CarriedCounts) | undefined, Failure> {
+  const place = { topic: promoted.sourceTopic, partition: state.partition }
+  const { mirrorCarryBytes: partitionBytes, mirrorQueryMs: timeoutMs } = mirrorLimits
+  const options = { partitionBytes, timeoutMs, isReadCommitted: true }
+  const fetched = (yield* fetchOnce(source, [{ ...place, offset: fromOffset }], options))[0]!
+  const unreadable = (why: unknown): MirrorError =>
+    new MirrorError({ message: `offset ${fromOffset} of the source cannot be read: ${String(why)}` })
+  if (fetched.nextOffset > fromOffset) {
+    const promotion = promotionOf(log.state, state.topic)
+    const to = { mirror: document.name, issuer: log.state, promotion, producers: state.producers }
+    const range = { fromOffset, nextOffset: Math.min(nextOffset, fetched.nextOffset) }
+    return {
+      ...(yield* Effect.try({ try: () => buildLateBatch(to, fetched.batches, range), catch: unreadable })),
+      lost: 0
+    }
+  }
+  const startOffset = Math.min(yield* offsetAt(source, place, "earliest", timeoutMs), nextOffset)
+  if (startOffset > fromOffset) {
+    return { ...NOTHING_CARRIED, lost: startOffset - fromOffset, batch: undefined, nextOffset: startOffset }
+  }
+  return fetched.hasOpenTransaction ? undefined : yield* unreadable("the response has no records")
+})
+
+/** Returns false if another request has taken this step. */
+const commitStep = Effect.fnUntraced(function* (
+  { log, buffer }: MirrorServices,
+  { topic: { topicId }, partition }: PartitionState,
+  step: CarryStep,
+  batch: Buffer | undefined
+): Effect.fn.Return<boolean, Failure> {
+  if (batch === undefined) {
+    return (yield* log.submit({ kind: "skip-late-records", topicId, partition, step })).result === "skipped"
+  }
+  const summary = {
+    offsetCount: batchHeader.recordCount(batch, 0),
+    maxTimestampMs: Math.min(batchHeader.maxTimestamp(batch, 0), limits.timestampMsMax),
+    producerId: -1,
+    producerEpoch: -1,
+    baseSequence: -1
+  }
+  const outcome = yield* Effect.callback<BatchOutcome>((resume) => {
+    const carried = { topicId, partition, timestampType: "create", batch, summary, carried: step } as const
+    buffer.append([carried], ([only]) => resume(Effect.succeed(only!)))
+  })
+  if ("_tag" in outcome) return yield* Effect.fail(outcome)
+  if (outcome.result === "accepted" || outcome.result === "notNext") return outcome.result === "accepted"
+  return yield* new MirrorError({ message: `the commit log rejected the late records: ${outcome.result}` })
+})
+
+/** Removes the offsets that have been carried over from the feed's foreign ranges. A feed without any resumes. */
+const releaseFeed = Effect.fnUntraced(function* (
+  { log }: MirrorServices,
+  state: PartitionState
+): Effect.fn.Return<void, Failure> {
+  const place = { topicId: state.topic.topicId, partition: state.partition }
+  for (let conflicts = 0; conflicts < mirrorLimits.mirrorConflictsMax; conflicts++) {
+    const { carriedOffset } = log.state.offsetMaps.get(place.topicId, place.partition)
+    const stored = feedProgressOf(log.state, state)
+    if (stored === undefined || (stored.foreign[0]?.sourceOffset ?? Infinity) >= carriedOffset) return
+    const foreign = stored.foreign.flatMap(({ offset, sourceOffset, count }) => {
+      const done = Math.max(0, carriedOffset - sourceOffset)
+      return done >= count ? [] : [{ offset, sourceOffset: sourceOffset + done, count: count - done }]
+    })
+    const stop = foreign.length === 0 && stored.stop?.kind === "foreign" ? undefined : stored.stop
+    const progress = { ...stored, revision: stored.revision + 1, foreign, stop }
+    const [isStored] = yield* submitFeedUpdates(log, [{ ...place, progress, jumps: [], bytes: 0 }])
+    if (isStored === true) return
+  }
+  return yield* new MirrorError({ message: "the reverse feed keeps changing its progress: run the command again" })
+})

@@ -1,0 +1,162 @@
+/**
+ * Finds the source's offsets that a carry-over has yet to handle. If a partition is fed back, these are the foreign ranges
+ * that its feed has stored. Otherwise they are all offsets after the promotion, or after the end of the feed.
+ */
+import { Effect } from "effect"
+import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { placeText } from "../mirrored-topic.ts"
+import { awaitCondition } from "../ownership/holds.ts"
+import { promotedOf, type PromotedTopic } from "../promoted-topics.ts"
+import { listSourceTopics, type SourceTopic } from "../source-cluster.ts"
+import { isSelected } from "../topic-patterns.ts"
+
+export interface LateRange {
+  readonly fromOffset: number
+  readonly nextOffset: number
+}
+
+export interface PromotedPartition {
+  readonly promoted: PromotedTopic
+  readonly state: PartitionState
+}
+
+export interface LatePartitions {
+  readonly partitions: ReadonlyArray<{
+    readonly topic: string
+    readonly topicId: string
+    readonly partition: number
+    /** The number of late offsets, including those of markers and aborted records. */
+    readonly offsets: number
+    /** The source's end offset. The command stops there, even if the source is still being written. */
+    readonly endOffset: number
+  }>
+  /** The reasons why some late records cannot be carried over. */
+  readonly problems: ReadonlyArray<string>
+  readonly warnings: ReadonlyArray<string>
+}
+
+/** Returns the promoted topics that still exist in this cluster. A topic that is still sealed is not promoted yet. */
+export const promotedTopicsOf = (
+  state: LogState,
+  mirror: string
+): ReadonlyArray<{ readonly promoted: PromotedTopic; readonly topic: TopicState }> =>
+  [...promotedOf(state, mirror).values()].flatMap((promoted) => {
+    const topic = state.topicByName(promoted.topic)
+    return topic === undefined || topic.configs.has(MIRROR_CONFIG) ? [] : [{ promoted, topic }]
+  })
+
+/** Returns the late ranges between two source offsets that have not been carried over, in ascending order. */
+export const lateRangesOf = (
+  log: LogState,
+  { promoted, state }: PromotedPartition,
+  within: LateRange
+): ReadonlyArray<LateRange> => {
+  const { topic, partition } = state
+  // The topic may have been rolled back while this agent was waiting.
+  if (topic.configs.has(MIRROR_CONFIG)) return []
+  const promotion = promotionOf(log, topic)
+  const progress = promotion && progressSince(log, promotion, partition)
+  const ranges = (progress?.foreign ?? []).map(({ sourceOffset, count }) => ({
+    fromOffset: sourceOffset,
+    nextOffset: sourceOffset + count
+  }))
+  if (promotion?.isFedBack !== true) {
+    ranges.push({ fromOffset: progress?.sourceOffset ?? promoted.copiedOffsets[partition] ?? 0, nextOffset: Infinity })
+  }
+  const { carriedOffset } = log.offsetMaps.get(topic.topicId, partition)
+  return ranges
+    .map((range) => ({
+      fromOffset: Math.max(range.fromOffset, within.fromOffset, carriedOffset),
+      nextOffset: Math.min(range.nextOffset, within.nextOffset)
+    }))
+    .filter(({ fromOffset, nextOffset }) => fromOffset < nextOffset)
+}
+
+export const offsetCountOf = (ranges: ReadonlyArray<LateRange>): number =>
+  ranges.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
+
+export const findLatePartitions = Effect.fnUntraced(function* (
+  { log, source, document }: OpenMirror,
+  patterns: ReadonlyArray<string>
+): Effect.fn.Return<LatePartitions, Failure> {
+  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const problems: Array<string> = []
+  const places = promotedTopicsOf(log.state, document.name).flatMap(({ promoted, topic }) => {
+    const found = there.get(promoted.sourceTopic)
+    if (found === undefined || !isSelected(patterns, topic.name)) return []
+    const problem = topicProblemOf(log.state, topic, found)
+    if (problem !== undefined) problems.push(`topic ${topic.name}: ${problem}`)
+    const states = problem === undefined ? topic.partitions.slice(0, found.partitions) : []
+    return states.map((state) => ({ promoted, state, topic: found.name, partition: state.partition }))
+  })
+  const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
+  const ends = new Map(found.map((end) => [placeText(end), end.offset]))
+  const all = places.map((place) => ({ ...place, endOffset: ends.get(placeText(place))! }))
+  const unchecked = () => all.filter(({ state, endOffset }) => !isChecked(log.state, state, endOffset))
+  yield* Effect.timeoutOption(
+    awaitCondition(() => unchecked().length === 0),
+    mirrorLimits.mirrorQueryMs
+  )
+  for (const { promoted, partition } of unchecked()) {
+    problems.push(
+      `${promoted.topic}/${partition}: the reverse feed has not checked the source's last records: see \`meridian mirror status ${document.name}\``
+    )
+  }
+  const late = all.flatMap((each) => {
+    const offsets = offsetCountOf(lateRangesOf(log.state, each, { fromOffset: 0, nextOffset: each.endOffset }))
+    const isStopped = (feedProgressOf(log.state, each.state)?.foreign.length ?? 0) > 0
+    return offsets > 0 || isStopped ? [{ ...each, offsets }] : []
+  })
+  return {
+    partitions: late.map(({ state: { topic }, partition, offsets, endOffset }) => {
+      return { topic: topic.name, topicId: topic.topicId, partition, offsets, endOffset }
+    }),
+    problems: problems.slice(0, mirrorLimits.mirrorProblemsShown),
+    warnings: [...new Set(late.flatMap((each) => warningsOf(log.state, each)))]
+  }
+})
+
+/** Returns whether the feed has classified the source's offsets up to `endOffset`, as far as it has room for ranges. */
+const isChecked = (log: LogState, state: PartitionState, endOffset: number): boolean => {
+  const progress = feedProgressOf(log, state)
+  if (progress === undefined) return true
+  return progress.sourceOffset >= endOffset || progress.foreign.length === logLimits.feedForeignRangesMax
+}
+
+const topicProblemOf = (log: LogState, topic: TopicState, { topicId, partitions }: SourceTopic): string | undefined => {
+  if (topicId !== UUID_ZERO && (promotionOf(log, topic)?.sourceTopicId ?? topicId) !== topicId) {
+    return "the source has recreated the topic, so its offsets do not show which records are late"
+  }
+  if (topic.partitions.some((state) => feedProgressOf(log, state)?.stop?.kind === "diverged")) {
+    return "the source has lost records of the reverse feed, so its offsets do not show which records are late"
+  }
+  return partitions > topic.partitions.length
+    ? `it has ${partitions} partitions at the source: add the missing ones here, and run the command again`
+    : undefined
+}
+
+const warningsOf = (log: LogState, { promoted, state }: PromotedPartition): ReadonlyArray<string> => {
+  const { topic, partition } = state
+  const isFirstStep = log.offsetMaps.get(topic.topicId, partition).carriedOffset === 0
+  return [
+    ...(effectiveTopicConfig(topic.configs, log.configsOf(ALL_BROKERS)).isCompacted
+      ? [`topic ${topic.name} is compacted, so a late record replaces a newer value that its key has here`]
+      : []),
+    ...(isFirstStep && (promoted.aborted[partition] ?? 0) > 0
+      ? [
+          `topic ${topic.name}: the promotion aborted open transactions here: if the source has committed them since, only their records after the promotion are carried over`
+        ]
+      : [])
+  ]
+}

@@ -1,0 +1,120 @@
+/**
+ * Turns late records from the source into one batch for this cluster [pure]. Each record keeps its key, value, timestamp
+ * and headers, and gets two more headers that say where it came from.
+ *
+ * A forwarded write that arrives late is left out. Its producer got no acknowledgement, so it writes the records again in
+ * this cluster, or has done so already. After a promotion without the source, the write may have been acknowledged, so it
+ * is left out only if the producer's sequences show that this cluster has it.
+ */
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { sequenceResult } from "#core/log/state/producer-states.ts"
+import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
+import { CARRIED_EPOCH } from "#core/records/carried-batch.ts"
+import { RecordCursor } from "#core/records/record-cursor.ts"
+import { mirrorLimits } from "../limits.ts"
+import { clientProducerIdOf, feedNumberOf, isForwardedBatch } from "../source-producer-ids.ts"
+
+export const MIRROR_HEADER = "meridian.mirror"
+export const SOURCE_OFFSET_HEADER = "meridian.source.offset"
+
+export interface LateCounts {
+  /** The records that are carried over. */
+  readonly records: number
+  /** The forwarded records that their producers have written again in this cluster. */
+  readonly retried: number
+  /** The other forwarded records. The log has no state that shows whether their producers wrote them again. */
+  readonly unacknowledged: number
+}
+
+export interface LateBatch extends LateCounts {
+  /** Undefined if there is no record to carry over. */
+  readonly batch: Buffer | undefined
+  /** The source offset after the last one that was handled. */
+  readonly nextOffset: number
+}
+
+export interface Destination {
+  readonly mirror: string
+  readonly issuer: Pick<LogState, "clusterId" | "nextProducerId">
+  readonly promotion: Pick<PromotionRecord, "term" | "isUndrained"> | undefined
+  readonly producers: PartitionState["producers"]
+}
+
+/** Takes the records of the range from committed batches, until the new batch is full. Throws RecordError. */
+export const buildLateBatch = (
+  to: Destination,
+  batches: Buffer,
+  range: { readonly fromOffset: number; readonly nextOffset: number }
+): LateBatch => {
+  const records: Array<NewRecord> = []
+  const skipped = { retried: 0, unacknowledged: 0 }
+  const cursor = new RecordCursor()
+  let [nextOffset, bytes, codec] = [range.nextOffset, 0, 0]
+  batchHeader.walkBatches(batches, (at) => {
+    if (batchHeader.baseOffset(batches, at) >= nextOffset) return
+    const origin = originOf(to, batches, at)
+    if (origin === "feed") return
+    for (cursor.open(batches, at); cursor.next() && cursor.offset < nextOffset;) {
+      if (cursor.offset < range.fromOffset) continue
+      if (origin !== "late") {
+        skipped[origin] += 1
+        continue
+      }
+      const record = markedRecordOf(cursor, to.mirror)
+      bytes += bytesOf(record)
+      if (records.length === 0) codec = batchHeader.codec(batches, at)
+      if (records.length === 0 || fits(records[0]!, record, bytes)) records.push(record)
+      else nextOffset = cursor.offset
+    }
+  })
+  const batch = records.length === 0 ? undefined : buildBatch({ records, codec, producerEpoch: CARRIED_EPOCH })
+  return { ...skipped, records: records.length, batch, nextOffset }
+}
+
+/** A batch stores each timestamp as a difference from the first one. */
+const fits = (first: NewRecord, record: NewRecord, bytes: number): boolean =>
+  bytes <= mirrorLimits.mirrorCarryBytes && Math.abs(record.timestampMs! - first.timestampMs!) <= 2 ** 52
+
+const originOf = (
+  { issuer, promotion, producers }: Destination,
+  batches: Buffer,
+  at: number
+): "late" | "feed" | "retried" | "unacknowledged" => {
+  const scope = { clusterId: issuer.clusterId ?? "", term: promotion?.term ?? 0 }
+  const sourceId = batchHeader.producerId(batches, at)
+  // A feed that was ended has written some batches after its last stored position.
+  if (feedNumberOf(scope, sourceId) !== undefined) return "feed"
+  if (!isForwardedBatch(issuer, batches, at)) return "late"
+  const producer = producers?.get(clientProducerIdOf(scope, sourceId) ?? -1)
+  const summary = {
+    producerId: sourceId,
+    producerEpoch: batchHeader.producerEpoch(batches, at),
+    baseSequence: batchHeader.baseSequence(batches, at),
+    offsetCount: batchHeader.lastOffsetDelta(batches, at) + 1,
+    maxTimestampMs: -1
+  }
+  if (producer !== undefined && sequenceResult(producer, summary) === "duplicateWithoutOffset") return "retried"
+  return promotion?.isUndrained === true ? "late" : "unacknowledged"
+}
+
+const markedRecordOf = (cursor: RecordCursor, mirror: string): NewRecord => ({
+  key: cursor.key(),
+  value: cursor.value(),
+  timestampMs: cursor.timestamp,
+  headers: [
+    ...cursor.headers(),
+    { key: MIRROR_HEADER, value: Buffer.from(mirror) },
+    { key: SOURCE_OFFSET_HEADER, value: Buffer.from(String(cursor.offset)) }
+  ]
+})
+
+/** An upper bound for the lengths and numbers that a record, or one of its headers, has besides its bytes. */
+const FRAMING_BYTES = 32
+
+const bytesOf = ({ key, value, headers = [] }: NewRecord): number =>
+  headers.reduce(
+    (bytes, header) => bytes + FRAMING_BYTES + Buffer.byteLength(header.key) + (header.value?.length ?? 0),
+    FRAMING_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
+  )
