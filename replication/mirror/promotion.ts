@@ -107,8 +107,6 @@ const advance = Effect.fnUntraced(function* (
   if (isReady && topics.length > 0) {
     const needsHold = "source" in mirror && document.forward === true
     const seal = document.forward === true ? SEALED_UNDRAINED : "true"
-    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
-    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
     if (needsHold) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
     else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, seal), isDue)
   }

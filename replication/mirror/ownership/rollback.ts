@@ -54,8 +54,6 @@ export interface RollbackTopic {
   /** Whether the topic's offsets in this cluster differ from those at the source, in any partition. */
   readonly isTranslated: boolean
   readonly why: string
-  readonly why: string
-  readonly why: string
 }
 
 /** No topic is rolled back unless `refusals` is empty. */
