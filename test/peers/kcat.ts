@@ -56,11 +56,14 @@ export async function kcatConsume(options: {
   readonly isolation?: "read_committed" | "read_uncommitted"
   /** Stops after this many records. kcat may never see the end of a partition that is being written. */
   readonly count?: number
+  /** Further librdkafka settings, as `name=value`. */
+  readonly settings?: readonly string[]
 }): Promise<ConsumedRecord[]> {
   const args = ["-C", "-q", "-e", "-b", options.bootstrap, "-t", options.topic, "-o", "beginning"]
   if (options.partition !== undefined) args.push("-p", String(options.partition))
   if (options.count !== undefined) args.push("-c", String(options.count))
   args.push("-X", `isolation.level=${options.isolation ?? "read_committed"}`)
+  args.push(...(options.settings ?? []).flatMap((setting) => ["-X", setting]))
   args.push("-X", "check.crcs=true", "-f", "%p %o %K %S\\n%k%s\\n")
   const { stdout } = await run("kcat", args, { deadlineMs: options.deadlineMs })
   return decodeFrames(stdout)

@@ -1,12 +1,15 @@
 /** `meridian mirror` for system tests and benchmarks. Their mirror is called `old`. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { setTimeout as pause } from "node:timers/promises"
 import { type MirrorStatus } from "#replication/mirror/mirror-status.ts"
 import { run } from "../peers/child-process.ts"
 import { until } from "../until.ts"
 import { bundle, type Cluster } from "./harness.ts"
 
 const deadlineMs = 120_000
+/** Each status command is a new process, so polling without a pause would occupy a core. */
+const statusPauseMs = 500
 
 /** Settings by which a new cluster soon writes copies, also where its sequencer changes in the first seconds. */
 export const SOON_READY = { "format.upgrade.delay.ms": "1000" }
@@ -22,12 +25,17 @@ export async function askMirror({ bootstrapOfAll }: Copy, ...args: ReadonlyArray
 }
 
 /** Of all topics, unless the fields say otherwise. A new cluster takes some seconds until it writes copies. */
-export async function applyMirror(copy: Copy, bootstrap: string, fields: object = {}): Promise<string> {
+export async function applyMirror(
+  copy: Copy,
+  bootstrap: string,
+  fields: object = {},
+  ...flags: ReadonlyArray<string>
+): Promise<string> {
   const file = join(copy.dir, "mirror.json")
   writeFileSync(file, JSON.stringify({ name: "old", source: { bootstrap }, topics: { include: ["*"] }, ...fields }))
   let printed = ""
   await until("the mirror is applied", deadlineMs, async () => {
-    printed = await askMirror(copy, "apply", file).catch((error: unknown) => {
+    printed = await askMirror(copy, "apply", file, ...flags).catch((error: unknown) => {
       if (/does not support mirrors yet|needs format level/.test(String(error))) return ""
       throw error
     })
@@ -40,7 +48,9 @@ export async function untilStatus(copy: Copy, what: string, isSo: (status: Mirro
   let json = ""
   await until(what, deadlineMs, async () => {
     json = await askMirror(copy, "status", "old", "--json")
-    return isSo(JSON.parse(json) as MirrorStatus)
+    if (isSo(JSON.parse(json) as MirrorStatus)) return true
+    await pause(statusPauseMs)
+    return false
   }).catch((cause: unknown) => {
     throw new Error(`${String(cause)}\n${json.slice(0, 4_000)}`, { cause })
   })

@@ -4,7 +4,7 @@
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
-import { type Admin, Kafka, logLevel } from "kafkajs"
+import { type Admin, Kafka, logLevel, type SASLOptions } from "kafkajs"
 import { type KafkaCluster, startKafka } from "../peers/apache-kafka/kafka.ts"
 import { type Running, eachLine, start } from "../peers/child-process.ts"
 import { systemPython } from "../peers/confluent-kafka/confluent-kafka.ts"
@@ -33,8 +33,9 @@ const deletedOffsets = 1_000
 const topicResource = 2
 
 /** kafkajs as an administrator, until the test ends. */
-export async function adminOf(bootstrap: string, { onEnd }: Context): Promise<Admin> {
-  const client = new Kafka({ clientId: "test", brokers: bootstrap.split(","), logLevel: logLevel.NOTHING })
+export async function adminOf(bootstrap: string, { onEnd }: Context, sasl?: SASLOptions): Promise<Admin> {
+  const brokers = bootstrap.split(",")
+  const client = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...(sasl && { sasl }) })
   const admin = client.admin()
   onEnd(async () => await admin.disconnect())
   await admin.connect()

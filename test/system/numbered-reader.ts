@@ -2,6 +2,7 @@
 import { eachLine, type Running, start, stop } from "../peers/child-process.ts"
 import { type Command } from "../peers/numbered-clients/numbered-clients.ts"
 import { type ConsumedRecord } from "../peers/record-frames.ts"
+import { until } from "../until.ts"
 import { type Acknowledgement } from "./numbered-records.ts"
 
 export class NumberedReader {
@@ -9,9 +10,16 @@ export class NumberedReader {
   readonly read: Acknowledgement[] = []
   readonly #known = new Set<number>()
   readonly #running: Running
+  readonly #logFile: string
 
   constructor({ program, args, env = {} }: Command, logFile: string) {
-    this.#running = start(program, args, { env, logFile, onStdout: eachLine((line) => this.#hear(line)) })
+    this.#logFile = logFile
+    this.#running = start(program, args, {
+      env,
+      logFile,
+      stdin: "pipe",
+      onStdout: eachLine((line) => this.#hear(line))
+    })
   }
 
   get pid(): number {
@@ -23,6 +31,20 @@ export class NumberedReader {
     return this.read.map(({ number, partition, offset }) => {
       return { partition, offset, key: Buffer.alloc(0), value: Buffer.from(String(number)) }
     })
+  }
+
+  /** Returns whether it has read the number. It fails if the consumer has exited without reading it. */
+  hasRead(number: number): boolean {
+    if (this.#known.has(number)) return true
+    if (!this.#running.isRunning()) throw new Error(`the consumer has exited, see ${this.#logFile}`)
+    return false
+  }
+
+  /** Waits until the consumer has committed its offsets and left its group. Only some programs support this. */
+  async close(): Promise<void> {
+    this.#running.child.stdin?.end()
+    await until(`the consumer has left its group (see ${this.#logFile})`, () => !this.#running.isRunning())
+    if ((await this.#running.exited) !== 0) throw new Error(`the consumer has failed, see ${this.#logFile}`)
   }
 
   async stop(): Promise<void> {

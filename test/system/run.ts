@@ -46,6 +46,7 @@ import { chartInKubernetes, chartValues } from "./helm-chart.ts"
 import { leaders } from "./leaders.ts"
 import { logState } from "./log-state.ts"
 import { messageSchema } from "./message-schema.ts"
+import { migrations } from "./migration/migration.ts"
 import { mirrorsOfOld } from "./mirror-of-old.ts"
 import { mirrorOfKafka } from "./mirror.ts"
 import { s3OnS3Proxy } from "./object-store.ts"
@@ -121,6 +122,7 @@ const tests: readonly SystemTest[] = [
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
+  ...migrations,
   abandonedRegion,
   compactionAsKafka,
   compactionCases,

@@ -5,6 +5,7 @@
 //	franz-go scenario NAME PREFIX BOOTSTRAP...     one of scenarios.go; says nothing when all is well, but for compaction.go
 //	franz-go secured CA_FILE USER                  see secured.go
 //	franz-go copy-loop BOOTSTRAP INPUT OUTPUT ID   see copy-loop.go
+//	franz-go write|read BOOTSTRAP TOPIC ...        see numbered.go
 //
 // The frames are those of record-frames.ts.
 package main
@@ -26,10 +27,14 @@ const deadline = 2 * time.Minute
 
 func main() {
 	if len(os.Args) < 4 {
-		fail(fmt.Errorf("usage: franz-go produce|consume BOOTSTRAP TOPIC | scenario NAME PREFIX BOOTSTRAP... | secured CA_FILE USER | copy-loop BOOTSTRAP INPUT OUTPUT ID"))
+		fail(fmt.Errorf("usage: franz-go produce|consume BOOTSTRAP TOPIC | scenario NAME PREFIX BOOTSTRAP... | secured CA_FILE USER | copy-loop BOOTSTRAP INPUT OUTPUT ID | write|read BOOTSTRAP TOPIC PARTITIONS|GROUP default"))
 	}
 	if os.Args[1] == "secured" {
 		secured(os.Args[2], os.Args[3])
+		return
+	}
+	if (os.Args[1] == "write" || os.Args[1] == "read") && len(os.Args) == 6 {
+		fail(numbered(os.Args[1], strings.Split(os.Args[2], ","), os.Args[3], os.Args[4]))
 		return
 	}
 	if os.Args[1] == "copy-loop" && len(os.Args) == 6 {

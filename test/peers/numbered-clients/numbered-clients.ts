@@ -6,6 +6,11 @@
  * records a second, idempotently, until its standard input ends. It says "ACK number partition offset milliseconds" or
  * "FAIL number reason" of each, and "END sent" at last. A reader says "READ number partition offset milliseconds" until
  * it is ended. What the client logs goes to standard error.
+ *
+ * The programs for Java, confluent-kafka and franz-go (../franz-go/numbered.go) can also move between clusters:
+ * - They authenticate with SASL PLAIN if NUMBERED_USER and NUMBERED_PASSWORD are set.
+ * - A writer starts at NUMBERED_FIRST, and uses the partition as the key.
+ * - A reader uses `read_committed`. When its standard input ends, it commits its offsets and leaves its group.
  */
 import { basename, delimiter, dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"

@@ -1,5 +1,6 @@
 """What the Python programs beside this file share: their arguments, their pace, and the lines that they print."""
 
+import os
 import sys
 import threading
 import time
@@ -17,11 +18,17 @@ def now_ms():
     return int(time.time() * 1000)
 
 
-def numbers():
-    """Counts at a steady pace until standard input ends."""
+def end_of_input():
+    """Returns an event that is set when standard input ends."""
     ending = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), ending.set()), daemon=True).start()
-    number = 0
+    return ending
+
+
+def numbers():
+    """Counts at a steady pace until standard input ends."""
+    ending = end_of_input()
+    number = int(os.environ.get("NUMBERED_FIRST", 0))
     while not ending.wait(PAUSE_SECONDS):
         yield number
         number += 1

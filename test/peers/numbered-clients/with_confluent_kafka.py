@@ -1,11 +1,24 @@
 """confluent-kafka: `write BOOTSTRAP TOPIC PARTITIONS TIMEOUT_MS` or `read BOOTSTRAP TOPIC GROUP TIMEOUT_MS`."""
 
+import os
+
 from confluent_kafka import Consumer, Producer
-from numbered_lines import arguments, now_ms, numbers, say
+from numbered_lines import arguments, end_of_input, now_ms, numbers, say
+
+
+def login():
+    if "NUMBERED_USER" not in os.environ:
+        return {}
+    return {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": os.environ["NUMBERED_USER"],
+        "sasl.password": os.environ["NUMBERED_PASSWORD"],
+    }
 
 
 def write(bootstrap, topic, partitions, timeout):
-    producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True} | timeout)
+    producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True} | timeout | login())
 
     def answered(number, error, record):
         if error is not None:
@@ -16,6 +29,7 @@ def write(bootstrap, topic, partitions, timeout):
     for number in numbers():
         producer.produce(
             topic,
+            key=str(number % partitions),
             value=str(number),
             partition=number % partitions,
             on_delivery=lambda error, record, number=number: answered(number, error, record),
@@ -28,12 +42,14 @@ def write(bootstrap, topic, partitions, timeout):
 
 def read(bootstrap, topic, group, timeout):
     settings = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"}
-    consumer = Consumer(settings | timeout)
+    consumer = Consumer(settings | timeout | login())
     consumer.subscribe([topic])
-    while True:
+    ending = end_of_input()
+    while not ending.is_set():
         record = consumer.poll(1)
         if record is not None and record.error() is None:
             say("READ", record.value().decode(), record.partition(), record.offset(), now_ms())
+    consumer.close()
 
 
 role, bootstrap, topic, last, timeout = arguments("socket.timeout.ms")
