@@ -20,7 +20,7 @@ import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
 import { progressSince } from "#core/log/state/feed-progress.ts"
 import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
-import { feedIdOf } from "./source-producer-ids.ts"
+import { feedProducerIdOf } from "./reverse/feed-producer.ts"
 
 /** A partition that has grown at the source since its promotion. */
 export interface WatchedPartition extends LateWrite {
@@ -68,11 +68,12 @@ export const findLateWrites = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* (each) {
       const { last, nextOffset } = each
       const from = { topic: last.topic, partition: last.partition, offset: last.nextOffset }
-      const term = nextOffset > last.nextOffset ? records.get(last.topic)?.term : undefined
-      // An ended feed has written some batches after its last stored position.
-      const [newest] = term === undefined ? [] : yield* sampleBatches(source, { ...from, offset: nextOffset - 1 })
-      if (newest?.producerId === feedIdOf({ clusterId: log.state.clusterId!, term: term ?? 0 }))
-        return { ...last, nextOffset }
+      const record = nextOffset > last.nextOffset ? records.get(last.topic) : undefined
+      if (record !== undefined) {
+        // An ended feed has written some batches after its last stored position.
+        const [newest] = yield* sampleBatches(source, { ...from, offset: nextOffset - 1 })
+        if (newest?.producerId === feedProducerIdOf(log.state, record, last.partition)) return { ...last, nextOffset }
+      }
       const sample = sampled.has(each) ? yield* sampleBatches(source, from) : []
       const batches = sample.filter(({ baseOffset }) => baseOffset < nextOffset)
       const markers = batches.flatMap(({ marker }) => marker ?? [])

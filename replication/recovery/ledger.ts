@@ -134,6 +134,13 @@ export class RecoveryLedger {
     })
   }
 
+  feedEnded(topicId: Uuid, mirror: string): void {
+    this.#topics.set(`${topicId} feed`, (isDryRun) => {
+      const fate = `${isDryRun ? "will be" : "is"} ended, so the topic cannot be rolled back`
+      return `the reverse feed of topic ${this.#state.topicById(topicId)!.name} to the source of mirror ${mirror} ${fate}`
+    })
+  }
+
   topicPinned(topicId: Uuid, region: string): void {
     this.#topics.set(`${topicId} pinned`, (isDryRun) =>
       pinnedText(this.#state.topicById(topicId)!.name, region, isDryRun)

@@ -18,7 +18,7 @@ import { type RunSummary } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionOf, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { isMirrorConfig, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -28,6 +28,7 @@ import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { sourceNameOf } from "../mirror/mirrored-topic.ts"
 import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
+import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
 import { buildPromotionNote } from "../mirror/promoted-topics.ts"
 import { type RecoveryLedger } from "./ledger.ts"
 
@@ -159,4 +160,21 @@ export const promoteTopic = Effect.fnUntraced(function* (
   const after = before.filter(([name]) => !isMirrorConfig(name))
   yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topic.topicId }, before, after })
   ledger.topicPromoted(topic.topicId, mirror)
+})
+
+/**
+ * Ends all reverse feeds. A feed counts records to find its place at the source, and the recovered records can differ
+ * from those of the lost log in their number and order.
+ */
+export const endReverseFeeds = Effect.fnUntraced(function* ({
+  state,
+  recovery,
+  ledger
+}: TopicParts): Effect.fn.Return<void, RecoveryFailed> {
+  for (const topic of state.topics()) {
+    const promotion = promotionOf(state, topic)
+    if (promotion?.isFedBack !== true) continue
+    yield* recovery.submit(buildFeedEnd(state, promotion))
+    ledger.feedEnded(topic.topicId, promotion.mirror)
+  }
 })

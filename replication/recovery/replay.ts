@@ -45,7 +45,7 @@ import {
   resolveAuthor
 } from "./mirror-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
-import { ensurePartition, ensurePinned, promoteTopic, type TopicParts } from "./recovered-topics.ts"
+import { endReverseFeeds, ensurePartition, ensurePinned, promoteTopic, type TopicParts } from "./recovered-topics.ts"
 import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
@@ -129,6 +129,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   yield* restoreAll(replay)
   yield* fenceProducers(replay)
   yield* abortOpenTransactions(replay)
+  yield* endReverseFeeds(replay)
   return ledger
 })
 

@@ -4,9 +4,16 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type TopicState } from "#core/log/state/log-state.ts"
+import { type Configure } from "#core/log/format/command.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { encodePromotion, holdOf, promotionOf, promotionResourceOf } from "#core/log/state/topic-ownership.ts"
+import {
+  encodePromotion,
+  holdOf,
+  promotionOf,
+  type PromotionRecord,
+  promotionResourceOf
+} from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
@@ -19,17 +26,18 @@ export const endFeeds = (log: CommitLog["Service"], topics: ReadonlyArray<TopicS
 
 const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: TopicState) {
   const promotion = promotionOf(log.state, topic)
-  const resource = promotionResourceOf(topic.topicId)
   // A rollback that holds the topic relies on its feed.
   const isUnchanged: Precondition = (state) =>
     promotionOf(state, topic) === promotion && holdOf(topic) === undefined
       ? [{ type: "topic", name: topic.topicId }]
       : undefined
-  if (promotion !== undefined) {
-    const [before, after] = [log.state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false })]
-    const command = { kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) } as const
-    yield* submitWhile(log, isUnchanged, command)
-  }
+  if (promotion !== undefined) yield* submitWhile(log, isUnchanged, buildFeedEnd(log.state, promotion))
   if (promotionOf(log.state, topic)?.isFedBack === false) return
   return yield* new MirrorError({ message: `the feed of ${topic.name} was not ended, because a rollback has started` })
 })
+
+export const buildFeedEnd = (state: Pick<LogState, "configsOf">, promotion: PromotionRecord): Configure => {
+  const resource = promotionResourceOf(promotion.topicId)
+  const [before, after] = [state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false })]
+  return { kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) }
+}

@@ -61,6 +61,7 @@ export class FedPartition {
   /** The first element always has bytes. */
   #queue: Array<Outgoing> = []
   #window = 1
+  /** When the last confirming request was sent. Its response may have waited in the socket of a frozen agent. */
   #confirmedAtMs = -Infinity
   #unstoredJumps: Array<OffsetPair> = []
   #unstoredBytes = 0
@@ -137,14 +138,14 @@ export class FedPartition {
   }
 
   /** Returns false unless the batch is the oldest one in flight, and has the expected offset. */
-  acknowledge(batch: Buffer, baseOffset: number, nowMs: number): boolean {
+  acknowledge(batch: Buffer, baseOffset: number, sentAtMs: number): boolean {
     if (this.#queue[0]?.bytes !== batch || baseOffset !== this.position.sourceOffset) return false
     this.advance(this.#queue.shift()!)
     this.sent -= 1
     this.queuedBytes -= batch.length
     this.#unstoredBytes += batch.length
     this.#window = feedLimits.batchesInFlight
-    this.#confirmedAtMs = nowMs
+    this.#confirmedAtMs = sentAtMs
     this.#recover()
     return true
   }
@@ -172,8 +173,8 @@ export class FedPartition {
   }
 
   /** Notes that the source ends at the position. A partition without foreign ranges is then in sync. */
-  confirm(route: Route, nowMs: number): void {
-    this.#confirmedAtMs = nowMs
+  confirm(route: Route, requestedAtMs: number): void {
+    this.#confirmedAtMs = requestedAtMs
     this.#doubtSinceMs = Infinity
     this.#window = 1
     if (this.foreign.length === 0) this.route = route

@@ -20,10 +20,10 @@ import { mirrorLimits } from "../limits.ts"
 import { type FeedReport } from "../mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { copiersOf } from "../mirrored-topic.ts"
-import { feedIdOf } from "../source-producer-ids.ts"
 import { loadRunAt } from "../verify.ts"
 import { type CommittedRead, readCommitted } from "./committed-reads.ts"
 import { FedPartition } from "./fed-partition.ts"
+import { feedProducerIdOf } from "./feed-producer.ts"
 import { type Feeding, notify } from "./feeding.ts"
 import { feedLimits } from "./limits.ts"
 import { buildOutgoing } from "./outgoing-batches.ts"
@@ -110,11 +110,11 @@ const makeAssigner = (feeding: Feeding, byState: Map<PartitionState, FedPartitio
     byState.clear()
     for (const { topic, promotion } of topics) {
       const agents = copiersOf(topic, members)
-      const producerId = feedIdOf({ clusterId: log.state.clusterId!, term: promotion.term })
       for (const state of topic.partitions) {
         if (!isOwner(directory.self, agents, topic.topicId, state.partition)) continue
         const known = before.get(state)
         const isKept = known?.promotion.term === promotion.term && before.delete(state)
+        const producerId = feedProducerIdOf(log.state, promotion, state.partition)
         const stored = progressSince(log.state, promotion, state.partition)
         byState.set(state, isKept ? known : new FedPartition(state, promotion, producerId, stored))
       }
@@ -136,7 +136,8 @@ const readForever = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLi
     const due = queuedBytes < feedLimits.queuedBytesMax ? [...partitions].filter(({ wantsRead }) => wantsRead) : []
     if (due.length === 0) {
       wake.read.closeUnsafe()
-      yield* wake.read.await
+      // A latch resumes its waiters synchronously, and the read must not run inside the code that has opened it.
+      yield* Effect.andThen(wake.read.await, Effect.yieldNow)
       continue
     }
     const bytes = yield* read(feeding, limit, due)

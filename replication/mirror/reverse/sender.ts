@@ -24,6 +24,7 @@ interface Sent {
   readonly partition: FedPartition
   readonly topicId: Uuid
   readonly batch: Buffer
+  readonly atMs: number
 }
 
 type PartitionResponse = ResponseOf<typeof Produce>["responses"][number]["partitionResponses"][number]
@@ -38,7 +39,8 @@ export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effec
     return brokers.get(key)!
   }
   for (;;) {
-    yield* feeding.wake.send.await
+    // A latch resumes its waiters synchronously. Yielding lets all partitions of a response join the next request.
+    yield* Effect.andThen(feeding.wake.send.await, Effect.yieldNow)
     feeding.wake.send.closeUnsafe()
     for (const [broker, sent] of takeRequests(feeding, brokerAt)) {
       broker.requestsInFlight += 1
@@ -62,7 +64,7 @@ const takeRequests = ({ ready, nowMs }: Feeding, brokerAt: (address: Address) =>
     const taken = bytes.get(broker) ?? 0
     if (broker.requestsInFlight >= feedLimits.batchesInFlight || taken >= broker.requestBytes) continue
     if (taken === 0) requests.set(broker, [])
-    requests.get(broker)!.push({ partition, topicId, batch })
+    requests.get(broker)!.push({ partition, topicId, batch, atMs })
     bytes.set(broker, taken + batch.length)
     partition.sent += 1
     ready.delete(partition)
@@ -123,14 +125,14 @@ const TOO_LARGE = new Set<number>([errorCodes.MESSAGE_TOO_LARGE, errorCodes.RECO
 
 const handleResponse = (
   feeding: Feeding,
-  { partition, batch }: Sent,
+  { partition, batch, atMs }: Sent,
   response: PartitionResponse | undefined
 ): void => {
   const nowMs = feeding.nowMs()
   if (response === undefined) return partition.fail("the source's response lacks the partition", nowMs)
   const { errorCode, baseOffset } = response
   if (errorCode === errorCodes.NONE) {
-    if (partition.acknowledge(batch, baseOffset, nowMs)) feeding.fed.bytes += batch.length
+    if (partition.acknowledge(batch, baseOffset, atMs)) feeding.fed.bytes += batch.length
     else partition.fail(`the source wrote a batch at the unexpected offset ${baseOffset}`, nowMs)
     return
   }

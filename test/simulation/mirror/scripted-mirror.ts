@@ -5,6 +5,7 @@ import { type Settings } from "#core/config/settings.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
+import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { type Send } from "../../../bin/commands/mirror/mirror.ts"
@@ -162,9 +163,13 @@ export class ScriptedMirror {
   produce(name: string, batch: Partial<NewBatch> = {}) {
     const records = buildBatch({ timestampMs: this.#timestampMs, records: [{ key: null, value: null }], ...batch })
     const body = { acks: -1, timeoutMs: 30_000, topicData: [{ name, partitionData: [{ index: 0, records }] }] }
-    const { answer } = this.run(this.#client.ask(Produce, 9, body), this.#client.process)
-    const { errorCode, errorMessage, baseOffset } = answer.responses[0]!.partitionResponses[0]!
+    const { errorCode, errorMessage, baseOffset } = this.request(Produce, 9, body).responses[0]!.partitionResponses[0]!
     return { error: errorName(errorCode), errorMessage, baseOffset }
+  }
+
+  /** Sends a request to the agent that is farthest from the sequencer. */
+  request<A extends Api>(api: A, version: number, body: RequestInput<A>): ResponseOf<A> {
+    return this.run(this.#client.ask(api, version, body), this.#client.process).answer
   }
 
   endOf(topic: string, partition = 0): number | undefined {
