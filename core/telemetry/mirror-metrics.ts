@@ -45,6 +45,13 @@ export const MIRROR_METRICS = {
     "mirror",
     "state"
   ),
+  mirrorFedGroups: gauge(
+    "meridian_mirror_fed_groups",
+    "{group}",
+    "Consumer groups whose committed offsets are fed back to the source, by state: `synced`, `waiting`, `moved` or `failed`. Only one agent reports this metric.",
+    "mirror",
+    "state"
+  ),
   mirrorGroupAge: gauge(
     "meridian_mirror_group_sync_age_seconds",
     "s",

@@ -41,7 +41,14 @@ export const observeMirrors = Effect.gen(function* () {
   yield* observe("mirrorForwardFailures", each(forwardedIn("failedBatches")))
   yield* observe("mirrorLost", missed("lost"))
   yield* observe("mirrorExpired", missed("expired"))
-  yield* observe("mirrorGroups", controlled(groupStates))
+  yield* observe(
+    "mirrorGroups",
+    controlled(({ groups }) => groupStates(groups))
+  )
+  yield* observe(
+    "mirrorFedGroups",
+    controlled(({ fedGroups = [] }) => groupStates(fedGroups))
+  )
   yield* observe(
     "mirrorGroupAge",
     controlled((control) => syncAges(control, log.databaseMs()))
@@ -98,7 +105,7 @@ const contactAge = ({ partitions }: MirrorReport, nowMs: number): Observations =
   return Number.isFinite(ageMs) ? [{ value: Math.max(0, ageMs) / 1_000 }] : []
 }
 
-const groupStates = ({ groups }: ControlReport): Observations =>
+const groupStates = (groups: ControlReport["groups"]): Observations =>
   Array.from(
     Map.groupBy(groups, ({ state }) => state),
     ([state, { length }]) => ({ value: length, attributes: { state } })
@@ -140,6 +147,6 @@ const problemCount = ({ problem, partitions, control, feed, forwarded }: MirrorR
   const own = [...failures, problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
     (why) => why !== undefined
   )
-  const failed = control?.groups.filter(({ state }) => state === "failed") ?? []
+  const failed = [...(control?.groups ?? []), ...(control?.fedGroups ?? [])].filter(({ state }) => state === "failed")
   return [{ value: own.length + failed.length + (control?.troubles.length ?? 0) }]
 }

@@ -42,7 +42,7 @@ export interface SyncedGroups {
 export const syncGroups = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>,
-  { groups, readAtSeq }: SourceGroups,
+  { groups, readAtSeq, readAtMs }: SourceGroups,
   { isDryRun } = { isDryRun: false }
 ): Effect.fn.Return<SyncedGroups, Failure> {
   const { state } = mirror.log
@@ -84,7 +84,7 @@ export const syncGroups = Effect.fnUntraced(function* (
     groups: groups.map(({ groupId: group, offsets }, index) =>
       "_tag" in offsets
         ? { group, state: "failed", why: offsets.message }
-        : { group, ...stateOf(mirror, plans[index]!, codeOf(index)) }
+        : { group, ...stateOf(mirror, plans[index]!, codeOf(index), readAtMs) }
     ),
     outdated,
     isComplete: plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
@@ -209,7 +209,8 @@ const planGroup = (services: MirrorServices, groupId: string, groupOffsets: Read
 const stateOf = (
   services: MirrorServices,
   { groupId, groupOffsets, due: [due] }: GroupPlan,
-  errorCode: number
+  errorCode: number,
+  syncedAtMs: number
 ): Omit<GroupSync, "group"> => {
   if (errorCode === errorCodes.UNKNOWN_MEMBER_ID) return { state: "moved", why: "it has members here" }
   if (errorCode !== errorCodes.NONE) return { state: "failed", why: refusedText(errorCode) }
@@ -224,7 +225,7 @@ const stateOf = (
   }
   if (due !== undefined) return { state: "waiting", why: `${offsetText(due)} is not committed here yet` }
   const passed = groupOffsets.find((groupOffset) => groupOffset.offset < here(groupOffset))
-  if (passed === undefined) return { state: "synced", syncedAtMs: Math.round(services.log.databaseMs()) }
+  if (passed === undefined) return { state: "synced", syncedAtMs }
   return {
     state: "moved",
     why: `it has committed offset ${here(passed)} here, beyond the source's ${offsetText(passed)}`

@@ -30,6 +30,8 @@ export interface SourceGroups {
    * (core/model/copied-offset.ts).
    */
   readonly readAtSeq: number
+  /** The database's time before the source was read. The offsets include all commits up to that time. */
+  readonly readAtMs: number
   /** The ids of all groups, including those that the document does not select. */
   readonly all: ReadonlyArray<string>
   /** The selected groups that have offsets in the topics, or whose offsets cannot be read. Sorted by id. */
@@ -46,7 +48,7 @@ export const readSourceGroups = Effect.fnUntraced(function* (
   topics: ReadonlySet<string>,
   options?: OffsetOptions
 ): Effect.fn.Return<SourceGroups, ClusterError> {
-  const readAtSeq = log.state.seq
+  const [readAtSeq, readAtMs] = [log.state.seq, Math.floor(log.databaseMs())]
   const listed =
     document.groups?.include?.length === 0
       ? []
@@ -73,6 +75,7 @@ export const readSourceGroups = Effect.fnUntraced(function* (
   return {
     areListed: listed !== undefined,
     readAtSeq,
+    readAtMs,
     all: (listed ?? []).map(({ groupId }) => groupId),
     groups,
     pending,

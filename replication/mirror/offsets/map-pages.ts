@@ -59,6 +59,9 @@ const readPage = Effect.fnUntraced(function* (
   return yield* Effect.try({ try: () => decodeJumpPage(row), catch: unreadable })
 })
 
+/** The search for a map's obsolete pages runs once for this many new pages. */
+const TRIM_PAGES = 16
+
 /** Moves full pages of jumps from the log state to the database, and deletes the obsolete pages of the same maps. */
 export const pageOffsetMaps = Effect.fnUntraced(function* (
   services: MapServices,
@@ -77,17 +80,21 @@ export const pageOffsetMaps = Effect.fnUntraced(function* (
   const ranges = yield* Effect.forEach(
     due,
     Effect.fnUntraced(function* ({ state, map }) {
+      const nextPage = map.nextPage + fullPagesOf(map)
+      const isTrimDue = (map.nextPage % TRIM_PAGES) + fullPagesOf(map) >= TRIM_PAGES
       // An unreadable page must not stop the paging, because the feed would then stop too.
-      const needed = yield* Effect.orElseSucceed(
-        findPage(services, map, HERE, lowestUsedOffsetOf(log.state, state) - 1),
-        () => undefined
-      )
+      const needed = isTrimDue
+        ? yield* Effect.orElseSucceed(
+            findPage(services, map, HERE, lowestUsedOffsetOf(log.state, state) - 1),
+            () => undefined
+          )
+        : undefined
       const { topicId, partition } = map
       return {
         topicId,
         partition,
         firstPage: needed?.number ?? map.firstPage,
-        nextPage: map.nextPage + fullPagesOf(map)
+        nextPage
       }
     }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }

@@ -1,0 +1,135 @@
+/**
+ * Goal: late records are carried over exactly once, and no group skips a record because of them.
+ * Method: a promoted partition whose first 10 records are in both clusters. The test adds late batches at the source.
+ */
+import { Effect } from "effect"
+import { assert, describe, it } from "vitest"
+import { logLimits } from "#core/log/limits.ts"
+import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
+import { isCarriedBatch } from "#core/records/carried-batch.ts"
+import { RecordCursor } from "#core/records/record-cursor.ts"
+import { carryOver } from "#replication/mirror/carry-over/carry-over.ts"
+import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { feedIdOf, forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
+import { TOPIC } from "../log/log-builders.ts"
+import { World } from "./offsets-world.ts"
+
+const promoted = (fields: ConstructorParameters<typeof World>[0] = {}): World => {
+  const world = new World({ offsets: [10], sourceOffsets: [10], isFedBack: false, ...fields })
+  world.produce(10)
+  return world
+}
+
+const writeLate = ({ source }: World, values: ReadonlyArray<string>, fields: Partial<NewBatch> = {}): void => {
+  const records = values.map((value) => ({
+    key: null,
+    value: Buffer.from(value),
+    headers: [{ key: "own", value: null }]
+  }))
+  source.batches.push(buildBatch({ records, timestampMs: 77, baseOffset: Math.max(10, source.endOffset), ...fields }))
+}
+
+const carry = ({ mirror, partition, source }: World, isDryRun = false) => {
+  const late = { promoted: { sourceTopic: "orders", copiedOffsets: [10] }, state: partition }
+  return Effect.runPromise(carryOver(mirror, late, { fromOffset: 0, endOffset: source.endOffset, isDryRun }))
+}
+
+/** Returns the first letter, the timestamp and the headers of each carried record. */
+const carriedOf = ({ carried }: World): ReadonlyArray<string> =>
+  carried.flatMap((batch) => {
+    assert.isTrue(isCarriedBatch(batch, 0))
+    const [cursor, lines] = [new RecordCursor(), [] as Array<string>]
+    for (cursor.open(batch); cursor.next();) {
+      const headers = cursor.headers().map(({ key, value }) => `${key}=${String(value)}`)
+      lines.push([String(cursor.value())[0], cursor.timestamp, ...headers].join(" "))
+    }
+    return lines
+  })
+
+const lettersOf = (world: World): string =>
+  carriedOf(world)
+    .map((line) => line[0])
+    .join("")
+
+/** The feed has stopped at two late records, and this cluster has received offsets 10 to 14 meanwhile. */
+const stoppedFeed = (): World => {
+  const world = promoted({ isFedBack: true })
+  writeLate(world, ["a", "b"])
+  const foreign = [{ offset: 10, sourceOffset: 10, count: 2 }]
+  world.feed([[10, 12]], { foreign, stop: { kind: "foreign", detail: "" } })
+  world.produce(5)
+  return world
+}
+
+describe("a carry-over", () => {
+  it("marks each record with its origin, and a dry run only counts", async () => {
+    const world = promoted()
+    writeLate(world, ["a"])
+    assert.deepEqual([(await carry(world, true)).records, world.carried], [1, []])
+    await carry(world)
+    assert.deepEqual(carriedOf(world), ["a 77 own=null meridian.mirror=old meridian.source.offset=10"])
+  })
+
+  it("appends each record once if commands run at the same time or are repeated, also within a large batch", async () => {
+    const world = promoted()
+    writeLate(
+      world,
+      ["a", "b", "c"].map((letter) => letter.repeat(mirrorLimits.mirrorCarryBytes * 0.4))
+    )
+    writeLate(world, ["d"])
+    const results = [...(await Promise.all([carry(world), carry(world)])), await carry(world)]
+    assert.deepEqual([lettersOf(world), world.carried.length], ["abcd", 2])
+    assert.equal(results[0].records + results[1].records + results[2].records, 4)
+  })
+
+  it("reports the late records that the source has deleted", async () => {
+    const world = promoted()
+    for (const letter of "abc") writeLate(world, [letter])
+    world.source.logStartOffset = 12
+    assert.deepEqual([(await carry(world)).lost, lettersOf(world)], [2, "c"])
+  })
+
+  it.for([
+    [undefined, { records: 0, retried: 1, unacknowledged: 1 }],
+    [true, { records: 1, retried: 1, unacknowledged: 0 }]
+  ] as const)(
+    "never repeats a forwarded write that was retried here (isUndrained: %s)",
+    async ([isUndrained, counts]) => {
+      const world = promoted({ isUndrained })
+      const scope = { clusterId: world.state.clusterId!, term: 0 }
+      world.submit({ kind: "allocate-producer-ids" })
+      world.produce(1, { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+      for (const baseSequence of [0, 1]) {
+        writeLate(world, ["a"], { producerId: forwardedIdOf(scope, 7), producerEpoch: 0, baseSequence })
+      }
+      writeLate(world, ["fed"], { producerId: feedIdOf(scope), producerEpoch: 0, baseSequence: 0 })
+      assert.include(await carry(world), { ...counts, offsetsLeft: 0 })
+    }
+  )
+
+  it("lets the feed resume, and makes no group skip a record in either direction", async () => {
+    const world = stoppedFeed()
+    world.commit(10)
+    assert.deepEqual([await world.feedOffsets(), world.source.committed?.offset], ["waiting", 10])
+    await carry(world)
+    assert.deepEqual([world.progress.stop, world.progress.foreign], [undefined, []])
+    // This cluster has its own records at 10 to 14, and the late ones at 15 and 16. The source has them at 12 to 16, and
+    // at 10 and 11.
+    world.feed([
+      [17, 17],
+      [18, 18]
+    ])
+    assert.deepEqual(await Promise.all([9, 10, 15, 16, 17, 18].map(world.toSource)), [9, 10, 10, 10, 17, 18])
+    assert.deepEqual(await Promise.all([9, 10, 11, 12, 16, 17].map(world.toLocal)), [9, 10, 10, 10, 14, 17])
+  })
+
+  it("keeps a limited number of detours, and still makes no group skip a late record", async () => {
+    const world = promoted()
+    for (let late = 0; late < logLimits.detoursMax + 5; late++) {
+      writeLate(world, ["a"])
+      await carry(world)
+    }
+    assert.lengthOf(world.state.offsetMaps.get(TOPIC, 0).detours, logLimits.detoursMax)
+    assert.deepEqual(await Promise.all([10, 11, 12, 13, 40].map(world.toSource)), [10, 10, 12, 12, 40])
+  })
+})

@@ -1,0 +1,169 @@
+/**
+ * Goal: committed offsets flow from the cluster in which a group runs to the other one, and never back.
+ * Method: single rounds of both directions in a chosen order. Offset 20 in this cluster is offset 15 at the source.
+ */
+import { Effect } from "effect"
+import { assert, describe, it } from "vitest"
+import { memberKey } from "#core/groups/consumer/consumer-group.ts"
+import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { renewCommittedOffsets } from "#replication/mirror/mirror-groups.ts"
+import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
+import { GROUP, producerOf } from "../log/transaction-driver.ts"
+import { World } from "./offsets-world.ts"
+
+/** Offsets 10 to 14 are markers and aborted records. */
+const shifted = (): World => {
+  const world = new World()
+  world.feed([
+    [15, 10],
+    [30, 25]
+  ])
+  return world
+}
+
+const offsetsOf = ({ committed, source }: World) => [committed?.offset, source.committed?.offset]
+
+const commitThere = ({ source }: World, offset: number): void => void (source.committed = { offset, metadata: "" })
+
+/** Returns the offsets after both directions have run twice. */
+const sync = async (world: World) => {
+  for (let round = 0; round < 2; round++) {
+    await world.followOffsets()
+    await world.feedOffsets()
+  }
+  return offsetsOf(world)
+}
+
+describe("a group that runs in this cluster", () => {
+  it("gets its offset and metadata at the source once, and no echo", async () => {
+    const world = shifted()
+    world.commit(12, "stream time")
+    assert.deepEqual(await sync(world), [12, 10])
+    assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
+  })
+
+  it("is never ahead of the fed records at the source", async () => {
+    const world = shifted()
+    world.produce(10)
+    world.commit(35, "stream time")
+    assert.deepEqual([await world.feedOffsets(), await world.feedOffsets()], ["waiting", "waiting"])
+    assert.deepEqual([world.source.committed, world.source.commits], [{ offset: 25, metadata: "" }, 1])
+    world.feed([[40, 35]])
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 35, 30])
+  })
+
+  it("keeps a reset, even while its old members are still listed at the source", async () => {
+    const world = shifted()
+    commitThere(world, 20)
+    await sync(world)
+    world.source.hasMembers = true
+    world.commit(5)
+    assert.deepEqual([...(await sync(world)), await world.feedOffsets()], [5, 20, "moved"])
+    world.source.hasMembers = false
+    assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it("is not overwritten by a source offset that was read before its commit", async () => {
+    const world = shifted()
+    commitThere(world, 20)
+    await world.followOffsets(async () => {
+      world.commit(5)
+      await world.feedOffsets()
+    })
+    assert.deepEqual(offsetsOf(world), [5, 5])
+    world.commit(6)
+    world.commit(25, "", { readAtSeq: world.state.seq })
+    assert.equal(world.committed?.offset, 6, "the sequencer checks the owner too")
+  })
+
+  it("is fed again if it commits while its offset is on the way", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.onCommit = async () => world.source.commits === 0 && world.commit(22)
+    await world.feedOffsets()
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("gets its newest offset back after a slow agent has overwritten it", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.onCommit = () => {
+      world.source.onCommit = async () => {}
+      world.commit(22)
+      return world.feedOffsets()
+    }
+    await world.feedOffsets()
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("keeps the offset that an open transaction has staged, and feeds it after the commit", async () => {
+    const world = shifted()
+    const producer = producerOf(2, world.state)
+    world.commit(20)
+    producer.stage(22)
+    assert.deepEqual(await sync(world), [20, 15])
+    producer.end("committed")
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("is fed again when the source expires its offset, but only while it has members", async () => {
+    const world = shifted()
+    world.commit(20)
+    await sync(world)
+    world.source.committed = undefined
+    assert.deepEqual(await sync(world), [20, undefined])
+    const records = [[memberKey("m"), Uint8Array.of(1)]] as const
+    world.submit({ kind: "change-group", epoch: world.state.epoch, groupId: GROUP, records, ends: false })
+    assert.deepEqual(await sync(world), [20, 15])
+  })
+
+  it("fails, in the status and in the dry run, if the source denies the commit", async () => {
+    const world = shifted()
+    const check = () =>
+      Effect.runPromise(checkGroupPermissions(world.mirror, { groups: [{ groupId: GROUP }] }, "orders"))
+    assert.deepEqual([await check(), world.source.committed], [[], undefined])
+    world.source.isDenied = true
+    world.commit(20)
+    assert.equal(await world.feedOffsets(), "failed")
+    assert.match((await check())[0].message, /may not commit .*: ledger: grant it Read/)
+  })
+})
+
+describe("a group that runs at the source", () => {
+  it("is followed forwards and backwards after it has returned, up to the fed records", async () => {
+    const world = shifted()
+    world.commit(20)
+    await sync(world)
+    for (const [there, here] of [
+      [18, 23],
+      [3, 3],
+      [28, 30]
+    ]) {
+      commitThere(world, there)
+      assert.deepEqual(await sync(world), [here, there])
+    }
+    assert.equal(world.source.commits, 1)
+  })
+
+  it("is still followed after the promotion has renewed its offset", async () => {
+    const world = shifted()
+    commitThere(world, 3)
+    await sync(world)
+    world.nowMs += 2 * mirrorLimits.mirrorOffsetFreshMs
+    await Effect.runPromise(renewCommittedOffsets(world.mirror, [world.partition.topic]))
+    assert.isAbove(world.committed!.committedAtMs, world.nowMs - 10)
+    commitThere(world, 8)
+    assert.deepEqual(await sync(world), [8, 8])
+  })
+
+  it("is not rewound by an offset that was never fed, once it has passed that offset", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.hasMembers = true
+    commitThere(world, 22)
+    world.nowMs += mirrorLimits.mirrorGroupReturnMs + 1
+    await sync(world)
+    world.source.hasMembers = false
+    assert.deepEqual(await sync(world), [27, 22])
+  })
+})
