@@ -21,6 +21,7 @@ import { drawSchedule, type FaultGround } from "./faults/generate.ts"
 import { type Scenario } from "./faults/scenario.ts"
 import { poolsVariantOf, restoreVariantOf, SCENARIOS, type ScenarioName } from "./faults/scenarios.ts"
 import { compactionKnobsOf, flushKnobsOf, jobKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
+import { type MigrationPlan, migrationPlanOf, SOURCE_BROKERS } from "./migration/plan.ts"
 import {
   outageOf,
   placementKnobsOf,
@@ -81,12 +82,13 @@ export interface Plan {
   readonly awaitsAllAgents: boolean
   readonly hasOperator: boolean
   readonly killsWorkers: boolean
-  /** False if only transactional applications run, which makes a run much cheaper. */
+  /** False if only transactional applications or a migration run, which makes a run much cheaper. */
   readonly hasGeneralWorkload: boolean
   /** If false, the run ends without waiting for compaction, merging, garbage collection and repair to complete. */
   readonly awaitsUpkeep: boolean
   readonly transactions: TransactionsPlan | undefined
   readonly placements: PlacementsPlan | undefined
+  readonly migration: MigrationPlan | undefined
   /** Of a mirror. */
   readonly source: SourcePlan | undefined
 }
@@ -108,6 +110,9 @@ export const makePlan = (seed: number, name: ScenarioName): Plan => {
   const named: Scenario = SCENARIOS[name]
   const scenario = VARIANTS[name]?.(streamOf(seed, `plan/${name} variant`), named) ?? named
   const general = generalPlanOf(seed, name, scenario)
+  if (general.migration !== undefined) {
+    return { ...withoutGeneralWorkload(streamOf(seed, "plan/upkeep"), general), topics: [] }
+  }
   const plan =
     scenario.placements === undefined
       ? general
@@ -153,23 +158,27 @@ const withTransactions = (random: Prng, plan: Plan, scenario: Scenario): Plan =>
   if (scenario.transactions !== "only") return { ...plan, knobs, transactions }
   const small = (topic: NewTopic): NewTopic => ({ ...topic, partitions: Math.min(topic.partitions, 2) })
   return {
-    ...plan,
+    ...withoutGeneralWorkload(random, plan),
     knobs,
     transactions,
-    hasGeneralWorkload: false,
-    awaitsUpkeep: random.chance(0.25),
-    // Frequent polls of the database would take most of the CPU time.
-    settings: { ...plan.settings, logPollIntervalMs: 250 },
     topics:
       plan.placements === undefined
         ? plan.topics.slice(0, 1).map(small)
         : plan.topics.map((topic) => ({ ...topic, partitions: 1 })),
-    keyedTopics: plan.keyedTopics.slice(0, 1).map(withShortLags),
-    producers: [],
-    fetchers: [],
-    probers: []
+    keyedTopics: plan.keyedTopics.slice(0, 1).map(withShortLags)
   }
 }
+
+const withoutGeneralWorkload = (random: Prng, plan: Plan): Plan => ({
+  ...plan,
+  hasGeneralWorkload: false,
+  awaitsUpkeep: random.chance(0.25),
+  // Frequent polls of the database would take most of the CPU time.
+  settings: { ...plan.settings, logPollIntervalMs: 250 },
+  producers: [],
+  fetchers: [],
+  probers: []
+})
 
 /** Shortens the delays of compaction, so that a short run removes tombstones and markers. */
 const withShortLags = ({ configs = {}, ...topic }: NewTopic): NewTopic => ({
@@ -206,7 +215,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     agents,
     regions: REGIONS,
     buckets: buckets.buckets.map(({ name: bucket }) => bucket),
-    brokers: source?.brokers ?? [],
+    brokers: source?.brokers ?? (scenario.migrates === undefined ? [] : SOURCE_BROKERS),
     sequencerShare: scenario.sequencerShare ?? SEQUENCER_SHARE
   }
   const ofRestore = streamOf(seed, "plan/restore")
@@ -265,6 +274,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     awaitsUpkeep: true,
     transactions: undefined,
     placements: undefined,
+    migration: scenario.migrates && migrationPlanOf(streamOf(seed, `plan/${name} migration`), scenario, ground),
     source,
     killsWorkers: scenario.killsWorkers === true,
     schedule: [

@@ -39,6 +39,7 @@ import { type Prng, streamOf } from "./engine/prng.ts"
 import { EPOCH_MS, World } from "./engine/world.ts"
 import { Injector } from "./faults/inject.ts"
 import { type ScenarioName } from "./faults/scenarios.ts"
+import { Migration } from "./migration/migration.ts"
 import { AtRisk } from "./placements/at-risk.ts"
 import { startChanges } from "./placements/changer.ts"
 import { Independent } from "./placements/independent.ts"
@@ -100,7 +101,7 @@ export interface Counts {
   readonly damageMended: number
   /** Of these, of one wrong byte. */
   readonly wrongBytesMended: number
-  /** How often each path of transactions and placements has been exercised. */
+  /** How often each path of transactions, placements and migrations has been exercised. */
   readonly paths: Readonly<Record<string, number>>
 }
 
@@ -160,6 +161,7 @@ class Simulation {
   readonly evacuated: Evacuated
   readonly available: Available
   readonly mirroring: Mirroring | undefined
+  readonly migration: Migration | undefined
   readonly plan: Plan
   readonly #random: Prng
   readonly #injector: Injector
@@ -210,13 +212,15 @@ class Simulation {
       },
       acceptedInTransaction: (name, identity, place) => this.history.batchAccepted(name, identity, place),
       offsetsCommitted: (effect) => {
+        if (this.migration !== undefined) return
         if (isOfSource(effect.groupId)) this.mirroring!.copied.positionsCommitted(effect, this.#partitionOf)
         else if (!isDirect(effect.groupId) && !isPasser(effect.groupId)) this.groups.committed(effect)
       },
       deleting: (partition, logStartOffset) => this.ages.deleting(partition, logStartOffset),
-      copied: (partition, change) => this.mirroring!.copied.changed(partition, change),
+      copied: (partition, change) => (this.migration ?? this.mirroring!.copied).changed(partition, change),
       applied: (effect, seq) => {
-        this.history.applied(effect, seq)
+        if (this.migration === undefined) this.history.applied(effect, seq)
+        else this.migration.applied(effect)
         this.snapshots.applied(effect, seq)
         this.placed.applied(effect, seq)
         this.atRisk.applied(effect)
@@ -281,9 +285,10 @@ class Simulation {
       }
     }
     this.mirroring = plan.source === undefined ? undefined : new Mirroring(this, plan.source)
+    this.migration = plan.migration && new Migration(this, plan.migration)
     this.#injector = new Injector(this.cluster, {
       holder: () => this.truth.holder,
-      source: this.mirroring?.source
+      source: (this.mirroring ?? this.migration)?.source
     })
   }
 
@@ -294,7 +299,7 @@ class Simulation {
     cluster.start()
     if (this.plan.placements !== undefined) awaitFormatLevel(this)
     this.#makeTopics()
-    if (this.plan.transactions !== undefined) awaitFormatLevel(this)
+    if ((this.plan.transactions ?? this.migration) !== undefined) awaitFormatLevel(this)
     const areAllRunning = (): boolean => cluster.agents.every(({ running }) => running !== undefined)
     if (this.plan.awaitsAllAgents) world.runUntil(world.nowMs + START_MS_MAX, areAllRunning)
     const work = this.#startWork()
@@ -334,7 +339,7 @@ class Simulation {
     this.#isOver = true
     operator?.settle()
     this.mirroring?.settle()
-    const missing = (): ReadonlyArray<string> => this.mirroring?.missing() ?? []
+    const missing = (): ReadonlyArray<string> => (this.mirroring ?? this.migration)?.missing() ?? []
     const isDone = (): boolean => work.every(({ fiber }) => fiber.pollUnsafe() !== undefined) && missing().length === 0
     world.runUntil(healedAtMs + RECOVERY_MS_MAX, isDone)
     this.#recoveryMs = world.nowMs - healedAtMs
@@ -346,7 +351,7 @@ class Simulation {
       })
     }
     if (world.failure === undefined) this.roles?.checkAtEnd()
-    if (world.failure === undefined) this.mirroring?.checkAtEnd()
+    if (world.failure === undefined) (this.mirroring ?? this.migration)?.checkAtEnd()
     if (world.failure === undefined) checkAtEnd(this)
   }
 
@@ -373,7 +378,7 @@ class Simulation {
         orphansDeleted: this.scrubbing.orphansDeleted,
         damageMended: this.scrubbing.damageMended,
         wrongBytesMended: this.scrubbing.wrongBytesMended,
-        paths: { ...transactionCounts(this), ...this.placed.counters }
+        paths: { ...transactionCounts(this), ...this.placed.counters, ...this.migration?.source.counters }
       }
     }
   }
@@ -451,7 +456,7 @@ class Simulation {
   /** What must come to its end; fetchers go on for ever. */
   #startWork(): ReadonlyArray<Work> {
     const { producers, fetchers, probers, members, deleters, passers, topics } = this.plan
-    const work = [...startTransactions(this), ...startChanges(this)]
+    const work = [...startTransactions(this), ...startChanges(this), ...(this.migration?.start(this.#injector) ?? [])]
     for (const options of producers) {
       const actor = this.actor("producer", options.region, undefined, options.requestTimeoutMs)
       work.push({ actor, fiber: this.start(actor, produce(actor, options)) })

@@ -299,6 +299,7 @@ export class Truth {
     const facts = { seq, partition: partition.name, offset: run.baseOffset }
     const marker = Buffer.from(bytes.subarray(run.byteOffset, run.byteOffset + run.byteLength))
     checkSummary(marker, 0, run.batches[0]!, facts)
+    if (partition.topic.isMirrored) return this.#options.copied(partition, { run, bytes: marker })
     if (run.baseOffset !== partition.records.length) {
       throw new CheckFailed("offsets", "a marker is not at the end of its partition", facts)
     }

@@ -63,6 +63,11 @@ export const CHECKS = {
   "group-goes-on": "members are told nothing that would end them: they look for the coordinator, or join again",
   copied:
     "a mirror's copy has what its source had, at the same offsets, once; what was deleted too early is told as lost",
+  "both-logs": "every acknowledged record is in both clusters once, and at the offset that its producer was told",
+  "one-writer": "only the cluster that owns a topic accepts its records, and the other one only gets copies",
+  fed: "the source gets Meridian's committed records once and in order, and late records are carried over once",
+  "feed-stop": "a reverse feed stops only for records that another producer has written to the source",
+  translated: "a group's offset in the other cluster skips no record that the group has not consumed",
   compacted:
     "compaction removes only what a later record replaces, or a tombstone after its time; in the end it has removed all that",
   contract: "nobody asks the database or a bucket for what its port does not allow",

@@ -5,6 +5,7 @@
 import { type WorkerFault } from "../cluster/workers.ts"
 import { type BucketFault } from "../outside/bucket.ts"
 import { type DatabaseFault } from "../outside/database.ts"
+import { type SourceFault } from "../outside/source/source-faults.ts"
 import { type Group } from "../network/links.ts"
 
 /** As an agent's name: whoever sequences when the fault begins; any agent where nobody does. */
@@ -35,6 +36,8 @@ export type Fault =
   /** A broker of a mirror's source: as `kill` and `freeze`. */
   | { readonly kind: "source-kill"; readonly broker: string; readonly manner: "reset" | "vanish" }
   | { readonly kind: "source-freeze"; readonly broker: string }
+  /** This share of the Produce requests at the source has the fault. */
+  | { readonly kind: "source-fault"; readonly fault: SourceFault; readonly chance: number }
   /** The wall clock of a host is set, now. */
   | { readonly kind: "clock-jump"; readonly agent: string; readonly byMs: number }
   /** As above, of the database. */

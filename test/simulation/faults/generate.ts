@@ -9,6 +9,7 @@ import { type Group } from "../network/links.ts"
 import { BUCKET_FAULTS } from "../outside/bucket.ts"
 import { DATABASE_FAULTS } from "../outside/database.ts"
 import { SOURCE_REGION } from "../outside/source/source-place.ts"
+import { SOURCE_FAULTS } from "../outside/source/source-faults.ts"
 import { type Fault, type Schedule, type ScheduledFault, SEQUENCER } from "./fault.ts"
 
 export interface FaultGround {
@@ -129,6 +130,10 @@ export const DRAWS = {
   "source-freeze": (random, { brokers }) => ({
     fault: { kind: "source-freeze", broker: random.pick(brokers) },
     durationMs: random.magnitude(100, 15_000)
+  }),
+  "source-fault": (random) => ({
+    fault: { kind: "source-fault", fault: random.pick(SOURCE_FAULTS), chance: random.magnitude(0.05, 0.7) },
+    durationMs: random.magnitude(500, 8_000)
   }),
   /** Of one broker, or all of them. */
   "source-cut": (random, ground) => {

@@ -35,6 +35,10 @@ export class Injector {
     this.#random = streamOf(cluster.world.seed, "injector")
   }
 
+  get hasActiveFaults(): boolean {
+    return this.#active.size > 0
+  }
+
   /** From now on, at their times. */
   schedule(schedule: Schedule): void {
     const { world } = this.#cluster
@@ -99,6 +103,8 @@ export class Injector {
         return this.#others.source!.kill(fault.broker, fault.manner)
       case "source-freeze":
         return this.#others.source!.freeze(fault.broker)
+      case "source-fault":
+        return this.#others.source!.faults.add({ kind: fault.fault, chance: fault.chance })
       case "cut": {
         const there = links.cut({ from: fault.from, to: fault.to })
         const back = fault.ways === "both" ? links.cut({ from: fault.to, to: fault.from }) : () => {}

@@ -53,6 +53,8 @@ export interface Scenario {
   readonly hasGroups?: boolean
   /** Whether another Kafka cluster is mirrored (workload/mirror.ts). */
   readonly hasMirror?: boolean
+  /** The only workload is a migration from another Kafka cluster (see migration/). */
+  readonly migrates?: "with faults at any time" | "with faults at each switch"
   /** Transactional applications run (see transactions/), either as the only workload or next to the general one. */
   readonly transactions?: "only" | "also"
   /** Operators create and delete snapshots of the transactions' topics. */

@@ -8,6 +8,7 @@ import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Knobs } from "../knobs.ts"
 import { type Prng } from "../engine/prng.ts"
+import { migrationScenariosOf } from "../migration/plan.ts"
 import { type Mix } from "./generate.ts"
 import { type Scenario } from "./scenario.ts"
 
@@ -482,7 +483,8 @@ export const SCENARIOS = {
     afterRestoreMs: [2_000, 5_000],
     restores: true,
     placements: "changing"
-  }
+  },
+  ...migrationScenariosOf(EVERYTHING)
 } as const satisfies Record<string, Scenario>
 
 /** A seed of `pools` draws the work that the pools divide: storage upkeep, repair, a mirror, consumer groups or transactions. */

@@ -13,6 +13,7 @@ import { BUFFER_MUTATIONS } from "./buffer-mutations.ts"
 import { type Mutation } from "./mutation.ts"
 import { OPERATOR_MUTATIONS } from "./operator-mutations.ts"
 import { MOVE_MUTATIONS } from "./tiering-mutations.ts"
+import { MIGRATION_MUTATIONS } from "./migration-mutations.ts"
 import { PLACEMENT_MUTATIONS } from "./placement-mutations.ts"
 import { REPAIR_MUTATIONS } from "./repair-mutations.ts"
 import { ROLE_MUTATIONS } from "./role-mutations.ts"
@@ -434,6 +435,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   ...MOVE_MUTATIONS,
   ...PLACEMENT_MUTATIONS,
   ...MIRROR_MUTATIONS,
+  ...MIGRATION_MUTATIONS,
   ...SNAPSHOT_MUTATIONS,
   ...TRANSACTION_MUTATIONS
 ]

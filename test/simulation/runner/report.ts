@@ -44,7 +44,7 @@ export class Totals {
   /** Records that were acknowledged as old duplicates. */
   withoutOffset = 0
   workerDeaths = 0
-  /** How often each path of transactions and placements has been exercised. */
+  /** How often each path of transactions, placements and migrations has been exercised. */
   readonly paths = new Map<string, number>()
   simulatedMs = 0
   /** Of processors, all workers together. */

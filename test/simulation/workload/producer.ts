@@ -37,6 +37,10 @@ export interface ProducerOptions {
   readonly countsUnknown: boolean
   /** Every attempt of a batch has the same records, as with real clients. Otherwise the records show the number of the attempt. */
   readonly repeatsRecords?: boolean
+  /** The topic's writes may be forwarded to Kafka, which recognizes only the last five batches of a producer. */
+  readonly mayBeForwarded?: true
+  /** The probability that an idle producer gets a new producer id before its next batch. */
+  readonly restartChance?: number
   readonly topic: string
   readonly partitions: number
   readonly codec: number
@@ -115,7 +119,8 @@ export const produce = Effect.fnUntraced(function* (actor: Actor, options: Produ
     const waiting = state.queues.reduce((sum, queue) => sum + queue.length, 0)
     if (actor.isOver() && waiting === 0) return
     if (!actor.isOver() && world.nowMs >= nextBatchMs && waiting < BATCHES_WAITING_MAX) {
-      if (options.isIdempotent && waiting === 0 && actor.random.chance(BEGIN_ANEW_CHANCE)) yield* beginAnew(state)
+      if (options.isIdempotent && waiting === 0 && actor.random.chance(options.restartChance ?? BEGIN_ANEW_CHANCE))
+        yield* beginAnew(state)
       makeBatch(state)
       if (options.isIdempotent && actor.random.chance(OLD_BATCH_CHANCE)) yield* sendOld(state)
       // Often some at once.
@@ -343,7 +348,8 @@ const takeOld = Effect.fnUntraced(function* (state: State, kind: OldBatch["kind"
   if (isAcknowledged(state, sent, answer)) return
   const { errorCode } = answer
   if (SURELY_REFUSED.has(errorCode)) state.actor.acknowledgements.refuse(records)
-  if (kind === "again" && !RETRIABLE.has(errorCode)) throw fenced(state, batch, answer)
+  const isForgotten = state.options.mayBeForwarded === true && errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER
+  if (kind === "again" && !RETRIABLE.has(errorCode) && !isForgotten) throw fenced(state, batch, answer)
 })
 
 interface Answered {

@@ -1,23 +1,28 @@
 /** What brokers of the simulated source answer, API by API. */
 import { Effect } from "effect"
+import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
+import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
+import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { decodeRequestBody, type RequestHeader } from "#core/protocol/frame.ts"
 import { advertise } from "#core/protocol/registry.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { encodeAcl } from "#core/security/acl-codes.ts"
-import { type SourceBroker } from "./source-broker.ts"
-import { fetch } from "./source-fetch.ts"
+import { type Caller, type SourceBroker } from "./source-broker.ts"
+import { fetch, READ_COMMITTED } from "./source-fetch.ts"
 import { SOURCE_PORT } from "./source-place.ts"
 import { type SourceLog } from "./source-log.ts"
+import { produce } from "./source-produce.ts"
 
 interface Answer {
   readonly api: Api
@@ -26,25 +31,34 @@ interface Answer {
 
 interface Served<A extends Api = Api> {
   readonly api: A
-  readonly answer: (broker: SourceBroker, request: RequestOf<A>) => Effect.Effect<ResponseInput<A>>
+  readonly answer: (broker: SourceBroker, request: RequestOf<A>, caller: Caller) => Effect.Effect<ResponseInput<A>>
 }
 
 const served = <A extends Api>(
   api: A,
-  answer: (broker: SourceBroker, request: RequestOf<A>) => ResponseInput<A> | Effect.Effect<ResponseInput<A>>
+  answer: (
+    broker: SourceBroker,
+    request: RequestOf<A>,
+    caller: Caller
+  ) => ResponseInput<A> | Effect.Effect<ResponseInput<A>>
 ): Served =>
   ({
     api,
-    answer: (broker: SourceBroker, request: RequestOf<A>) =>
+    answer: (broker: SourceBroker, request: RequestOf<A>, caller: Caller) =>
       Effect.suspend(() => {
-        const answered = answer(broker, request)
+        const answered = answer(broker, request, caller)
         return Effect.isEffect(answered) ? answered : Effect.succeed(answered)
       })
   }) as never
 
-export const answerOf = (broker: SourceBroker, header: RequestHeader, frame: Buffer): Effect.Effect<Answer> => {
+export const answerOf = (
+  broker: SourceBroker,
+  header: RequestHeader,
+  frame: Buffer,
+  caller: Caller
+): Effect.Effect<Answer> => {
   const { api, answer } = ALL.find((each) => each.api.key === header.apiKey)!
-  return Effect.map(answer(broker, decodeRequestBody(api, header, frame)), (body) => ({ api, body }))
+  return Effect.map(answer(broker, decodeRequestBody(api, header, frame), caller), (body) => ({ api, body }))
 }
 
 /** Of a topic's own configs and of the defaults. */
@@ -78,7 +92,7 @@ const metadata = ({ source }: SourceBroker, { topics }: RequestOf<typeof Metadat
 
 const listOffsets = (
   broker: SourceBroker,
-  { topics }: RequestOf<typeof ListOffsets>
+  { topics, isolationLevel }: RequestOf<typeof ListOffsets>
 ): ResponseInput<typeof ListOffsets> => ({
   topics: topics.map(({ name, partitions }) => ({
     name,
@@ -86,7 +100,8 @@ const listOffsets = (
       const log = broker.leads(name, partitionIndex)
       if (typeof log === "number") return { partitionIndex, errorCode: log }
       if (timestamp >= 0) return { partitionIndex, errorCode: errorCodes.NONE, offset: log.offsetSince(timestamp) }
-      const offset = timestamp === EARLIEST ? log.startOffset : log.nextOffset
+      const endOffset = isolationLevel === READ_COMMITTED ? log.lastStableOffset : log.highWatermark
+      const offset = timestamp === EARLIEST ? log.startOffset : endOffset
       return { partitionIndex, errorCode: errorCodes.NONE, offset, leaderEpoch: log.leaderEpoch }
     })
   }))
@@ -134,6 +149,59 @@ const offsetFetch = (
   groups: groups.map(({ groupId }) => ({ groupId, ...offsetsOf(broker, groupId, requireStable) }))
 })
 
+const findCoordinator = (
+  { source }: SourceBroker,
+  { key, coordinatorKeys }: RequestOf<typeof FindCoordinator>
+): ResponseInput<typeof FindCoordinator> => {
+  const find = (groupId: string) => {
+    const { nodeId = -1, name: host = "" } = source.coordinatorOf(groupId) ?? {}
+    const errorCode = nodeId < 0 ? errorCodes.COORDINATOR_NOT_AVAILABLE : errorCodes.NONE
+    return { key: groupId, errorCode, errorMessage: null, nodeId, host, port: SOURCE_PORT }
+  }
+  return coordinatorKeys.length === 0 ? find(key) : { coordinators: coordinatorKeys.map(find) }
+}
+
+/** The members of a group commit directly, so a request is accepted only without a member id, and for an empty group. */
+const offsetCommit = (
+  { source, nodeId }: SourceBroker,
+  { groupId, memberId, topics }: RequestOf<typeof OffsetCommit>
+): ResponseInput<typeof OffsetCommit> => {
+  const commit = (log: SourceLog | undefined, offset: number, metadata: string): number => {
+    if (source.coordinatorOf(groupId)?.nodeId !== nodeId) return errorCodes.NOT_COORDINATOR
+    if (log === undefined) return errorCodes.UNKNOWN_TOPIC_OR_PARTITION
+    if (memberId !== "" || source.groups.get(groupId)?.hasMembers === true) return errorCodes.UNKNOWN_MEMBER_ID
+    source.groupNamed(groupId).commit(log, { offset, metadata })
+    source.watcher?.committed(groupId, log, offset)
+    return errorCodes.NONE
+  }
+  return {
+    topics: topics.map(({ name, topicId, partitions }) => ({
+      name,
+      topicId,
+      partitions: partitions.map(({ partitionIndex, committedOffset, committedMetadata }) => ({
+        partitionIndex,
+        errorCode: commit(source.topics.get(name)?.partitions[partitionIndex], committedOffset, committedMetadata ?? "")
+      }))
+    }))
+  }
+}
+
+const createPartitions = (
+  { source }: SourceBroker,
+  { topics, validateOnly }: RequestOf<typeof CreatePartitions>
+): ResponseInput<typeof CreatePartitions> => ({
+  throttleTimeMs: 0,
+  results: topics.map(({ name, count }) => {
+    const topic = source.topics.get(name)
+    if (topic === undefined) return { name, errorCode: errorCodes.UNKNOWN_TOPIC_OR_PARTITION }
+    if (count <= topic.partitions.length) return { name, errorCode: errorCodes.INVALID_PARTITIONS }
+    if (validateOnly) return { name, errorCode: errorCodes.NONE }
+    while (topic.partitions.length < count) source.addPartition(topic, 0)
+    source.count("source: partitions added by the feed")
+    return { name, errorCode: errorCodes.NONE }
+  })
+})
+
 const describeAcls = ({ source: { acls } }: SourceBroker): ResponseInput<typeof DescribeAcls> => ({
   throttleTimeMs: 0,
   errorCode: acls === undefined ? errorCodes.SECURITY_DISABLED : errorCodes.NONE,
@@ -172,7 +240,11 @@ const ALL: ReadonlyArray<Served> = [
   served(DescribeConfigs, describeConfigs),
   served(ListGroups, listGroups),
   served(DescribeAcls, describeAcls),
-  served(OffsetFetch, offsetFetch)
+  served(OffsetFetch, offsetFetch),
+  served(Produce, produce),
+  served(FindCoordinator, findCoordinator),
+  served(OffsetCommit, offsetCommit),
+  served(CreatePartitions, createPartitions)
 ]
 
 export const SERVED: ReadonlyArray<Api> = ALL.map(({ api }) => api)

@@ -1,5 +1,5 @@
 /**
- * A broker of the simulated source: it answers what a mirror asks, by Kafka's protocol, from a process of its own.
+ * A broker of the simulated source: it serves the requests of a mirror, by Kafka's protocol, from a process of its own.
  *
  * Requests of a connection are answered in their order. Only the leader of a partition gives its records.
  */
@@ -10,6 +10,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { decodeRequestHeader, encodeResponse } from "#core/protocol/frame.ts"
 import { makeRegistry } from "#core/protocol/registry.ts"
 import { type Process } from "../../engine/process.ts"
+import { guarded } from "../../workload/actor.ts"
 import { answerOf, SERVED } from "./source-answers.ts"
 import { type SourceCluster } from "./source-cluster.ts"
 import { SourceSessions } from "./source-fetch.ts"
@@ -26,6 +27,13 @@ export interface BrokerParts {
   readonly source: SourceCluster
   readonly process: Process
   readonly nodeId: number
+}
+
+/** The sender of a request. */
+export interface Caller {
+  readonly clientId: string
+  /** Breaks the connection instead of sending the response. */
+  readonly disconnect: () => void
 }
 
 export class SourceBroker implements BrokerParts {
@@ -66,10 +74,16 @@ export class SourceBroker implements BrokerParts {
 
   #accept(transport: AcceptedTransport): void {
     const frames: Array<Buffer> = []
-    let isAnswering = false
+    let [isAnswering, isOpen] = [false, true]
+    const disconnect = (): void => {
+      isOpen = false
+      frames.length = 0
+      transport.destroy()
+    }
     const answerAll = Effect.gen({ self: this }, function* () {
       for (let frame = frames.shift(); frame !== undefined; frame = frames.shift()) {
-        transport.write(yield* this.#answer(frame), () => {})
+        const response = yield* this.#answer(frame, disconnect)
+        if (isOpen) transport.write(response, () => {})
       }
       isAnswering = false
     })
@@ -79,9 +93,9 @@ export class SourceBroker implements BrokerParts {
         frames.push(frame)
         if (isAnswering) return
         isAnswering = true
-        this.process.fork(answerAll)
+        this.process.fork(guarded(this.process, answerAll))
       },
-      onInvalid: () => transport.destroy()
+      onInvalid: disconnect
     })
     const buffer = Buffer.alloc(READ_BYTES)
     transport.readInto({
@@ -90,10 +104,13 @@ export class SourceBroker implements BrokerParts {
     })
   }
 
-  readonly #answer = Effect.fnUntraced({ self: this }, function* (this: SourceBroker, frame: Buffer) {
-    const header = decodeRequestHeader(frame, registry)
-    const { api, body } = yield* answerOf(this, header, frame)
-    const { apiVersion: version, correlationId } = header
-    return encodeResponse({ api, version, correlationId, body: body as never }).chunks
-  })
+  readonly #answer = Effect.fnUntraced(
+    { self: this },
+    function* (this: SourceBroker, frame: Buffer, disconnect: () => void) {
+      const header = decodeRequestHeader(frame, registry)
+      const { api, body } = yield* answerOf(this, header, frame, { clientId: header.clientId ?? "", disconnect })
+      const { apiVersion: version, correlationId } = header
+      return encodeResponse({ api, version, correlationId, body: body as never }).chunks
+    }
+  )
 }

@@ -1,7 +1,7 @@
 /**
  * The simulated source of a mirror: an older Kafka cluster with topics, groups and brokers that die, freeze and come back.
  *
- * What was written is on all brokers at once. Of each partition one broker is the leader; where that one is silent for a while,
+ * What is replicated is on all brokers. Of each partition one broker is the leader; where that one is silent for a while,
  * another follows. All of this is the outside world's: only what brokers answer runs in processes (source-broker.ts).
  */
 import { type Uuid, uuidFromRandom } from "#core/model/uuid.ts"
@@ -10,9 +10,11 @@ import { type Prng, streamOf } from "../../engine/prng.ts"
 import { Process } from "../../engine/process.ts"
 import { type World } from "../../engine/world.ts"
 import { type SimNetwork } from "../../network/network.ts"
+import { RandomFaults } from "../random-faults.ts"
 import { SourceBroker } from "./source-broker.ts"
 import { SourceLog } from "./source-log.ts"
 import { SOURCE_PORT, SOURCE_REGION } from "./source-place.ts"
+import { type SourceFault } from "./source-faults.ts"
 
 /** A broker that is silent for so long leads nothing any more. */
 const ELECTION_MS = [200, 2_500] as const
@@ -37,6 +39,10 @@ export class SourceGroup {
   readonly pending = new Set<SourceLog>()
   type: "classic" | "share" | "streams" = "classic"
   hasMembers = false
+
+  commit(log: SourceLog, position: SourcePosition): void {
+    this.committed.set(log, [...(this.committed.get(log) ?? []), position])
+  }
 }
 
 interface Host {
@@ -61,6 +67,20 @@ export class SourceCluster {
   hasTopicIds = true
   /** Undefined: there is no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
+  /** The faults of Produce requests. */
+  readonly faults = new RandomFaults<SourceFault>()
+  /** How often each path has been exercised. */
+  readonly counters: Record<string, number> = {}
+  /** The time at which the last delayed request or replication completes. */
+  delayedUntilMs = 0
+  watcher:
+    | {
+        /** Is called when a high watermark may have moved. */
+        readonly changed: () => void
+        /** Is called for each offset that an OffsetCommit request stores. */
+        readonly committed: (groupId: string, log: SourceLog, offset: number) => void
+      }
+    | undefined
   readonly #hosts: ReadonlyArray<Host>
   readonly #random: Prng
 
@@ -106,15 +126,40 @@ export class SourceCluster {
   moveLeader(log: SourceLog): void {
     const others = this.#hosts.filter((host) => isWell(host) && host.nodeId !== log.leader)
     if (others.length === 0) return
-    log.leader = this.#random.pick(others).nodeId
-    log.leaderEpoch++
+    this.#changeLeader(log, this.#random.pick(others).nodeId)
   }
 
   /** Brokers that wait for records look again. */
   changed(): void {
+    this.watcher?.changed()
     for (const { broker } of this.#hosts) {
       if (broker !== undefined) this.world.task(broker.process, () => broker.news.openUnsafe())
     }
+  }
+
+  count(path: string, times = 1): void {
+    if (times > 0) this.counters[path] = (this.counters[path] ?? 0) + times
+  }
+
+  drawDelay(minMs: number, maxMs: number): number {
+    const delayMs = this.#random.magnitude(minMs, maxMs)
+    this.delayedUntilMs = Math.max(this.delayedUntilMs, this.world.nowMs + delayMs)
+    return delayMs
+  }
+
+  /** After the delay, the followers have everything that the leader has now, unless it has been truncated. */
+  replicate(log: SourceLog, delayMs: number): void {
+    const last = log.batches.at(-1)!
+    this.world.after(delayMs, undefined, () => {
+      if (!log.batches.includes(last)) return
+      log.replicate(last.nextOffset)
+      this.changed()
+    })
+  }
+
+  groupNamed(groupId: string): SourceGroup {
+    if (!this.groups.has(groupId)) this.groups.set(groupId, new SourceGroup())
+    return this.groups.get(groupId)!
   }
 
   /** Undefined: all are gone. */
@@ -178,8 +223,19 @@ export class SourceCluster {
 
   #elect(log: SourceLog): void {
     const well = this.#hosts.filter(isWell)
-    log.leader = well.length === 0 ? -1 : this.#random.pick(well).nodeId
+    this.#changeLeader(log, well.length === 0 ? -1 : this.#random.pick(well).nodeId)
+  }
+
+  /** The new leader may lack the batches that were not replicated. */
+  #changeLeader(log: SourceLog, nodeId: number): void {
+    log.leader = nodeId
     log.leaderEpoch++
+    if (log.highWatermark === log.nextOffset) return
+    if (this.#random.chance(0.5)) {
+      this.count("source: unreplicated batches lost")
+      log.truncate(log.highWatermark)
+    }
+    this.changed()
   }
 
   #hostNamed(name: string): Host {

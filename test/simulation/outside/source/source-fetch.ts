@@ -29,7 +29,7 @@ interface Session {
 
 const NO_SESSION = 0
 const FINAL_EPOCH = -1
-const READ_COMMITTED = 1
+export const READ_COMMITTED = 1
 /** Some brokers have no room for more. */
 const SESSIONS_MAX = 3
 
@@ -88,13 +88,14 @@ const answersOf = (
     const log = broker.leads(asked.topic, partitionIndex)
     const refused = { partitionIndex, highWatermark: -1, abortedTransactions: null, records: null }
     if (typeof log === "number") return [asked, { ...refused, errorCode: log }]
-    const { startOffset: logStartOffset, nextOffset: highWatermark, lastStableOffset } = log
-    if (fetchOffset < logStartOffset || fetchOffset > highWatermark) {
+    const { startOffset: logStartOffset, highWatermark, lastStableOffset } = log
+    if (fetchOffset < logStartOffset || fetchOffset > log.nextOffset) {
       return [asked, { ...refused, errorCode: errorCodes.OFFSET_OUT_OF_RANGE }]
     }
-    const records = left > 0 ? log.read(fetchOffset, Math.min(left, partitionMaxBytes)) : []
+    const endOffset = isolationLevel === READ_COMMITTED ? lastStableOffset : highWatermark
+    const records = left > 0 ? log.read(fetchOffset, Math.min(left, partitionMaxBytes), endOffset) : []
     for (const { length } of records) left -= length
-    const abortedTransactions = isolationLevel === READ_COMMITTED ? [] : null
+    const abortedTransactions = isolationLevel === READ_COMMITTED ? log.abortedFrom(fetchOffset) : null
     const ends = { highWatermark, lastStableOffset, logStartOffset }
     const errorCode = errorCodes.NONE
     return [asked, { partitionIndex, errorCode, ...ends, abortedTransactions, records: Buffer.concat(records) }]

@@ -6,6 +6,7 @@
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
+import { SourceProducers } from "./source-producers.ts"
 
 export interface SourceTransaction {
   readonly producerId: number
@@ -18,6 +19,8 @@ export interface SourceBatch {
   readonly isControl: boolean
   /** Of its marker too. */
   readonly transaction: SourceTransaction | undefined
+  /** The client whose Produce request had the batch. Applications that the simulation runs at the source have none. */
+  readonly clientId?: string
   /** Its bytes now. */
   bytes: Buffer
   /** All that they ever were. */
@@ -45,6 +48,9 @@ export class SourceLog implements SourcePlace {
   leaderEpoch = 0
   /** Ascending by offset: also those that are gone. */
   readonly batches: Array<SourceBatch> = []
+  readonly producers = new SourceProducers()
+  /** The offset of the first batch that only the leader has. */
+  #unreplicatedOffset = Infinity
 
   constructor({ topic, partition }: SourcePlace, startOffset: number) {
     this.topic = topic
@@ -57,15 +63,21 @@ export class SourceLog implements SourcePlace {
     return `${this.topic}/${this.partition}`
   }
 
+  get highWatermark(): number {
+    return Math.min(this.nextOffset, this.#unreplicatedOffset)
+  }
+
   /** Those that a reader may still get. */
   get present(): ReadonlyArray<SourceBatch> {
-    return this.batches.filter(({ isCompacted, nextOffset }) => !isCompacted && nextOffset > this.startOffset)
+    return this.batches.filter(
+      ({ isCompacted, nextOffset }) => !isCompacted && nextOffset > this.startOffset && nextOffset <= this.highWatermark
+    )
   }
 
   /** Where what is decided ends. */
   get lastStableOffset(): number {
     const open = this.batches.find(({ transaction }) => transaction?.state === "open")
-    return open === undefined ? this.nextOffset : Math.max(open.baseOffset, this.startOffset)
+    return open === undefined ? this.highWatermark : Math.max(open.baseOffset, this.startOffset)
   }
 
   /** Returns the start of the first batch with this timestamp or a later one, or -1. */
@@ -89,6 +101,24 @@ export class SourceLog implements SourcePlace {
       forms: [bytes],
       isCompacted: false
     })
+    this.replicate(this.nextOffset)
+  }
+
+  /** Appends the batch of a Produce request. Readers see it when it is replicated. */
+  accept(batch: Buffer, clientId: string): SourceBatch {
+    const [bytes, baseOffset] = [Buffer.from(batch), this.nextOffset]
+    batchHeader.writeInt64(bytes, baseOffset, batchHeader.AT_BASE_OFFSET)
+    bytes.writeInt32BE(this.leaderEpoch, batchHeader.AT_LEADER_EPOCH)
+    this.#unreplicatedOffset = this.highWatermark
+    this.nextOffset += batchHeader.recordCount(bytes, 0)
+    this.producers.add(bytes)
+    const plain = { isControl: false, transaction: undefined, isCompacted: false }
+    this.batches.push({ ...plain, baseOffset, nextOffset: this.nextOffset, clientId, bytes, forms: [bytes] })
+    return this.batches.at(-1)!
+  }
+
+  replicate(endOffset: number): void {
+    this.#unreplicatedOffset = endOffset >= this.nextOffset ? Infinity : Math.max(endOffset, this.highWatermark)
   }
 
   /** The marker by which the transaction ends here. */
@@ -116,6 +146,8 @@ export class SourceLog implements SourcePlace {
   truncate(offset: number): void {
     this.batches.splice(this.batches.findIndex(({ baseOffset }) => baseOffset === offset))
     this.nextOffset = offset
+    this.producers.truncate(offset)
+    this.replicate(offset)
     this.leaderEpoch++
   }
 
@@ -123,14 +155,24 @@ export class SourceLog implements SourcePlace {
     this.startOffset = Math.max(this.startOffset, Math.min(offset, this.nextOffset))
   }
 
+  /** Returns the first offset of each aborted transaction whose marker is at or after the offset. */
+  abortedFrom(offset: number): ReadonlyArray<{ readonly producerId: number; readonly firstOffset: number }> {
+    return this.batches
+      .filter((each) => each.isControl && each.baseOffset >= offset && each.transaction?.state === "aborted")
+      .map(({ transaction }) => ({
+        producerId: transaction!.producerId,
+        firstOffset: this.batches.find((each) => each.transaction === transaction)!.baseOffset
+      }))
+  }
+
   /** Whole batches from the one that holds the offset on: the first, and others within the bytes. */
-  read(offset: number, bytesMax: number): ReadonlyArray<Buffer> {
+  read(offset: number, bytesMax: number, endOffset: number): ReadonlyArray<Buffer> {
     const found: Array<Buffer> = []
     let bytes = 0
     for (const batch of this.present) {
       if (batch.nextOffset <= offset) continue
       bytes += batch.bytes.length
-      if (found.length > 0 && bytes > bytesMax) break
+      if (batch.baseOffset >= endOffset || (found.length > 0 && bytes > bytesMax)) break
       found.push(batch.bytes)
     }
     return found

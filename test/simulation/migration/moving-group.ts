@@ -1,0 +1,128 @@
+/**
+ * A consumer group that moves between the two clusters, and the checks of its committed offsets.
+ *
+ * The group reads from the checker's ledgers, and remembers the names of the records that it has consumed. No offset that
+ * is stored for it, in either cluster, may ever skip another record. When the group stops in one cluster, its offsets in
+ * the other one must come to denote the same next record.
+ */
+import { Effect } from "effect"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
+import { CheckFailed } from "../engine/check-failed.ts"
+import { type SourceCluster } from "../outside/source/source-cluster.ts"
+import { type Actor } from "../workload/actor.ts"
+import { call } from "./call.ts"
+import { type MovedTopic } from "./moved-topic.ts"
+import { type PartitionPair, type Side } from "./partition-pair.ts"
+
+interface Progress {
+  readonly consumed: Set<string>
+  readonly committed: Record<Side, number>
+  /** The next offset to read, in the cluster in which the group runs. */
+  position: number
+}
+
+const MOVE_CHANCE = 0.2
+const CHECK_MS = 200
+/** Late records have another order in each cluster, so their translation may repeat records. The group waits this long. */
+const INEXACT_WAIT_MS = 2_000
+
+export class MovingGroup {
+  readonly groupId: string
+  readonly topic: MovedTopic
+  readonly #source: SourceCluster
+  readonly #progress = new Map<PartitionPair, Progress>()
+  #side: Side = "source"
+
+  constructor(groupId: string, topic: MovedTopic, source: SourceCluster) {
+    this.groupId = groupId
+    this.topic = topic
+    this.#source = source
+  }
+
+  /** Is called for each offset that a cluster stores for the group. */
+  committed(side: Side, partition: number, offset: number): void {
+    const pair = this.topic.pairs[partition]!
+    const { consumed, committed } = this.#progressOf(pair)
+    const ledger = pair[side]
+    this.#source.world.trace.add(this.groupId, () => `has offset ${offset} in ${ledger.name}`)
+    const skipped = ledger.visible(0, offset).find((entry) => !consumed.has(entry.name) && !pair.isLeftover(entry))
+    if (skipped !== undefined || offset > ledger.endOffset) {
+      const facts = { group: this.groupId, partition: ledger.name, offset, endOffset: ledger.endOffset, skipped }
+      throw new CheckFailed("translated", "a group's offset skips a record that it has not consumed", facts)
+    }
+    committed[side] = offset
+  }
+
+  readonly run = Effect.fnUntraced({ self: this }, function* (this: MovingGroup, actor: Actor) {
+    const { random } = actor
+    while (!actor.isOver()) {
+      this.#source.groupNamed(this.groupId).hasMembers = this.#side === "source"
+      yield* Effect.sleep(random.between(50, 600))
+      for (const pair of this.topic.pairs) yield* this.#consume(actor, pair)
+      // Offsets are not fed to the source before the first promotion.
+      if (random.chance(MOVE_CHANCE) && (this.#side === "source" || this.topic.switches > 0)) yield* this.#move(actor)
+    }
+  })
+
+  #consume(actor: Actor, pair: PartitionPair): Effect.Effect<void> {
+    const [progress, ledger] = [this.#progressOf(pair), pair[this.#side]]
+    const { position } = progress
+    if (position >= ledger.stableOffset) return Effect.void
+    const { random } = actor
+    progress.position = random.chance(0.5) ? ledger.stableOffset : random.whole(position + 1, ledger.stableOffset)
+    for (const { name } of ledger.visible(position, progress.position)) progress.consumed.add(name)
+    return this.#commit(actor, pair)
+  }
+
+  #commit(actor: Actor, pair: PartitionPair): Effect.Effect<void> {
+    const [{ groupId, topic }, { partition }, { position: offset }] = [this, pair, this.#progressOf(pair)]
+    if (this.#side === "source") {
+      this.#source.groupNamed(groupId).commit(topic.sourceLogOf(partition)!, { offset, metadata: "" })
+      return Effect.sync(() => this.committed("source", partition, offset))
+    }
+    const partitions = [{ partitionIndex: partition, committedOffset: offset, committedMetadata: "" }]
+    const sent = call(actor, {
+      api: OffsetCommit,
+      version: 8,
+      body: { groupId, generationIdOrMemberEpoch: -1, memberId: "", topics: [{ name: topic.name, partitions }] },
+      errorOf: ({ topics }) => topics[0]!.partitions[0]!.errorCode
+    })
+    return Effect.map(sent, ({ errorCode }) => {
+      if (errorCode !== errorCodes.NONE) throw new CheckFailed("group-goes-on", `a commit gets ${errorName(errorCode)}`)
+    })
+  }
+
+  readonly #move = Effect.fnUntraced({ self: this }, function* (this: MovingGroup, actor: Actor) {
+    const { world } = actor
+    const [from, to] = [this.#side, this.#side === "source" ? "meridian" : "source"] as const
+    const inexactAtMs = world.nowMs + INEXACT_WAIT_MS
+    world.trace.add(this.groupId, () => `waits for its offsets in ${to}`)
+    this.#source.groupNamed(this.groupId).hasMembers = false
+    const isReady = ([pair, { consumed, committed }]: readonly [PartitionPair, Progress]): boolean =>
+      pair[to].visible(0, committed[to]).length === consumed.size || (world.nowMs >= inexactAtMs && pair.hasLateRecords)
+    while (!this.#progress.entries().every(isReady)) {
+      yield* Effect.sleep(CHECK_MS)
+      for (const [pair, { committed, position }] of this.#progress) {
+        // A commit that its sender has given up can take effect after a later one.
+        if (committed[from] >= position || pair.hasLateRecords) continue
+        this.topic.count("offsets that a group has to commit again")
+        yield* this.#commit(actor, pair)
+      }
+    }
+    for (const progress of this.#progress.values()) {
+      const isSame = progress.position === progress.committed[to]
+      this.topic.count(`offsets that a group finds ${isSame ? "unchanged" : "translated"} in ${to}`)
+      progress.position = progress.committed[to]
+    }
+    this.#side = to
+    world.trace.add(this.groupId, () => `runs in ${to}`)
+  })
+
+  #progressOf(pair: PartitionPair): Progress {
+    if (!this.#progress.has(pair)) {
+      this.#progress.set(pair, { consumed: new Set(), committed: { source: 0, meridian: 0 }, position: 0 })
+    }
+    return this.#progress.get(pair)!
+  }
+}

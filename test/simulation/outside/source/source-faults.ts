@@ -1,0 +1,15 @@
+/** The faults of a Produce request at the simulated source. */
+export const SOURCE_FAULTS = [
+  /** The batch is not appended, because too few replicas are in sync. */
+  "refused",
+  /** The batch is appended, but the response has an error. */
+  "failed-after",
+  /** The request takes effect, and the connection breaks before the response. */
+  "response-lost",
+  /** The request waits in the broker, often for longer than its client. */
+  "late",
+  "slow-replication",
+  /** Another broker becomes the leader just before the append. */
+  "leader-moves"
+] as const
+export type SourceFault = (typeof SOURCE_FAULTS)[number]
