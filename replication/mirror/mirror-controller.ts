@@ -197,7 +197,11 @@ const finishPromotion: Task["round"] = (controller) => {
 
 const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
   const known = new Set(controller.lateWrites.filter(isLoss).map(({ topic }) => topic))
-  if (promotedOf(controller.log.state, controller.document.name).size === 0) return {}
+  if (promotedOf(controller.log.state, controller.document.name).size === 0) {
+    // A rollback has ended the last promotion, and the mirror copies the source's records again.
+    controller.lateWrites = []
+    return {}
+  }
   const there = controller.sourceTopics ?? (yield* listSourceTopics(controller.source))
   controller.lateWrites = yield* findLateWrites(controller, there, controller.lateWrites)
   for (const late of controller.lateWrites.filter(isLoss)) {

@@ -119,6 +119,8 @@ export const STORAGE_EVENTS = {
   "mirror.source_diverged": error("the source cluster has lost records that the mirror has already copied"),
   "mirror.records_missed": error("the source cluster deleted records before the mirror copied them"),
   "mirror.records_expired": warning("records expired in the source cluster before the mirror copied them"),
+  "mirror.hold_expired": warning("a promotion or rollback did not end in time: this agent ends its hold on writes"),
+  "mirror.rolled_back": info("promoted topics are mirror topics again, and their source owns them"),
   "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),
   "mirror.feed_resumed": info("the reverse feed of a partition has resumed"),
   "mirror.records_carried_over": info("records that reached the source after the promotion were carried over"),

@@ -9,10 +9,12 @@ import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { holdOf, holdText } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG, MIRROR_HOLD_CONFIG, MIRROR_LIFTED_CONFIG } from "#core/model/mirror-config.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { isSealed } from "../mirrored-topic.ts"
+import { namesText } from "../problems.ts"
 import { changeTopics, type TopicChange } from "../topic-changes.ts"
 
 type Services = Pick<MirrorServices, "log" | "entropy">
@@ -85,8 +87,10 @@ export const liftExpiredHolds = Effect.fnUntraced(function* (
   if (firstMs > mirrorLimits.mirrorWorkCheckMs) return []
   yield* Effect.sleep(Math.max(0, firstMs) + mirrorLimits.mirrorGatherMs)
   const isExpired = (topic: TopicState): boolean => leftMsOf(topic) <= 0
-  yield* liftHolds(log, held, isExpired)
-  return held.filter((topic) => isSealed(topic) && isExpired(topic))
+  const expired = held.filter(isExpired)
+  if (expired.length > 0) yield* logEvent("mirror.hold_expired", { topics: namesText(expired.map(({ name }) => name)) })
+  yield* liftHolds(log, expired, isExpired)
+  return expired.filter(isSealed)
 })
 
 /** Waits until this agent's log state meets the condition. The caller limits the wait. */

@@ -26,6 +26,7 @@ import {
   MIRROR_TERM_CONFIG
 } from "#core/model/mirror-config.ts"
 import { numbersText } from "#core/model/number-list.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -185,7 +186,11 @@ const returnUnderHold = Effect.fnUntraced(function* (
       return "expired"
     })
   )
-  if (outcome === "contested" || !terms.keys().some(isDue)) return []
+  if (outcome === "contested") return []
+  if (!terms.keys().some(isDue)) {
+    const topics = namesText(fed.map(({ topic }) => topic.name))
+    return yield* Effect.as(logEvent("mirror.rolled_back", { mirror: document.name, topics }), [])
+  }
   if (outcome !== "expired") return outcome
   return [`writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`]
 })

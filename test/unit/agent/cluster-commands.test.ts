@@ -99,6 +99,7 @@ describe("a cluster command", () => {
   it.effect.each([
     ["apply", mirrorLimits.mirrorSurveyMs],
     ["promote", mirrorLimits.mirrorSurveyMs],
+    ["rollback", mirrorLimits.mirrorSurveyMs],
     ["uncopied", mirrorLimits.mirrorSurveyMs],
     ["pause", mirrorLimits.mirrorCommandMs]
   ] as const)("mirror %s has as much time at the agent as the program waits for it", ([action, timeoutMs]) =>
