@@ -138,7 +138,10 @@ export const drain = Effect.fnUntraced(function* (
   return withGroups({ ...drained, behind: last.behind, isComplete }, synced.groups)
 })
 
-/** Waits for the mirror to copy its backlog, and then watches the source for direct writes, if this request is to. */
+/**
+ * Waits for the mirror to copy its backlog, and then watches the source for direct writes. The first request of a
+ * command does not watch, so that the command can report its progress first.
+ */
 const watchForwarded = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { allowsActiveClients, isDryRun, since }: DrainOptions,
