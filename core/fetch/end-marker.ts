@@ -51,6 +51,14 @@ export const withEndMarker = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<Buff
   return [...chunks.slice(0, -1), chunk.subarray(0, lastAt), ...rest, marker].filter(({ length }) => length > 0)
 }
 
+/**
+ * Returns whether a batch only stands for offsets without records. It is then an end marker, or one of the empty batches
+ * that compaction and lost offsets leave. A mirror receives both if its source is a Meridian cluster.
+ */
+export const isPlaceholder = (batches: Buffer, at: number): boolean =>
+  batchHeader.producerId(batches, at) < 0 &&
+  (batchHeader.recordCount(batches, at) === 0 || batchHeader.isControl(batches, at))
+
 /** The key is version 0 and type 1 (commit). The value is version 0 and coordinator epoch 0. */
 const COMMIT_RECORD = { key: Buffer.from([0, 0, 0, 1]), value: Buffer.alloc(6) }
 

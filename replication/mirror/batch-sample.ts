@@ -4,6 +4,7 @@ import { type Cluster } from "#core/client/cluster.ts"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -24,6 +25,7 @@ export const sampleBatches = Effect.fnUntraced(function* (
   const { batches } = (yield* fetchOnce(source, [from], bounds))[0]!
   const sampled: Array<SampledBatch> = []
   batchHeader.walkBatches(batches, (at) => {
+    if (isPlaceholder(batches, at)) return
     const marker = batchHeader.isControl(batches, at) ? markerOf(batches, at) : undefined
     sampled.push({
       baseOffset: batchHeader.baseOffset(batches, at),

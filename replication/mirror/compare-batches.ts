@@ -7,6 +7,7 @@
  * batch since it was copied. And messages in old formats are not always converted into the same batches.
  */
 import { createHash } from "node:crypto"
+import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 
@@ -65,12 +66,12 @@ const countRecords = (batch: Buffer, range: OffsetRange): number => {
   return count === offsets ? Math.max(0, within) : digestsOf([batch], range).size
 }
 
-/** Returns the non-empty batches by base offset. */
+/** Returns the non-empty batches by base offset. An end marker is omitted, because it appears in only some responses. */
 const batchesIn = (batches: Buffer, { endOffset }: OffsetRange): Map<number, Buffer> => {
   const found = new Map<number, Buffer>()
   batchHeader.walkBatches(batches, (at, bytes) => {
     const baseOffset = batchHeader.baseOffset(batches, at)
-    if (baseOffset >= endOffset || batchHeader.recordCount(batches, at) === 0) return
+    if (baseOffset >= endOffset || batchHeader.recordCount(batches, at) === 0 || isPlaceholder(batches, at)) return
     found.set(baseOffset, batches.subarray(at, at + bytes))
   })
   return found

@@ -38,11 +38,13 @@ export const followedSettings = (
     if (value === null || settings.has(name)) continue
     if (from === "cluster" && (!isWorthCopying(name) || value === topicDefaultOf(name, defaults))) continue
     if (!isIncluded(mirror.followSettings, name)) continue
-    if (!name.startsWith("meridian.") && validateTopicConfig(name, value) === undefined) settings.set(name, value)
+    if (!isClusterSpecific(name) && validateTopicConfig(name, value) === undefined) settings.set(name, value)
     else skipped.push(name)
   }
   return { settings, skipped }
 }
+
+export const isClusterSpecific = (name: string): boolean => name.startsWith("meridian.")
 
 /**
  * These configs only determine when compaction is worth its cost, and compaction has different costs in this cluster.

@@ -21,7 +21,7 @@ import { collisionKey } from "#core/model/topic-name.ts"
 import { PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { numbersText } from "#core/model/number-list.ts"
-import { followedSettings } from "./followed-settings.ts"
+import { followedSettings, isClusterSpecific } from "./followed-settings.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type TopicProblem } from "./mirror-report.ts"
@@ -110,7 +110,11 @@ const undescribedText = ({ message }: ClusterError): string =>
 
 const skippedSettings = (planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<string> => {
   const names = new Set(planned.flatMap(({ plan }) => ("skipped" in plan ? plan.skipped : [])))
-  return names.size === 0 ? [] : [`settings that this cluster does not accept: ${[...names].toSorted().join(", ")}`]
+  return Array.from(Map.groupBy([...names].toSorted(), isClusterSpecific), ([isSpecific, some]) =>
+    isSpecific
+      ? `${some.join(", ")}, which refer to the source's regions and database: specify them under \`settings\``
+      : `settings that this cluster does not accept: ${some.join(", ")}`
+  )
 }
 
 /** Creates and updates the mirror topics. Returns the topics that could not be brought in sync with the source. */

@@ -4,18 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { until } from "../until.ts"
-import { endsOf, mirrorOf, type Started, startWith, writeDocument } from "./mirrored-playgrounds.ts"
-
-/** Returns the values that a `read_committed` consumer reads, up to the value "last". */
-const readAll = async ({ client }: Started): Promise<ReadonlyArray<string>> => {
-  const values: Array<string> = []
-  const consumer = client.consumer({ groupId: "reader", maxWaitTimeInMs: 100 })
-  await consumer.subscribe({ topic: "orders", fromBeginning: true })
-  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => void values.push(String(message.value)) })
-  await until("the last record is read", () => values.includes("last"))
-  await consumer.disconnect()
-  return values
-}
+import { endsOf, mirrorOf, readUntilLast, startWith, writeDocument } from "./mirrored-playgrounds.ts"
 
 describe("a mirror with forward and reverse", () => {
   it("is promoted and rolled back twice under a running producer", async () => {
@@ -54,7 +43,7 @@ describe("a mirror with forward and reverse", () => {
     await send("last")
     await Promise.all([producer.disconnect(), transactional.disconnect()])
 
-    const [here, there] = await Promise.all([readAll(copy), readAll(source)])
+    const [here, there] = await Promise.all([readUntilLast(copy, "orders"), readUntilLast(source, "orders")])
     assert.deepEqual(here, there)
     assert.deepEqual(here.toSpliced(here.indexOf("commit"), 1), [...sent, "last"])
     assert.match(await run("verify"), /orders: equal/)

@@ -81,3 +81,14 @@ export const untilCopied = async (source: Started, copy: Started, topic: string)
   const ends = String(await endsOf(source, topic))
   await until(`${topic} is copied`, async () => String(await endsOf(copy, topic)) === ends)
 }
+
+/** Returns the values that a `read_committed` consumer reads, up to the value "last". */
+export const readUntilLast = async ({ client }: Started, topic: string): Promise<ReadonlyArray<string>> => {
+  const values: Array<string> = []
+  const consumer = client.consumer({ groupId: `reader-${topic}`, maxWaitTimeInMs: 100 })
+  await consumer.subscribe({ topic, fromBeginning: true })
+  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => void values.push(String(message.value)) })
+  await until("the last record is read", () => values.includes("last"))
+  await consumer.disconnect()
+  return values
+}

@@ -7,6 +7,7 @@
  *     offsets missing before the batch = records fed meanwhile    the feed wrote them
  *     no record was fed meanwhile                                 others wrote them
  */
+import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import { type FeedPosition } from "#core/log/format/feed.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { SEQUENCES } from "./outgoing-batches.ts"
@@ -36,9 +37,14 @@ export const scanSource = (batches: Buffer, from: FeedPosition, producerId: numb
     if (!isForeign) records += count
   }
   let divergence: string | undefined
+  let placeholderEnd = sourceOffset
   batchHeader.walkBatches(batches, (at) => {
     const baseOffset = batchHeader.baseOffset(batches, at)
     const endOffset = baseOffset + batchHeader.lastOffsetDelta(batches, at) + 1
+    if (isPlaceholder(batches, at)) {
+      placeholderEnd = endOffset
+      return true
+    }
     const missing = baseOffset - sourceOffset
     if (batchHeader.producerId(batches, at) !== producerId) {
       foreignProducerIds.add(batchHeader.producerId(batches, at))
@@ -54,6 +60,7 @@ export const scanSource = (batches: Buffer, from: FeedPosition, producerId: numb
       divergence = `the source has lost the feed's producer state, and accepted a batch out of order at offset ${baseOffset}`
     return divergence === undefined
   })
+  if (ranges.length === 0 && placeholderEnd > sourceOffset) divergence ??= removedText(sourceOffset, placeholderEnd)
   return { ranges, foreignProducerIds, divergence }
 }
 

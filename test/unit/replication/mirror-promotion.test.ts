@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { withEndMarker } from "#core/fetch/end-marker.ts"
 import { configDigest } from "#core/log/format/config-digest.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
@@ -110,6 +111,13 @@ describe("a comparison of source and copy", () => {
       goneAtSource: 0,
       differsAt: undefined
     })
+  })
+
+  it("ignores the end marker that a Meridian source adds to some responses", () => {
+    const gap = [source[0], buildEmptyBatch({ baseOffset: 4 })]
+    const marked = withEndMarker(gap)
+    assert.include(compare(marked, gap), { records: 1, goneAtSource: 0, differsAt: undefined })
+    assert.include(compare(gap, marked), { records: 1, goneAtSource: 0, differsAt: undefined })
   })
 
   it("finds nothing where the source has compacted a part of a batch", () => {

@@ -1,6 +1,6 @@
 /** Goal: a scan attributes every offset at the source exactly, or reports that it cannot. Method: scripted batches. */
 import { assert, describe, it } from "vitest"
-import { buildBatch } from "#core/records/build-batch.ts"
+import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
 import { SEQUENCES } from "#replication/mirror/reverse/outgoing-batches.ts"
 import { scanSource } from "#replication/mirror/reverse/source-scan.ts"
 
@@ -30,6 +30,12 @@ describe("a scan of the source", () => {
     assert.deepEqual(scan([batch(120, 30)]), { ranges: [22], divergence: undefined })
     assert.deepEqual(scan([batch(120, 10)]), { ranges: [-20, 2], divergence: undefined })
     assert.deepEqual(scan([batch(120, 15)], SEQUENCES - 5), { ranges: [22], divergence: undefined })
+  })
+
+  it("treats the empty batches that a Meridian source leaves after compaction as removed offsets", () => {
+    const empty = [buildEmptyBatch({ baseOffset: 100 }), buildEmptyBatch({ baseOffset: 119 })]
+    assert.deepEqual(scan([...empty, batch(120, 30)]), { ranges: [22], divergence: undefined })
+    assert.include(scan(empty).divergence, "removed offsets 100 to 119")
   })
 
   it("does not guess who wrote removed offsets", () => {
