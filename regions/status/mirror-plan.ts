@@ -103,7 +103,6 @@ export const STEPS = [
   "give-up-feed",
   "finish-rollback",
   "finish-promotion",
-  "move-late-producers",
   "wait",
   "move-producers",
   "move-groups",

@@ -39,11 +39,6 @@ export const STEP_WORDS: Readonly<Record<Step, StepWords>> = {
   "give-up-feed": forTopics("end the feed", "end-feed", "there is no way back, so end the reverse feed"),
   "finish-rollback": forTopics("finish the rollback", "rollback", "if no rollback is running, repeat it"),
   "finish-promotion": forTopics("finish the promotion", "promote", "if no promotion is running, repeat it"),
-  "move-late-producers": {
-    title: "move late producers",
-    subcommand: "status",
-    advice: "move the late producers here, and send the records that the status lists again"
-  },
   wait: { title: "wait", subcommand: "status", advice: "wait until the mirror has caught up" },
   "move-producers": forTopics("move producers", "plan", "move the producers to this cluster, then check again"),
   "move-groups": forTopics("move groups", "plan", "move the groups to this cluster, then check again"),

@@ -32,7 +32,6 @@ const STEP_TONES: Readonly<Partial<Record<Step, Tone>>> = {
   restart: "bad",
   "carry-over": "bad",
   "give-up-feed": "bad",
-  "move-late-producers": "bad",
   promote: "good",
   none: "good"
 }

@@ -212,7 +212,8 @@ const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
     left.group < right.group ? -1 : 1
   )
   // The controller no longer reads the source's groups for a topic that is neither mirrored nor fed back.
-  const sourceGroups = activeGroups === undefined || stage === "promoted" ? null : sourceGroupsOf(readers, activeGroups)
+  const sourceGroups =
+    activeGroups === undefined || stage === "promoted" ? null : sourceGroupsOf(readers, activeGroups, groupsWithMembers)
   const movedGroups = groupsWithMembers === undefined ? null : movedGroupsOf(topic, readers, groupsWithMembers)
   const situation = { document, atMs, stage, sourceProducers, sourceGroups }
   const { blockers, step } = conclude(facts.isPaused ? [PAUSED] : given.findingsOf(situation))

@@ -106,6 +106,6 @@ export const rollbackFindings = (
 /** Returns the findings for a promoted topic that is not fed back. */
 export const promotedFindings = ({ sourceProducers }: Situation, isMirrorDone: boolean): ReadonlyArray<Finding> => {
   if (sourceProducers === null) return [{ step: "inspect" }]
-  if (sourceProducers.length > 0) return [{ step: "move-late-producers" }]
+  if (sourceProducers.length > 0) return [{ step: "carry-over" }]
   return isMirrorDone ? [{ step: "delete" }] : []
 }

@@ -33,14 +33,16 @@ export const readersByTopic = (state: Pick<LogState, "groups">): ReadonlyMap<str
   return readers
 }
 
-/** A group's last commit at the source does not concern a topic whose offsets the group has since committed here. */
+/** A group's last commit at the source is history if the group has since gained members or committed offsets here. */
 export const sourceGroupsOf = (
   readers: ReadonlyArray<Reader>,
-  active: ReadonlyMap<string, ActiveGroup>
+  active: ReadonlyMap<string, ActiveGroup>,
+  withMembers: ReadonlySet<string> | undefined
 ): ReadonlyArray<SourceGroup> =>
   readers.flatMap(({ group, isCopied }) => {
     const { hasMembers = false, committedAtMs } = active.get(group) ?? {}
-    const lastCommitAt = isCopied && committedAtMs !== undefined ? isoTime(committedAtMs) : null
+    const hasMoved = !isCopied || withMembers?.has(group) === true
+    const lastCommitAt = !hasMoved && committedAtMs !== undefined ? isoTime(committedAtMs) : null
     return hasMembers || lastCommitAt !== null ? [{ group, hasMembers, lastCommitAt }] : []
   })
 

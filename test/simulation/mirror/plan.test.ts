@@ -53,7 +53,10 @@ describe("the plan of a mirror", () => {
     assert.include(planOf(mirror), { stage: "promoted", sourceGroups: null, command: "meridian mirror delete old" })
     mirror.write(orders, 1, { producerId: 9 })
     mirror.pass(CHECKED_MS)
-    assert.match(textOf(mirror), /move late producers[^]*orders: producer id 9 \(after the promotion\)/)
+    assert.match(
+      textOf(mirror),
+      /orders: producer id 9 \(after the promotion\)[^]*mirror carry-over old --topic orders/
+    )
   })
 
   it("finds a group that commits at the source without members", () => {
