@@ -15,6 +15,7 @@ const STABLE_FILES = [
   "contract/object-store-directory",
   "contract/object-store-s3",
   "integration/mirror-missed",
+  "integration/mirror-runbook",
   "integration/playground",
   "integration/security-rollback",
   "integration/topology-change",
