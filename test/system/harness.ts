@@ -75,8 +75,8 @@ export interface Cluster {
   readonly takeRegionDown: (region: number) => Promise<() => Promise<void>>
   /** Ends every process of the cluster at once. */
   readonly killEverything: () => Promise<void>
-  /** After `killEverything`: starts again on the same data and ports. */
-  readonly startAgain: () => Promise<void>
+  /** After `killEverything`: starts again on the same data and ports, optionally with changed limits. */
+  readonly startAgain: (changes?: Pick<ClusterOptions, "limits">) => Promise<void>
   readonly createTopic: (topic: string, partitions: number) => Promise<void>
   readonly stop: () => Promise<void>
 }
@@ -155,8 +155,8 @@ export async function startPlayground(dir: string, options: ClusterOptions = {})
       await killPids(allAgentPids(dir))
       await playground.running.exited
     },
-    startAgain: async () => {
-      Object.assign(playground, await launch(playground))
+    startAgain: async (changes) => {
+      Object.assign(playground, await launch({ ...playground, options: { ...options, ...changes } }))
     },
     createTopic: async (topic, partitions) => await createTopic(bootstrap.join(","), topic, partitions, 1),
     stop: async () => {

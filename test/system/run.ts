@@ -59,6 +59,7 @@ import {
   totalOutage,
   totalOutageOnPostgres
 } from "./outage.ts"
+import { placements } from "./placements.ts"
 import { prometheus } from "./prometheus.ts"
 import { garbageCollection, garbageCollectionOnPostgres } from "./garbage-collection.ts"
 import { restoreAfterMerges } from "./restore-after-merges.ts"
@@ -170,6 +171,7 @@ const tests: readonly SystemTest[] = [
   totalOutage,
   randomKills,
   lostThreads,
+  placements,
   regionOutageOnPostgres,
   totalOutageOnPostgres,
   killedSequencer,

@@ -10,6 +10,8 @@ import { type Context } from "./system-test.ts"
 const deadlineMs = 60_000
 
 export interface TailingConsumer {
+  /** The records that it has read so far. */
+  readonly seen: readonly ConsumedRecord[]
   /** To be called when all is acknowledged: waits for the last ones, decides, and gives how many there were. */
   readonly sawAll: (acknowledged: readonly Acknowledgement[]) => Promise<number>
 }
@@ -31,6 +33,7 @@ export function startTailing(context: Context, bootstrap: string, topic: string)
   })
   context.onEnd(async () => await stop(running))
   return {
+    seen,
     sawAll: async (acknowledged) => {
       await until("the consumer has seen everything", deadlineMs, () => {
         assert(running.isRunning(), "the consumer has ended")
