@@ -8,6 +8,9 @@ const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
 const TOPIC_MOVES = "core/log/state/topic-moves.ts"
 const INPUT_READER = "replication/rewrite/input-reader.ts"
 
+/** The plan of this seed of `placements-outage` fails two buckets. Changes of the product do not affect the plan. */
+const TWO_BUCKETS_FAIL = 2
+
 const removal = (file: string, find: string): Edit => ({ file, find, replace: "" })
 
 const WRITE_PATH: ReadonlyArray<Mutation> = [
@@ -35,21 +38,29 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
   {
     name: "quorum-written-async",
     doc: "the segments of quorum topics are committed as soon as the writer's region has them",
-    edits: [{ file: SEGMENT_LANE, find: 'placement.kind === "async" && ', replace: 'placement.kind !== "local" && ' }],
-    scenario: "placements-outage",
+    edits: [
+      {
+        file: "core/produce/segment-buffer.ts",
+        find: "segmentLaneOf(placementOf(configs))",
+        replace: 'segmentLaneOf(placementOf(configs).kind === "local" ? placementOf(configs) : { kind: "async" })'
+      }
+    ],
+    scenario: "placements",
     caughtBy: ["durable-before-log"]
   },
   {
-    name: "pinned-topics-fenced",
-    doc: "an agent that cannot reach a quorum stops serving the local topics of its region",
+    name: "all-lanes-refuse",
+    doc: "an agent refuses the batches of every placement while the buckets of one are failing",
     edits: [
       {
-        file: "core/agent/replicas.ts",
-        find: "this.#cluster.region && this.#hasPinned()",
-        replace: "this.#cluster.region && this.isAdvertised"
+        file: SEGMENT_LANE,
+        find: "  const isRefusing = isStalled(state, nowMs) &&",
+        replace:
+          "  if (isStalled(state, nowMs)) state.lost.stalledMs = nowMs\n  const isRefusing = nowMs - state.lost.stalledMs < 20_000 &&"
       }
     ],
     scenario: "placements-outage",
+    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["independent"]
   }
 ]
@@ -119,6 +130,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
     doc: "an agent confirms the quorum of a segment whose other copies have failed",
     edits: [removal("core/produce/copy-confirmations.ts", "      if (!hasQuorum) return\n")],
     scenario: "placements-outage",
+    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
@@ -126,6 +138,7 @@ const ASYNC: ReadonlyArray<Mutation> = [
     doc: "repair confirms a segment that it could not copy",
     edits: [{ file: AT_RISK_REPAIR, find: "if (domains.size < set.writes) {", replace: "if (false) {" }],
     scenario: "placements-outage",
+    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
