@@ -70,6 +70,15 @@ export class RefusalLog {
     })
   }
 
+  /** AddPartitionsToTxn has no field for a message, so the client sees only POLICY_VIOLATION. */
+  transactionOnForwardedTopic(client: Client, transactionalId: string, topic: string): Effect.Effect<void> {
+    return this.#warn("mirror.transaction_refused", client, {
+      transactionalId: truncate(transactionalId),
+      topic,
+      fix: "keep this producer at the source: a transactional producer moves at the promotion"
+    })
+  }
+
   /** Some responses have no field for a message, so the client sees only an authorization error. */
   changeOnReadOnlyAgent(client: Client, api: string): Effect.Effect<void> {
     return this.#warn("request.refused_as_read_only", client, {

@@ -77,7 +77,7 @@ const addOrVerify = Effect.fnUntraced(function* (
   access: Access,
   transaction: Transaction
 ) {
-  const { log } = services
+  const { log, buffer, refusals } = services
   const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = transaction
   const references = topics.map(({ name, partitions }) => ({ name, topicId: UUID_ZERO, partitions }))
   // A topic that looks like a mirror topic may already have been promoted.
@@ -90,6 +90,8 @@ const addOrVerify = Effect.fnUntraced(function* (
   const problemOf = (name: string, partition: number): number | undefined =>
     denied.has(name) ? errorCodes.TOPIC_AUTHORIZATION_FAILED : partitionProblem(services, name, partition, certainty)
   if (topics.some(({ name, partitions }) => partitions.some((partition) => problemOf(name, partition) !== undefined))) {
+    const forwarded = topics.find(({ name }) => !denied.has(name) && buffer.isForwarded(log.state.topicByName(name)))
+    if (forwarded !== undefined) yield* refusals.transactionOnForwardedTopic(context, transactionalId, forwarded.name)
     return resultsOf(transaction, (name, partition) => problemOf(name, partition) ?? errorCodes.OPERATION_NOT_ATTEMPTED)
   }
   const placeOf = (name: string, partition: number): TopicPartition => ({

@@ -114,6 +114,7 @@ export const STORAGE_EVENTS = {
   "mirror.login_unavailable": error("a mirror cannot log in to its source cluster"),
   "mirror.internal_error": error("internal error in a mirror: the mirror restarts"),
   "mirror.forwarding_failed": warning("writes to a mirror topic could not be forwarded to the source"),
+  "mirror.transaction_refused": warning("refused a transaction on a mirror topic: transactions are not forwarded"),
   "mirror.task_failed": warning("a background task of a mirror failed; retrying"),
   "mirror.task_recovered": info("a background task of a mirror works again"),
   "mirror.source_diverged": error("the source cluster has lost records that the mirror has already copied"),

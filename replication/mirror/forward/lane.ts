@@ -29,6 +29,8 @@ export class ForwardingLane {
   readonly #options: ForwardingLaneOptions
   readonly #streams = new Map<string, Stream>()
   readonly #acknowledgedAtMs = new BoundedMap<string, number>(forwardLimits.forwardProducersKnownMax)
+  /** For each unresolved `append` call, the function that releases its buffers. */
+  readonly #releases = new Set<() => void>()
   readonly #notEmpty = Latch.makeUnsafe()
   readonly #changed = Latch.makeUnsafe()
 
@@ -46,10 +48,14 @@ export class ForwardingLane {
       for (const stream of Array.from(this.#streams.values())) stream.advance()
       if (this.#streams.size === 0) this.#notEmpty.closeUnsafe()
     }
-    const changed = Effect.timeoutOption(this.#changed.await, forwardLimits.forwardCheckMs)
+    // A stream can cause a `wake` while it advances, and must not be advanced again from inside that call.
+    const changed = Effect.andThen(
+      Effect.timeoutOption(this.#changed.await, forwardLimits.forwardCheckMs),
+      Effect.yieldNow
+    )
     const dropAll = Effect.sync(() => {
-      for (const stream of this.#streams.values())
-        for (const { batch } of stream.drop()) bufferPool.release(batch.batch)
+      for (const stream of this.#streams.values()) stream.drop()
+      for (const release of this.#releases) release()
     })
     return Effect.ensuring(Effect.forever(Effect.map(Effect.andThen(this.#notEmpty.await, changed), advance)), dropAll)
   }
@@ -61,14 +67,19 @@ export class ForwardingLane {
       onResolved: (stream, write, outcome) => {
         if (stream.isEmpty) this.#streams.delete(stream.key)
         this.bytes -= write.batch.batch.length
-        // The router retains a declined batch before this lane releases it.
         this.#resolve(lost, stream.state, write, outcome)
-        bufferPool.release(write.batch.batch)
       }
     }
     return {
       append: (batches, onResolved) => {
-        const pending = new PendingAppend(batches.length, onResolved)
+        // The router may write a declined batch elsewhere, so the bytes are kept until it has all outcomes.
+        const release = bufferPool.hold(batches.map(({ batch }) => batch))
+        this.#releases.add(release)
+        const pending = new PendingAppend(batches.length, (outcomes) => {
+          onResolved(outcomes)
+          this.#releases.delete(release)
+          release()
+        })
         this.#options.lease.need()
         const streams = batches.map((batch, index) => this.#add(services, lost, { pending, index, batch }))
         for (const stream of streams) stream?.advance()
@@ -81,9 +92,15 @@ export class ForwardingLane {
     const { state, nowMs, bytesMax } = this.#options
     const { batch } = write
     const partition = state.topicById(batch.topicId)?.partitions[batch.partition]
-    if (partition === undefined) return void write.pending.resolve(write.index, UNKNOWN_TOPIC)
-    if (lost.isBehindLost(batch, state, nowMs())) return void this.#resolve(lost, partition, write, behindFailure())
-    if (this.bytes >= bytesMax) return void this.#resolve(lost, partition, write, notSent(FULL))
+    if (partition === undefined) {
+      write.pending.resolve(write.index, UNKNOWN_TOPIC)
+      return undefined
+    }
+    const isBehind = lost.isBehindLost(batch, state, nowMs())
+    if (isBehind || this.bytes >= bytesMax) {
+      this.#resolve(lost, partition, write, isBehind ? behindFailure() : notSent(FULL))
+      return undefined
+    }
     // Without a producer id, the order that must be kept is that of the client's connection.
     const producer = batch.summary.producerId < 0 ? (batch.sender?.peer ?? "") : ""
     const key = producer + keyOf(batch)
@@ -95,7 +112,6 @@ export class ForwardingLane {
       this.#streams.set(key, stream)
     }
     this.bytes += batch.batch.length
-    bufferPool.retain(batch.batch)
     stream.add(write)
     this.#notEmpty.openUnsafe()
     return stream

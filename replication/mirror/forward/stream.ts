@@ -109,10 +109,10 @@ export class Stream implements Sender {
     this.#nextChannel()?.offer(this)
   }
 
-  /** Removes and returns the unresolved batches, when the agent stops. */
-  drop(): ReadonlyArray<Waiting> {
+  /** Drops the unresolved batches when the agent stops. Their clients retry on other agents. */
+  drop(): void {
     this.#sentCount = 0
-    return this.#writes.splice(0)
+    this.#writes.length = 0
   }
 
   take(channel: Channel): Outgoing | undefined {

@@ -8,6 +8,7 @@ import { ClientError } from "#core/client/client-error.ts"
 import { type Cluster, type View } from "#core/client/cluster.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { encodePromotion, holdText, promotionResourceOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import * as config from "#core/model/mirror-config.ts"
 import { numbersText } from "#core/model/number-list.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -157,6 +158,13 @@ class MirrorLog {
   }
 }
 
+interface ProduceOptions {
+  readonly producerId?: number
+  readonly producerEpoch?: number
+  readonly partition?: number
+  readonly andPartition?: number
+}
+
 const textOf = (outcome: BatchOutcome): string =>
   outcome instanceof ForwardError ? errorName(outcome.errorCode) : `${outcome.result} ${outcome.baseOffset}`
 
@@ -192,23 +200,31 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
   /** The outcomes, in the order of the `produce` calls. */
   const outcomes: Array<string> = []
   const messages: Array<string> = []
-  const produce = (baseSequence: number, { producerId = PRODUCER, producerEpoch = 0, partition = 0 } = {}): void => {
-    const summary = idempotent(producerId, producerEpoch, baseSequence)
-    const bytes = buildBatch({ ...summary, timestampMs: NOW_MS, records: [{ key: null, value: null }] })
-    const batch: SegmentBatch = { topicId: TOPIC, partition, timestampType: "create", batch: bytes, summary }
+  /** Sends one request. With `andPartition`, it has a second batch, whose outcome is not recorded. */
+  const produce = (baseSequence: number, options: ProduceOptions = {}): void => {
+    const { producerId = PRODUCER, producerEpoch = 0, partition = 0, andPartition } = options
+    const batches = [partition, andPartition ?? []].flat().map((index): SegmentBatch => {
+      const summary = idempotent(producerId, producerEpoch, baseSequence)
+      const bytes = buildBatch({ ...summary, timestampMs: NOW_MS, records: [{ key: null, value: null }] })
+      const batch = bufferPool.lease(bytes.length)
+      bytes.copy(batch)
+      return { topicId: TOPIC, partition: index, timestampType: "create", batch, summary }
+    })
     const at = outcomes.push("waiting") - 1
-    router.append([batch], ([outcome]) => {
+    router.append(batches, ([outcome]) => {
       outcomes[at] = textOf(outcome!)
       if (outcome instanceof ForwardError) messages.push(outcome.message)
     })
+    for (const { batch } of batches) bufferPool.release(batch)
   }
-  const pass = Effect.fnUntraced(function* (ms = 0) {
-    yield* TestClock.adjust(ms)
-    for (let turn = 0; turn < 10; turn++) {
+  /** Lets everything run that can run without time passing. */
+  const runReady = Effect.gen(function* () {
+    for (let turn = 0; turn < 20; turn++) {
+      yield* Effect.yieldNow
       for (const commit of commits.splice(0)) commit()
-      yield* TestClock.adjust(0)
     }
   })
+  const pass = (ms = 0) => Effect.all([runReady, TestClock.adjust(ms), runReady])
   const sent = () => source.requests.flatMap(({ sequences }) => sequences)
   return { source, requests: source.requests, sent, mirror, database, lane, produce, outcomes, messages, pass }
 })

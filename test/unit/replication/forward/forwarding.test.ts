@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it } from "@effect/vitest"
+import { bufferPool } from "#core/model/buffer-pool.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
@@ -93,7 +94,7 @@ describe("forwarding", () => {
 
   it.effect("never resends, refuses batches at once while the broker is down, and recovers", () =>
     Effect.gen(function* () {
-      const { produce, pass, requests, outcomes, source } = yield* makeForwardWorld()
+      const { produce, pass, requests, outcomes, source, lane } = yield* makeForwardWorld()
       produce(-1, NO_PRODUCER)
       yield* pass()
       source.isDown = true
@@ -102,6 +103,7 @@ describe("forwarding", () => {
       source.isDown = false
       produce(-1, NO_PRODUCER)
       assert.deepStrictEqual(outcomes, [UNCONFIRMED, NOT_SENT])
+      assert.strictEqual(lane.bytes, 0, "each batch is resolved once")
       yield* pass(forwardCheckMs)
       produce(-1, NO_PRODUCER)
       yield* pass()
@@ -188,6 +190,20 @@ describe("a promotion", () => {
       produce(3)
       yield* pass(forwardCheckMs)
       assert.deepStrictEqual([sent(), outcomes], [[], ["duplicate 0", "accepted 1", "accepted 2", "accepted 3"]])
+    })
+  )
+
+  it.effect("keeps a partition's order if an earlier request also waits for another partition", () =>
+    Effect.gen(function* () {
+      const { produce, pass, outcomes, mirror } = yield* withKnownProducer
+      const { leasedBytes } = bufferPool.counters
+      mirror.hold()
+      produce(1, { andPartition: 1 })
+      produce(2)
+      mirror.promote()
+      yield* pass(forwardCheckMs)
+      assert.deepStrictEqual(outcomes, ["accepted 1", "accepted 2"])
+      assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
     })
   )
 
