@@ -6,7 +6,8 @@
  * recreated empty after the backup is not counted even if it responds, because it has lost its segments.
  *
  * The buckets of a local set are all in one region, which may be the region that was lost together with the database.
- * If too few of them are available, that is a blind spot, and does not prevent the recovery of the other sets.
+ * If too few of them are available, that is a blind spot, and does not prevent the recovery of the other sets. A segment
+ * of an async topic may be in a single bucket, so every unavailable bucket of its set is a blind spot too.
  */
 import { Effect } from "effect"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -58,14 +59,24 @@ export const localBlindSpotOf = (
   set: TopologyBucketSet,
   available: ReadonlyArray<Bucket>,
   { fromMs, nowMs }: { readonly fromMs: number; readonly nowMs: number }
-): BlindSpot | undefined => {
-  const why = unavailableText(witnessGroupsOf(set, nowMs - fromMs), available)
-  if (why === undefined) return undefined
-  return {
-    untilMs: nowMs,
-    text: `segments of pinned topics may be missing: ${why}. Run the recovery again when they are`
-  }
-}
+): BlindSpot | undefined =>
+  blindSpotOf("pinned", unavailableText(witnessGroupsOf(set, nowMs - fromMs), available), nowMs)
+
+/** Returns the blind spot of async topics if any bucket of their set is unavailable. */
+export const asyncBlindSpotOf = (
+  { name, buckets }: TopologyBucketSet,
+  available: ReadonlyArray<Bucket>,
+  nowMs: number
+): BlindSpot | undefined =>
+  blindSpotOf("async", unavailableText([{ name: `set ${name}`, buckets, needed: buckets.length }], available), nowMs)
+
+const blindSpotOf = (topics: "pinned" | "async", why: string | undefined, untilMs: number): BlindSpot | undefined =>
+  why === undefined
+    ? undefined
+    : {
+        untilMs,
+        text: `segments of ${topics} topics may be missing: ${why}. Run the recovery again when they are available`
+      }
 
 export const findBlindSpots = Effect.fnUntraced(function* (
   groups: ReadonlyArray<WitnessGroup>,

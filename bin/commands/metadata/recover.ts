@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { cutAfter, type LogRecovery, RecoveryFailed, makeLogRecovery } from "#core/log/upkeep/log-recovery.ts"
-import { QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -30,7 +30,13 @@ import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { isLossy, type Losses, survey } from "#replication/recovery/survey.ts"
 import { committableRange, countSegments, type SegmentCounts } from "#replication/recovery/unknown-segments.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
-import { findBlindSpots, localBlindSpotOf, unavailableText, witnessGroupsOf } from "#replication/recovery/witnesses.ts"
+import {
+  asyncBlindSpotOf,
+  findBlindSpots,
+  localBlindSpotOf,
+  unavailableText,
+  witnessGroupsOf
+} from "#replication/recovery/witnesses.ts"
 import { adoptRestoreGuards, readRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog, readOn, SHARD } from "../shared/offline-log.ts"
@@ -93,7 +99,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     yield* report(`${hole}; the rows after the hole cannot be applied, and the recovery deletes them\n`)
   const nowMs = yield* store.now
   const { fromMs } = committableRange(state)
-  const { groups, visibleSets, localBlindSpots } = witnessesOf(parts, { fromMs, nowMs })
+  const { groups, visibleSets, placementBlindSpots } = witnessesOf(parts, { fromMs, nowMs })
   const unavailable = unavailableText(groups, buckets)
   if (unavailable !== undefined) return yield* failed(unavailable)
   const { later } = yield* readRestoreGuards(store, buckets)
@@ -118,7 +124,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (!isBehind && (yield* readGaps(store, SHARD)).length === 0) {
     return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
   }
-  const blindSpots = isBehind ? [...(yield* findBlindSpots(groups, buckets, fromMs)), ...localBlindSpots] : []
+  const blindSpots = isBehind ? [...(yield* findBlindSpots(groups, buckets, fromMs)), ...placementBlindSpots] : []
   for (const text of new Set(blindSpots.map((spot) => spot.text))) yield* report(`${text}\n`)
   const acceptsGaps = flags.acceptGaps === true
   const hasGaps = isLossy(surveyed) || blindSpots.length > 0
@@ -156,13 +162,16 @@ const witnessesOf = (
     set,
     blindSpot: isLocal(set) ? localBlindSpotOf(set, buckets, times) : undefined
   }))
+  const hasAsync = log.tail.state.topics().some(({ configs }) => placementOf(configs).kind === "async")
+  const ofAsync = hasAsync ? asyncBlindSpotOf(bucketSets.get(QUORUM_SET)!, buckets, times.nowMs) : undefined
+  const ofLocal = sets.filter(({ set }) => isUsed(set)).map(({ blindSpot }) => blindSpot)
   const visible = sets.flatMap(({ set, blindSpot }) => (blindSpot === undefined ? [set] : []))
   return {
     groups: [...visible.filter(isUsed), ...grownSets].flatMap((set) =>
       witnessGroupsOf(set, times.nowMs - times.fromMs)
     ),
     visibleSets: new Map(visible.map((set) => [set.name, set])),
-    localBlindSpots: sets.flatMap(({ set, blindSpot }) => (isUsed(set) ? (blindSpot ?? []) : []))
+    placementBlindSpots: [...ofLocal, ofAsync].filter((blindSpot) => blindSpot !== undefined)
   }
 }
 

@@ -8,14 +8,17 @@ import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 
 const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
 
-const worldWithPinnedTopic = Effect.tap(makeRecoveryWorld(), ({ backup }) =>
-  Effect.andThen(
-    backup.settle([{ kind: "raise-format", level: 5 }]),
-    backup.append([
-      { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[PLACEMENT_CONFIG, "local:b2"]] }
-    ])
+const worldWithPlacement = (placement: string) =>
+  Effect.tap(makeRecoveryWorld(), ({ backup }) =>
+    Effect.andThen(
+      backup.settle([{ kind: "raise-format", level: 5 }]),
+      backup.append([
+        { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[PLACEMENT_CONFIG, placement]] }
+      ])
+    )
   )
-)
+
+const worldWithPinnedTopic = worldWithPlacement("local:b2")
 
 const bucketsWithSegments = ({ buckets }) =>
   Effect.map(
@@ -57,6 +60,20 @@ it.live("the other topics are recovered while the region of a pinned topic is do
     assert.isEmpty(yield* world.read())
     yield* world.recover({ accept: true })
     assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
+  })
+)
+
+it.live("a recovery asks for consent if an unavailable bucket may have the only copy of an async segment", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPlacement("async")
+    yield* world.put(1, [produced("at risk")], { holders: ["b2"] })
+    yield* world.put(2, [produced("other", { topicId: idOf("topic", 7) })])
+    const refusal = yield* world.recover({ accept: true, unavailable: ["b2"] })
+    assert.match(refusal, /segments of async topics may be missing: 2 of 3 buckets of set quorum[^]*--accept-gaps/)
+    yield* world.recover({ accept: true, acceptGaps: true, unavailable: ["b2"] })
+    assert.isEmpty(yield* world.read())
+    yield* world.recover({ accept: true })
+    assert.deepStrictEqual(yield* world.read(), ["0 at risk"])
   })
 )
 
