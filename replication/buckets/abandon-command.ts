@@ -16,6 +16,7 @@ import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command-check
 import { type Abandonment, type AbandonRegion } from "#core/log/format/risk.ts"
 import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { segmentsOfRewrites } from "#core/log/state/rewrites.ts"
+import { isProduction } from "#core/model/agent-profile.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -30,7 +31,7 @@ export interface AbandonParts extends BucketAccess {
   readonly topology: Pick<Topology, "regions">
   readonly log: Pick<CommitLog["Service"], "state" | "submit" | "barrier" | "nowMs" | "databaseMs">
   readonly store: Pick<MetadataStore["Service"], "readIndexPages">
-  readonly directory: Pick<PeerDirectory["Service"], "allMembers" | "pinnedOnly">
+  readonly directory: Pick<PeerDirectory["Service"], "self" | "allMembers" | "pinnedOnly">
 }
 
 export interface ReportedLoss {
@@ -71,6 +72,10 @@ export const abandonRegion = Effect.fnUntraced(function* (
   { region, isDryRun }: { readonly region: string; readonly isDryRun: boolean }
 ): Effect.fn.Return<AbandonResponse, CommandRefused> {
   const { log } = parts
+  // An agent group does not know the production agents that serve only pinned topics (see `refuseWithLiveAgents`).
+  if (!isProduction(parts.directory.self)) {
+    return yield* invalid("an agent group cannot abandon a region: send the command to a production agent")
+  }
   for (let attempt = 1; attempt <= bucketLimits.abandonAttemptsMax; attempt++) {
     if (attempt > 1) yield* Effect.sleep(bucketLimits.abandonRetryMs)
     yield* Effect.mapError(log.barrier, unavailable)

@@ -90,6 +90,8 @@ it.effect("the command refuses while a copy may exist, and keeps what another re
       yield* refusalOf(abandon({ liveAgents: [{ name: "w1", region: WEST }] })),
       "agents still run in us-west-2 (w1)"
     )
+    const agentGroup = { name: "analytics", isReadOnly: false }
+    assert.include(yield* refusalOf(abandon({ agentGroup })), "send the command to a production agent")
     assert.lengthOf(log.state.abandoned.all, 0)
 
     const [response] = yield* Effect.all([abandon(), abandon()], { concurrency: 2 })

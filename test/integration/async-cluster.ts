@@ -1,5 +1,6 @@
 /** Three agents in one process on a stepped clock, with the tools to lose the region us-west-2 and to abandon it. */
 import { Effect } from "effect"
+import { sessionWith } from "#core/model/agent-profile.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { abandonRegion } from "#replication/buckets/abandon-command.ts"
@@ -75,8 +76,9 @@ export const startAsyncCluster = Effect.fnUntraced(function* (options: Parameter
       ),
     /** Returns a function that brings the bucket back. */
     lose: (region) => faults.get(region).add({ fault: { kind: "bucket-vanished" } }),
-    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores } = {}) => {
-      const directory = { allMembers: () => liveAgents, pinnedOnly: () => [] }
+    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores, agentGroup = undefined } = {}) => {
+      const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
+      const directory = { self, allMembers: () => liveAgents, pinnedOnly: () => [] }
       const topology = { regions: REGIONS.map((name) => ({ name })) }
       const access = { buckets, bucketSets, isOurs: () => Effect.succeed(true), getTimeoutMs: 1_000 }
       return Effect.tap(
