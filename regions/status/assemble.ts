@@ -107,11 +107,12 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
   const standing = standingOf(facts, { sequencer, database, buckets, regions })
   const roles = rolesOf(facts, reports, sequencer)
   const now = prospectWithout(standing, undefined)
-  const { risks, moves } = facts.placement
+  const { risks, moves, leasedRegions } = facts.placement
   const placed = {
     topology,
     topics: facts.log.topics,
     risks,
+    leasedRegions,
     reports,
     allReports,
     whyNoCommits: whyNoCommits(standing)

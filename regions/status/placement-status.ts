@@ -13,12 +13,13 @@ import { bytesText, plural, sinceOf } from "./words.ts"
 export interface PlacementFacts {
   readonly risks: ReadonlyArray<RegionRisk>
   readonly moves: ReadonlyArray<MoveStatus>
+  /** The regions with an agent that is not a member, but serves pinned topics (regions/pinned-lease.ts). */
+  readonly leasedRegions: ReadonlyArray<string>
 }
 
-interface Known {
+interface Known extends Pick<PlacementFacts, "risks" | "leasedRegions"> {
   readonly topology: Pick<Topology, "buckets" | "bucketSets">
   readonly topics: ReadonlyArray<TopicFacts>
-  readonly risks: PlacementFacts["risks"]
   /** The reports of the production agents, and of all agents. */
   readonly reports: ReadonlyArray<Reporter>
   readonly allReports: ReadonlyArray<Reporter>
@@ -48,7 +49,8 @@ export const placementsOf = (known: Known): ReadonlyArray<PlacementStatus> => {
   })
 }
 
-const whyNoWrites = ({ topology, reports, quorumWrites, whyNoCommits }: Known, text: string): string | null => {
+const whyNoWrites = (known: Known, text: string): string | null => {
+  const { topology, reports, quorumWrites, whyNoCommits, leasedRegions } = known
   const placement = parsePlacement(text)!
   if (placement.kind === "quorum" || whyNoCommits !== null) return whyNoCommits ?? quorumWrites.why
   const writable = ({ region, report }: Reporter) =>
@@ -57,6 +59,8 @@ const whyNoWrites = ({ topology, reports, quorumWrites, whyNoCommits }: Known, t
         bucket.region === region && report.buckets.some(({ name, takesWrites }) => name === bucket.name && takesWrites)
     )
   if (placement.kind === "async") return reports.some((each) => writable(each).length > 0) ? null : quorumWrites.why
+  // Such an agent may send no report, but it renews its lease only while it can write the region's pinned topics.
+  if (leasedRegions.includes(placement.region)) return null
   const own = reports.filter(({ region }) => region === placement.region)
   if (own.length === 0) return `no agent of ${placement.region} responds`
   const set = deriveLocalSets(topology.buckets, [...topology.bucketSets.values()]).get(bucketSetOf(placement))

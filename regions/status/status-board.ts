@@ -116,7 +116,11 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
     holder: log.state.holder,
     log: facts,
     transactions: transactionFacts(log.state, log.databaseMs()),
-    placement: { risks: risksByRegion(log.state, log.nowMs()), moves: board.moves() },
+    placement: {
+      risks: risksByRegion(log.state, log.nowMs()),
+      moves: board.moves(),
+      leasedRegions: directory.pinnedOnly().map(({ region }) => region)
+    },
     shownMax: statusLimits.statusListedMax
   })
   return { ...status, mirrors: board.mirrorPlans(reportsOf(agents)) }

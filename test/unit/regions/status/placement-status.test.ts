@@ -9,10 +9,10 @@ const topic = (name, placement, isInline = false) => ({ name, partitions: 1, rec
 const PINNED = [topic("payments", "quorum", true), topic("people", `local:${EUROPE}`)]
 const TOPICS = [...PINNED, topic("logs", "async")]
 
-const placed = ({ answers = {}, topics = TOPICS, risks = [], moves = [] } = {}) =>
+const placed = ({ answers = {}, topics = TOPICS, risks = [], moves = [], leasedRegions = [] } = {}) =>
   statusOf(answers, {
     log: { topics, groups: [], drained: new Set(), members: new Map() },
-    placement: { risks, moves }
+    placement: { risks, moves, leasedRegions }
   })
 const reporting = (given) => ({ kind: "report", report: given })
 const writable = ({ placements }) => placements.map(({ placement, writes }) => [placement, writes.goOn])
@@ -51,6 +51,11 @@ describe("the status by placement", () => {
     )
     assert.isTrue(status.ifRegionLost.every(({ reads }) => reads.extent === "some"))
     assert.notInclude(headlineOf(status).lead, "Every acknowledged record")
+  })
+
+  it("shows that a drained region serves its local topics, although its agents are no longer members", () => {
+    const status = placed({ answers: { [EUROPE]: { kind: "gone", forMs: 5_000 } }, leasedRegions: [EUROPE] })
+    assert.deepInclude(writable(status), [`local:${EUROPE}`, true])
   })
 
   it("judges a local topic by what the agents of its own region see", () => {
