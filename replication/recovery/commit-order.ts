@@ -13,10 +13,10 @@
  * A segment is due for its commit when the caller has added all segments that the lost log could have committed before
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
-import { type BatchSummary, type CommitBatches, type RunSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
+import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
 import { type ProducerIdentity, type TopicPartition } from "#core/log/format/transaction.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { isSequenceAfter } from "#core/log/state/producer-states.ts"
+import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { weightOf, continuesCopy, type FoundSegment } from "./found-segment.ts"
@@ -179,7 +179,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
         const expected = partition?.expectedSequence(producerId, producerEpoch)
         if (expected !== undefined && !isSequenceAfter(baseSequence, expected)) continue
         yield* this.#ofOlderEpoch(segment, run, batch).filter((other) => other !== segment)
-        const ending = this.#holding(run, batch, (other) => nextSequenceOf(other) === baseSequence)
+        const ending = this.#holding(run, batch, (other) => sequenceAfter(other) === baseSequence)
         if (ending.length === 0 || ending.includes(segment)) continue
         if (this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length === 1) yield ending[0]!
       }
@@ -214,9 +214,6 @@ export class CommitOrder<S extends Ordered = Ordered> {
 
 const isOldEnough = ({ createdAtMs }: CommitBatches, addedBeforeMs: number): boolean =>
   createdAtMs + limits.commandResolveMs < addedBeforeMs
-
-export const nextSequenceOf = ({ baseSequence, offsetCount }: BatchSummary): number =>
-  (baseSequence + offsetCount) % (SEQUENCE_MAX + 1)
 
 const producersOf = ({ runs }: CommitBatches): ReadonlySet<number> => {
   const ids = new Set<number>()

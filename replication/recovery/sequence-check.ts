@@ -23,12 +23,11 @@ import {
   type RunSummary
 } from "#core/log/format/command.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { isSequenceAfter, NUMBERS_PER_BATCH, sequenceCountOf } from "#core/log/state/producer-states.ts"
+import { isSequenceAfter, NUMBERS_PER_BATCH, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { nextSequenceOf } from "./commit-order.ts"
 import { type FoundSegment, NO_PRODUCER, recordCrcOf } from "./found-segment.ts"
 import { type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
@@ -127,8 +126,8 @@ const checkDuplicate = Effect.fnUntraced(function* (parts: SequenceParts, reject
 
 export const doSequencesOverlap = (left: BatchSummary, right: BatchSummary): boolean =>
   left.producerEpoch === right.producerEpoch &&
-  isSequenceAfter(nextSequenceOf(left), right.baseSequence) &&
-  isSequenceAfter(nextSequenceOf(right), left.baseSequence)
+  isSequenceAfter(sequenceAfter(left), right.baseSequence) &&
+  isSequenceAfter(sequenceAfter(right), left.baseSequence)
 
 /** Returns whether the batch overlaps one of the producer's last five batches in the log, but starts or ends at another sequence. */
 const isRecutBatch = (partition: PartitionState, batch: BatchSummary): boolean => {
@@ -136,7 +135,7 @@ const isRecutBatch = (partition: PartitionState, batch: BatchSummary): boolean =
   if (producer?.epoch !== batch.producerEpoch) return false
   for (let at = 0; at < producer.batches.length; at += NUMBERS_PER_BATCH) {
     const [first, last] = [producer.batches[at]!, producer.batches[at + 1]!]
-    const overlaps = !isSequenceAfter(batch.baseSequence, last) && isSequenceAfter(nextSequenceOf(batch), first)
+    const overlaps = !isSequenceAfter(batch.baseSequence, last) && isSequenceAfter(sequenceAfter(batch), first)
     if (overlaps) return first !== batch.baseSequence || sequenceCountOf(first, last) !== batch.offsetCount
   }
   return false

@@ -25,10 +25,10 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,
   lastAcceptedSequence,
-  nextSequenceOf as sequenceAfter,
-  NUMBERS_PER_BATCH
+  nextSequenceOf,
+  NUMBERS_PER_BATCH,
+  sequenceAfter
 } from "#core/log/state/producer-states.ts"
-import { nextSequenceOf } from "./commit-order.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { isSameBatch, type SentBatch } from "./retries.ts"
 import { type Checking, doSequencesOverlap, findRetry, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
@@ -84,7 +84,7 @@ const producerIn = (partition: PartitionState, producerId: number): Producer => 
   const known = partition.producers?.get(producerId)
   return {
     epoch: known?.epoch ?? -1,
-    nextSequence: sequenceAfter(lastAcceptedSequence(known)),
+    nextSequence: nextSequenceOf(lastAcceptedSequence(known)),
     continuesOpen: partition.transactions?.open.has(producerId) === true,
     appended: [],
     hasRival: false
@@ -118,7 +118,7 @@ const planBatch = Effect.fnUntraced(function* (
   }
   producer.appended.push(found)
   producer.epoch = batch.producerEpoch
-  producer.nextSequence = nextSequenceOf(batch)
+  producer.nextSequence = sequenceAfter(batch)
 })
 
 /**
@@ -134,8 +134,8 @@ export const isRival = Effect.fnUntraced(function* (
   const { batches } = partition.producers!.get(batch.producerId)!
   for (let at = 0; at < batches.length; at += NUMBERS_PER_BATCH) {
     const [first, last, offset] = [batches[at]!, batches[at + 1]!, batches[at + 2]!]
-    if (isSequenceAfter(batch.baseSequence, last) || !isSequenceAfter(nextSequenceOf(batch), first)) continue
-    if (first !== batch.baseSequence || sequenceAfter(last) !== nextSequenceOf(batch)) return true
+    if (isSequenceAfter(batch.baseSequence, last) || !isSequenceAfter(sequenceAfter(batch), first)) continue
+    if (first !== batch.baseSequence || nextSequenceOf(last) !== sequenceAfter(batch)) return true
     // Only agents delete records, so a deleted batch is one that the lost log had accepted too.
     return offset >= partition.logStartOffset && (yield* readRecordCrc(parts, partition, offset)) !== crc
   }
