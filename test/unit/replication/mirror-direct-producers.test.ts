@@ -1,0 +1,33 @@
+/** Goal: the plan lists exactly the producers that have recently written to the source without this cluster. */
+import { assert, it } from "vitest"
+import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"
+import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { DirectProducers } from "#replication/mirror/plan/direct-producers.ts"
+import { forwardedFieldsOf } from "#replication/mirror/source-producer-ids.ts"
+
+const SCOPE = { clusterId: "new", term: 0, nextProducerId: 10 }
+const NOW_MS = 1_000_000_000
+const BACKLOG_END = 100
+
+const batch = (fields: Partial<NewBatch>): Buffer =>
+  buildBatch({ baseOffset: BACKLOG_END, timestampMs: NOW_MS, records: [{ key: null, value: null }], ...fields })
+
+const idsAfter = (batches: ReadonlyArray<Buffer>, laterMs = 0): ReadonlyArray<number> => {
+  const producers = new DirectProducers(SCOPE)
+  producers.add(Buffer.concat(batches), BACKLOG_END, NOW_MS)
+  return producers.report(NOW_MS + laterMs).map(({ producerId }) => producerId)
+}
+
+it("ignores forwarded writes, markers and empty batches", () => {
+  const forwarded = [3, -1].map((producerId) =>
+    batch(forwardedFieldsOf(SCOPE, { producerId, producerEpoch: 0, baseSequence: 0 }))
+  )
+  const withoutRecords = [batch({ producerId: 4, isControl: true }), buildEmptyBatch({ baseOffset: BACKLOG_END })]
+  assert.deepEqual(idsAfter([...forwarded, ...withoutRecords, batch({ producerId: 3 })]), [3])
+})
+
+it("trusts an old timestamp only in the backlog, and forgets a producer that has stopped", () => {
+  const batches = [batch({ producerId: 1, baseOffset: 99, timestampMs: 0 }), batch({ producerId: 2, timestampMs: 0 })]
+  assert.deepEqual(idsAfter(batches), [2])
+  assert.deepEqual(idsAfter(batches, mirrorLimits.mirrorRecentWritesMs + 1), [])
+})
