@@ -1,4 +1,6 @@
 /** The scenarios of a migration, and what a seed decides about one [pure]. */
+import { logLimits } from "#core/log/limits.ts"
+import { limits } from "#core/model/limits.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Prng } from "../engine/prng.ts"
@@ -56,6 +58,9 @@ const MIGRATION = {
     mirrorSourceCheckMs: 1_000,
     mirrorRetryMsMax: 2_000,
     mirrorQuietMs: 300,
+    // With small values, the mirror copies more slowly than the source accepts forwarded writes, and never catches up.
+    commandsQueued: logLimits.commandsQueued,
+    segmentBatchesMax: limits.segmentBatchesMax,
     // The simulated source forgets a producer after 3 seconds.
     forwardProducerKnownMs: 1_000
   }
