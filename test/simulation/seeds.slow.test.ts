@@ -28,6 +28,15 @@ const PLACEMENT_PATHS = [
   "topics that have continued during an outage",
   "local offsets given up"
 ]
+/** Nearly every seed of a migration exercises these. */
+const MIGRATION_PATHS = [
+  "migration: batches forwarded",
+  "migration: batches fed",
+  "migration: batches that the sequencer finds duplicate",
+  "migration: rollbacks",
+  "migration: promotions after a rollback",
+  "source: duplicate"
+]
 
 it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async () => {
   const first = testSeed()
@@ -46,7 +55,7 @@ it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async 
     }
   })
   assert.deepEqual(failures, [], `${failures.join("\n")}\n${totals.table()}`)
-  const unused = PLACEMENT_PATHS.filter((path) => !totals.paths.has(path))
+  const unused = [...PLACEMENT_PATHS, ...MIGRATION_PATHS].filter((path) => !totals.paths.has(path))
   assert.deepEqual(unused, [], "the scenarios no longer exercise these paths")
   assert.isAbove(totals.withoutOffset, totals.seeds, "old duplicates are among what comes again")
 })
