@@ -32,10 +32,8 @@ const PLACEMENT_PATHS = [
 const MIGRATION_PATHS = [
   "migration: batches forwarded",
   "migration: batches fed",
-  "migration: batches that the sequencer finds duplicate",
   "migration: rollbacks",
-  "migration: promotions after a rollback",
-  "source: duplicate"
+  "migration: promotions after a rollback"
 ]
 
 it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async () => {

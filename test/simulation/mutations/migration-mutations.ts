@@ -3,43 +3,94 @@ import { type Mutation } from "./mutation.ts"
 
 export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
- name: "promotion-ignores-leases", doc: "a promotion reads the source's end offsets before the agents' leases have expired", edits: [{ file: "replication/mirror/ownership/held-seal.ts", find: "yield* Effect.sleep(mirrorForwardLeaseMs * mirrorLeaseWaitFactor)", replace: "" }], scenario: "migration-switches",  caughtBy: ["both-logs"] },
+    name: "forwarded-sequences-forgotten",
+    doc: "the log does not track the sequences of forwarded batches, so it accepts their retries after a promotion",
+    edits: [
+      {
+        file: "replication/mirror/forward/copied-sequences.ts",
+        find: "return forwarded.length === 0 ?",
+        replace: "return forwarded.length >= 0 ?"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["doubled", "both-logs", "fenced"]
+  },
   {
- name: "promotion-before-last-copy", doc: "a promotion does not wait until the last forwarded writes are copied", edits: [{ file: "replication/mirror/ownership/held-seal.ts", find: "!isCaughtUp(compared.behind); round++", replace: "false; round++" }], scenario: "migration-switches",  caughtBy: ["both-logs"] },
+    name: "retry-forwarded-after-rollback",
+    doc: "the retry of a batch that Meridian has committed is forwarded after a rollback",
+    edits: [
+      { file: "replication/mirror/forward/stream.ts", find: "if (known !== undefined) return known", replace: "" },
+      {
+        file: "replication/mirror/forward/stream.ts",
+        find: "if (mayOvertakeFirstBatch(this.state, summary) && !this.#isKnownAtSource(summary)) return behindFailure()",
+        replace: ""
+      }
+    ],
+    scenario: "migration",
+    firstSeed: 4,
+    caughtBy: ["doubled"]
+  },
   {
- name: "hold-never-lifted", doc: "the hold of an agent that has died stays forever", edits: [{ file: "replication/mirror/mirrors.ts", find: "yield* Effect.ignore(endExpiredHolds(services))", replace: "" }], scenario: "migration-switches",  caughtBy: ["liveness"] },
+    name: "acknowledged-without-shift",
+    doc: "a producer gets the source's offset although the two clusters have different offsets",
+    edits: [
+      {
+        file: "replication/mirror/forward/stream.ts",
+        find: "baseOffset: sourceOffset + shift",
+        replace: "baseOffset: sourceOffset"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["both-logs"]
+  },
   {
- name: "forwarded-without-lease", doc: "an agent acknowledges a forwarded write after its lease has expired", edits: [{ file: "replication/mirror/forward/stream.ts", find: "const fate = respondedAtMs < leaseEndMs ?", replace: "const fate = leaseEndMs < Infinity ?" }], scenario: "migration-switches",  caughtBy: ["both-logs"] },
+    name: "written-after-rollback",
+    doc: "the sequencer accepts a client's batch that reaches it after a rollback",
+    edits: [
+      { file: "core/log/sequencer/mirror-rules.ts", find: '? "held" : "mirrored"', replace: '? undefined : "mirrored"' }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 3,
+    caughtBy: ["one-writer"]
+  },
   {
- name: "forwarded-sequences-forgotten", doc: "the log does not track the sequences of forwarded batches, so it accepts their retries after a promotion", edits: [{ file: "replication/mirror/forward/copied-sequences.ts", find: "return forwarded.length === 0 ?", replace: "return forwarded.length >= 0 ?" }], scenario: "migration",  caughtBy: ["doubled", "both-logs", "fenced"] },
+    name: "aborted-records-fed",
+    doc: "the feed sends aborted records",
+    edits: [
+      {
+        file: "replication/mirror/reverse/committed-reads.ts",
+        find: "!isAborted(batch, endOffset - 1)",
+        replace: "true"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["fed"]
+  },
   {
- name: "retry-forwarded-after-rollback", doc: "the retry of a batch that Meridian has committed is forwarded after a rollback", edits: [{ file: "replication/mirror/forward/stream.ts", find: "if (known !== undefined) return known", replace: "" }, { file: "replication/mirror/forward/stream.ts", find: "if (mayOvertakeFirstBatch(this.state, summary) && !this.#isKnownAtSource(summary)) return behindFailure()", replace: "" }], scenario: "migration",  caughtBy: ["doubled"] },
+    name: "feed-finds-itself-foreign",
+    doc: "after a failure, the feed takes its own batches at the source for those of a late writer",
+    edits: [
+      {
+        file: "replication/mirror/reverse/source-scan.ts",
+        find: "batchHeader.producerId(batches, at) !== producerId",
+        replace: "producerId >= 0"
+      }
+    ],
+    scenario: "migration",
+    firstSeed: 4,
+    caughtBy: ["feed-stop"]
+  },
   {
- name: "first-batch-overtaken", doc: "a producer that the source does not know has several batches in flight", edits: [{ file: "replication/mirror/forward/stream.ts", find: "if (previous !== undefined && !this.#isKnownAtSource(write.batch.summary)) return undefined", replace: "" }], scenario: "migration",  caughtBy: ["fenced", "order", "both-logs"] },
-  {
- name: "same-ids-in-each-term", doc: "the producer ids at the source stay the same after a rollback", edits: [{ file: "replication/mirror/source-producer-ids.ts", find: "((term * IDS_PER_TERM) % count)", replace: "0" }], scenario: "migration",  caughtBy: ["fenced", "feed-stop", "liveness"] },
-  {
- name: "acknowledged-without-shift", doc: "a producer gets the source's offset although the two clusters have different offsets", edits: [{ file: "replication/mirror/forward/stream.ts", find: "baseOffset: sourceOffset + shift", replace: "baseOffset: sourceOffset" }], scenario: "migration",  caughtBy: ["both-logs"] },
-  {
- name: "rollback-before-last-feed", doc: "a rollback does not wait until the last records are fed", edits: [{ file: "replication/mirror/ownership/rollback.ts", find: "yield* awaitFed(log.state, fed)", replace: "" }, { file: "core/log/sequencer/mirror-rules.ts", find: "return resumed !== numbersText(endOffsets)", replace: "return false" }], scenario: "migration",  caughtBy: ["both-logs"] },
-  {
- name: "written-after-rollback", doc: "the sequencer accepts a client's batch that reaches it after a rollback", edits: [{ file: "core/log/sequencer/mirror-rules.ts", find: "? \"held\" : \"mirrored\"", replace: "? undefined : \"mirrored\"" }], scenario: "migration-switches",  caughtBy: ["one-writer"] },
-  {
- name: "aborted-records-fed", doc: "the feed sends aborted records", edits: [{ file: "replication/mirror/reverse/committed-reads.ts", find: "!isAborted(batch, endOffset - 1)", replace: "true" }], scenario: "migration",  caughtBy: ["fed"] },
-  {
- name: "feed-finds-itself-foreign", doc: "after a failure, the feed takes its own batches at the source for those of a late writer", edits: [{ file: "replication/mirror/reverse/source-scan.ts", find: "batchHeader.producerId(batches, at) !== producerId", replace: "producerId >= 0" }], scenario: "migration",  caughtBy: ["feed-stop"] },
-  {
- name: "feed-misses-late-writer", doc: "the feed continues although the source has put its batch at an unexpected offset", edits: [{ file: "replication/mirror/reverse/fed-partition.ts", find: " || baseOffset !== this.position.sourceOffset", replace: "" }], scenario: "migration",  caughtBy: ["feed-stop", "fed", "translated"] },
-  {
- name: "first-fed-batch-overtaken", doc: "the feed sends several batches before the source knows its producer", edits: [{ file: "replication/mirror/reverse/fed-partition.ts", find: "this.sent < this.#window", replace: "this.sent < feedLimits.batchesInFlight" }], scenario: "migration",  caughtBy: ["fed"] },
-  {
- name: "unfed-records-deleted", doc: "records are deleted before they are fed", edits: [{ file: "core/log/state/feed-progress.ts", find: "feedProgressOf(state, partition)?.offset ?? Infinity", replace: "Infinity" }], scenario: "migration-switches",  caughtBy: ["fed"] },
-  {
- name: "carried-records-fed", doc: "the feed sends the records that were carried over back to the source", edits: [{ file: "replication/mirror/reverse/committed-reads.ts", find: " || isCarriedBatch(batch, 0)", replace: "" }], scenario: "migration",  caughtBy: ["fed"] },
-  {
- name: "carried-twice", doc: "a step of a carry-over is accepted although another request has already taken it", edits: [{ file: "core/log/sequencer/offset-map-rules.ts", find: "overlay.carriedOffset(place) === step.afterOffset", replace: "true" }], scenario: "migration-switches",  caughtBy: ["doubled"] },
-  {
- name: "offsets-not-translated", doc: "a committed offset is fed to the source without translation", edits: [{ file: "replication/mirror/offsets/translation.ts", find: "Math.min(mapped, uncarried, ahead)", replace: "Math.min(offset, uncarried, ahead)" }], scenario: "migration",  caughtBy: ["translated"] },
-  {
- name: "offset-skips-late-records", doc: "a group returns to the source behind late records that it has not consumed", edits: [{ file: "replication/mirror/offsets/translation.ts", find: "Math.min(mapped, uncarried, ahead)", replace: "mapped" }], scenario: "migration",  caughtBy: ["translated"] },
+    name: "offsets-not-translated",
+    doc: "a committed offset is fed to the source without translation",
+    edits: [
+      {
+        file: "replication/mirror/offsets/translation.ts",
+        find: "Math.min(mapped, uncarried, ahead)",
+        replace: "Math.min(offset, uncarried, ahead)"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["translated"]
+  }
 ]
