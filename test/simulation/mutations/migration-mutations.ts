@@ -81,6 +81,15 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["feed-stop"]
   },
   {
+    name: "carried-records-fed",
+    doc: "the feed sends the records that were carried over back to the source",
+    edits: [
+      { file: "replication/mirror/reverse/committed-reads.ts", find: " || isCarriedBatch(batch, 0)", replace: "" }
+    ],
+    scenario: "migration",
+    caughtBy: ["fed"]
+  },
+  {
     name: "offsets-not-translated",
     doc: "a committed offset is fed to the source without translation",
     edits: [
