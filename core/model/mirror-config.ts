@@ -47,8 +47,8 @@ export const MIRROR_DRAINING_CONFIG = "meridian.mirror.draining.until"
 
 /** Set when mirroring has ended permanently. The log then accepts only the markers that abort open transactions. */
 export const MIRROR_SEALED_CONFIG = "meridian.mirror.sealed"
-/** The value of the seal if a mirror with `forward` is promoted without its source. Otherwise the value is `true`. */
-export const SEALED_UNDRAINED = "undrained"
+/** The value of the seal if all acknowledged forwarded writes were copied under a hold. Otherwise the value is `true`. */
+export const SEALED_DRAINED = "drained"
 
 /**
  * Set while a promotion or a rollback holds the topic's writes (core/log/state/topic-ownership.ts). It is the only one

@@ -2,11 +2,11 @@
  * Finds producers that still write to the source after a topic was promoted. Only a carry-over copies their records.
  *
  * Records are counted by offset, from the offset at which mirroring or the last carry-over ended. Each check samples
- * the first few new batches to find producers and transaction markers. An abort marker is harmless. A commit marker may end a transaction that
- * the promotion has aborted in this cluster.
+ * the first few new batches to find producers and transaction markers. An abort marker is harmless. A commit marker may
+ * end a transaction that the promotion has aborted in this cluster.
  *
- * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count starts
- * after its last batch.
+ * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count
+ * includes the foreign ranges that it has found, and continues after its last batch.
  */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
@@ -20,6 +20,7 @@ import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
 import { progressSince } from "#core/log/state/feed-progress.ts"
 import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
+import { foreignCountOf, uncarriedOf } from "./reverse/foreign-ranges.ts"
 import { feedProducerIdOf } from "./reverse/feed-producer.ts"
 
 /** A partition that has grown at the source since its promotion. */
@@ -51,11 +52,14 @@ export const findLateWrites = Effect.fnUntraced(function* (
   const late = ends.flatMap(({ offset: nextOffset, ...place }) => {
     const { topic, copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
     const record = records.get(place.topic)
-    const fedOffset = record && progressSince(log.state, record, place.partition).sourceOffset
+    const progress = record && progressSince(log.state, record, place.partition)
     const topicId = log.state.topicByName(topic)?.topicId
     const carriedOffset = topicId === undefined ? 0 : log.state.offsetMaps.get(topicId, place.partition).carriedOffset
-    const fromOffset = Math.max(fedOffset ?? sourceOffsets[place.partition] ?? 0, carriedOffset)
-    const first = { ...place, records: 0, commits: 0, producerIds: [], fromOffset, nextOffset: fromOffset }
+    const checkedOffset = Math.max(progress?.sourceOffset ?? sourceOffsets[place.partition] ?? 0, carriedOffset)
+    const uncarried = uncarriedOf(progress?.foreign ?? [], carriedOffset)
+    const fromOffset = uncarried[0]?.sourceOffset ?? checkedOffset
+    const counts = { records: foreignCountOf(uncarried), commits: 0 }
+    const first = { ...place, ...counts, producerIds: [], fromOffset, nextOffset: checkedOffset }
     const last = known.get(placeText(place))
     return nextOffset > fromOffset ? [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset }] : []
   })

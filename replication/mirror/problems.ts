@@ -3,6 +3,7 @@ import { durationText, isoSeconds, plural } from "#regions/status/words.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type MirrorStatus, type TopicStatus } from "./mirror-status.ts"
+import { foreignCountOf } from "./reverse/foreign-ranges.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -70,6 +71,16 @@ const partitionProblems = ({ topic, partitions }: TopicStatus, known: Lines): Li
     trouble === undefined || known.includes(`topic ${topic}: ${trouble}`)
       ? []
       : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${trouble}`]
+  )
+
+/** Describes the late records at which reverse feeds have stopped. `problemsOf` reports them with their feeds. */
+export const feedLossesOf = ({ name, fedBack = [] }: MirrorStatus): Lines =>
+  fedBack.flatMap(({ topic, partitions }) =>
+    partitions
+      .filter(({ foreign }) => foreign.length > 0)
+      .map(({ partition, foreign }) =>
+        lateText(name, { topic, partition, records: foreignCountOf(foreign), producerIds: [] })
+      )
   )
 
 const feedLines = ({ fedBack = [], isPaused }: MirrorStatus): Lines =>

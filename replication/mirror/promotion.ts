@@ -14,14 +14,14 @@
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { termOf } from "#core/log/state/topic-ownership.ts"
-import { isMirrorConfig, MIRROR_CONFIG, MIRROR_SEALED_CONFIG, SEALED_UNDRAINED } from "#core/model/mirror-config.ts"
+import { isMirrorConfig, MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { renewCommittedOffsets } from "./mirror-groups.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { isSealed, isTransactional, sourceNameOf } from "./mirrored-topic.ts"
-import { mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
+import { mirrorIn, mirrorResource, mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { isUnverified } from "./missed-tombstones.ts"
 import { type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { formatLevelRefusals, uncheckedTransactionWarnings } from "./open-transactions.ts"
@@ -94,7 +94,9 @@ const advance = Effect.fnUntraced(function* (
     ...formatLevelRefusals(log.state, topics, options),
     ...recordRefusals(log.state, document, topics)
   ]
-  const isDue = inPresentTerm(unsealed)
+  const isInTerm = inPresentTerm(unsealed)
+  // If `forward` is turned on during this request, the topics stay unsealed, and the next request holds their writes.
+  const isDue = (topic: TopicState): boolean => isInTerm(topic) && !("source" in mirror && isForwardingNow(mirror))
   const mayChange = !options.isDryRun && refusalsOf(unsealed).length === 0
   // If all selected topics are already sealed or promoted, only a dry run contacts the source. If the mirror has no
   // topics at all, the source is contacted, because the mirror may not have created its topics yet.
@@ -106,9 +108,8 @@ const advance = Effect.fnUntraced(function* (
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
     const needsHold = "source" in mirror && document.forward === true
-    const seal = document.forward === true ? SEALED_UNDRAINED : "true"
     if (needsHold) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
-    else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, seal), isDue)
+    else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"), isDue)
   }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
   const promoted = new Map([
@@ -141,6 +142,9 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
   const terms = new Map(topics.map((topic) => [topic.topicId, termOf(topic)]))
   return (topic) => topic.configs.has(MIRROR_CONFIG) && termOf(topic) === (terms.get(topic.topicId) ?? 0)
 }
+
+const isForwardingNow = ({ log, document }: Mirror): boolean =>
+  mirrorIn(log.state.configsOf(mirrorResource(document.name)))?.document.forward === true
 
 const WITHOUT_SOURCE = {
   forward:

@@ -12,7 +12,7 @@ import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/mirror-document.ts"
 import { type SendMirrorCommand } from "#replication/mirror/partition-check.ts"
-import { lossesOf, namesText, problemsOf } from "#replication/mirror/problems.ts"
+import { feedLossesOf, lossesOf, namesText, problemsOf } from "#replication/mirror/problems.ts"
 import { EXCLUDING } from "#replication/mirror/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -131,7 +131,8 @@ export const deleteMirror = Effect.fnUntraced(function* (
   name: string,
   { deleteTopics }: { readonly deleteTopics: boolean }
 ) {
-  const losses = lossesOf(yield* send("status", { name }))
+  const last = yield* send("status", { name })
+  const losses = [...lossesOf(last), ...feedLossesOf(last)]
   yield* print(
     linesText(listed("warning: these records are missing here, and this is the last report of them", losses))
   )

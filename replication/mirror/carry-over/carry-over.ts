@@ -22,6 +22,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
+import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
@@ -150,10 +151,7 @@ const releaseFeed = Effect.fnUntraced(function* (
     const { carriedOffset } = log.state.offsetMaps.get(place.topicId, place.partition)
     const stored = feedProgressOf(log.state, state)
     if (stored === undefined || (stored.foreign[0]?.sourceOffset ?? Infinity) >= carriedOffset) return
-    const foreign = stored.foreign.flatMap(({ offset, sourceOffset, count }) => {
-      const done = Math.max(0, carriedOffset - sourceOffset)
-      return done >= count ? [] : [{ offset, sourceOffset: sourceOffset + done, count: count - done }]
-    })
+    const foreign = uncarriedOf(stored.foreign, carriedOffset)
     const stop = foreign.length === 0 && stored.stop?.kind === "foreign" ? undefined : stored.stop
     const progress = { ...stored, revision: stored.revision + 1, foreign, stop }
     const [isStored] = yield* submitFeedUpdates(log, [{ ...place, progress, jumps: [], bytes: 0 }])

@@ -3,8 +3,9 @@
  * and headers, and gets two more headers that say where it came from.
  *
  * A forwarded write that arrives late is left out. Its producer got no acknowledgement, so it writes the records again in
- * this cluster, or has done so already. After a promotion without the source, the write may have been acknowledged, so it
- * is left out only if the producer's sequences show that this cluster has it.
+ * this cluster, or has done so already. If the promotion took no hold, because the source was lost or `forward` had been
+ * turned off, the write may have been acknowledged. It is then left out only if the producer's sequences show that this
+ * cluster has it.
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { sequenceResult } from "#core/log/state/producer-states.ts"
@@ -96,7 +97,7 @@ const originOf = (
     maxTimestampMs: -1
   }
   if (producer !== undefined && sequenceResult(producer, summary) === "duplicateWithoutOffset") return "retried"
-  return promotion?.isUndrained === true ? "late" : "unacknowledged"
+  return promotion === undefined || promotion.isUndrained === true ? "late" : "unacknowledged"
 }
 
 const markedRecordOf = (cursor: RecordCursor, mirror: string): NewRecord => ({

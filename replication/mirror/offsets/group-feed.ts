@@ -205,7 +205,8 @@ const waiting = (local: LocalOffset, why: string): Outcome => ({
 })
 
 const refusalOf = (local: LocalOffset, code: number): Omit<GroupSync, "group"> => {
-  if (code === errorCodes.UNKNOWN_MEMBER_ID) {
+  // While a group completes a rebalance, older brokers report that before they look for the member.
+  if (code === errorCodes.UNKNOWN_MEMBER_ID || code === errorCodes.REBALANCE_IN_PROGRESS) {
     return { state: "moved", why: "it has members at the source, or their sessions have not expired yet" }
   }
   const fix = code === errorCodes.GROUP_AUTHORIZATION_FAILED ? ": grant the mirror's user Read on the group" : ""

@@ -19,7 +19,7 @@ import {
   MIRROR_CONFIG,
   MIRROR_SEALED_CONFIG,
   MIRROR_SOURCE_ID_CONFIG,
-  SEALED_UNDRAINED
+  SEALED_DRAINED
 } from "#core/model/mirror-config.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -102,7 +102,7 @@ export const buildPromotionRecord = (
     sourceTopicId: configs.get(MIRROR_SOURCE_ID_CONFIG),
     term: termOf(topic),
     isFedBack,
-    ...(configs.get(MIRROR_SEALED_CONFIG) === SEALED_UNDRAINED && { isUndrained: true }),
+    ...(configs.get(MIRROR_SEALED_CONFIG) !== SEALED_DRAINED && { isUndrained: true }),
     offsets: partitions.map(({ partition, highWatermark }) => highWatermark + aborted[partition]!),
     sourceOffsets: partitions.map((each) => each.highWatermark - shiftOf(each)),
     aborted

@@ -4,6 +4,7 @@ import { type ClientError } from "#core/client/client-error.ts"
 import { type Address, addressText } from "#core/client/address-book.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
+import { ACKS_ALL } from "#core/client/producer.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -28,8 +29,6 @@ interface Sent {
 }
 
 type PartitionResponse = ResponseOf<typeof Produce>["responses"][number]["partitionResponses"][number]
-
-const ACKS_ALL = -1
 
 export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never> {
   const brokers = new Map<string, Broker>()

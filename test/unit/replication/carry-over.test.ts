@@ -5,11 +5,17 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
+import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { carryOver } from "#replication/mirror/carry-over/carry-over.ts"
+import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
+import { findLateWrites } from "#replication/mirror/late-writes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { feedLossesOf } from "#replication/mirror/problems.ts"
+import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
+import { buildFeedStatus } from "#replication/mirror/reverse/feed-status.ts"
 import { feedIdOf, forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
 import { TOPIC } from "../log/log-builders.ts"
 import { World } from "./offsets-world.ts"
@@ -121,6 +127,32 @@ describe("a carry-over", () => {
     ])
     assert.deepEqual(await Promise.all([9, 10, 15, 16, 17, 18].map(world.toSource)), [9, 10, 10, 10, 17, 18])
     assert.deepEqual(await Promise.all([9, 10, 11, 12, 16, 17].map(world.toLocal)), [9, 10, 10, 10, 14, 17])
+  })
+
+  it("recovers a forwarded write if the topic was promoted after `forward` was turned off", () => {
+    const { state } = promoted()
+    const issuer = { clusterId: state.clusterId!, nextProducerId: 8 }
+    const producer = { producerId: forwardedIdOf({ ...issuer, term: 0 }, 7), producerEpoch: 0, baseSequence: 0 }
+    const batch = buildBatch({ ...producer, timestampMs: 77, records: [{ key: null, value: null }] })
+    const to = { mirror: "old", issuer, promotion: undefined, producers: undefined }
+    assert.include(buildLateBatch(to, batch, { fromOffset: 0, nextOffset: 1 }), { records: 1, unacknowledged: 0 })
+  })
+
+  it("is still reported as due when a stopped feed is ended, or its mirror is deleted", async () => {
+    const world = stoppedFeed()
+    const status = { name: "old", fedBack: buildFeedStatus(world.state, "old", new Map()) }
+    assert.match(feedLossesOf(status).join(), /^orders\/0: 2 records written to the source/)
+
+    world.submit(buildFeedEnd(world.state, lastPromotionOf(world.state, TOPIC)!))
+    const findLate = (before) =>
+      Effect.runPromise(findLateWrites(world.mirror, [{ name: "orders", partitions: 1 }], before))
+    const late = await findLate([])
+    assert.deepEqual(
+      late.map(({ records }) => records),
+      [2]
+    )
+    await carry(world)
+    assert.isEmpty(await findLate(late))
   })
 
   it("keeps a limited number of detours, and still makes no group skip a late record", async () => {

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { memberKey } from "#core/groups/consumer/consumer-group.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { renewCommittedOffsets } from "#replication/mirror/mirror-groups.ts"
 import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
@@ -61,6 +62,13 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([...(await sync(world)), await world.feedOffsets()], [5, 20, "moved"])
     world.source.hasMembers = false
     assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it("has moved, and has not failed, if an older broker reports that its members are rebalancing", async () => {
+    const world = shifted()
+    Object.assign(world.source, { hasMembers: true, membersError: errorCodes.REBALANCE_IN_PROGRESS })
+    world.commit(5)
+    assert.equal(await world.feedOffsets(), "moved")
   })
 
   it("is not overwritten by a source offset that was read before its commit", async () => {

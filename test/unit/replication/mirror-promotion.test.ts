@@ -8,9 +8,11 @@ import { withEndMarker } from "#core/fetch/end-marker.ts"
 import { configDigest } from "#core/log/format/config-digest.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
-import { MIRROR_CONFIG, MIRROR_SEALED_CONFIG } from "#core/model/mirror-config.ts"
+import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { MIRROR_CONFIG, MIRROR_SEALED_CONFIG, SEALED_DRAINED } from "#core/model/mirror-config.ts"
 import { abortOpenTransactions } from "#replication/mirror/abort-markers.ts"
 import { compareBatches } from "#replication/mirror/compare-batches.ts"
+import { buildPromotionRecord } from "#replication/mirror/ownership/promotion-records.ts"
 import { applyEffects, batchOf, commitOf, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
 
 const OWN = ["cleanup.policy", "delete"]
@@ -24,6 +26,20 @@ const withOpenTransactions = () => {
   settle(state, [commitOf(1, [runOf([batchOf({ offsetCount: 20 })], { copied: { expectedOffset: 0, transactions } })])])
   return state
 }
+
+describe("the record of a promotion", () => {
+  it.each([
+    [SEALED_DRAINED, undefined],
+    ["true", true]
+  ])("rules out acknowledged late writes only if the seal was set under a hold (seal: %s)", (seal, isUndrained) => {
+    const state = withOpenTransactions()
+    const before = [OWN, [MIRROR_CONFIG, "old"]]
+    const changes = [{ topicId: TOPIC, before, after: [...before, [MIRROR_SEALED_CONFIG, seal]] }]
+    settle(state, [{ kind: "configure-topics", changes }])
+    settle(state, [buildPromotionRecord(state, state.topicById(TOPIC), { isFedBack: true })])
+    assert.strictEqual(lastPromotionOf(state, TOPIC).isUndrained, isUndrained)
+  })
+})
 
 describe("open transactions of a copy", () => {
   it.effect("end as aborted, by markers that every consumer knows", () =>

@@ -23,11 +23,14 @@ import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../log/log-buil
 import { GROUP, offsetOf, stateWithTransactions } from "../log/transaction-driver.ts"
 
 const BROKER = { host: "source", port: 9092 }
+const LATEST = -1
 
 /** A source with one partition and one group. */
 class Source {
   committed: { offset: number; metadata: string } | undefined
   hasMembers = false
+  /** The error with which the source rejects a commit while the group has members. */
+  membersError: number = errorCodes.UNKNOWN_MEMBER_ID
   isDenied = false
   commits = 0
   /** Runs after a commit has been sent, and before the source stores it. */
@@ -70,13 +73,14 @@ class Source {
       const [{ committedOffset: offset, committedMetadata: metadata }] = topics[0].partitions
       await this.onCommit()
       this.commits += 1
-      const unknown = this.hasMembers || memberId !== "" ? errorCodes.UNKNOWN_MEMBER_ID : 0
+      const unknown = this.hasMembers || memberId !== "" ? this.membersError : 0
       const errorCode = this.isDenied ? errorCodes.GROUP_AUTHORIZATION_FAILED : unknown
       if (errorCode === 0) this.committed = { offset, metadata }
       return { topics: [{ name: "orders", partitions: [{ partitionIndex: 0, errorCode }] }] }
     },
-    ListOffsets: () => {
-      const partitions = [{ partitionIndex: 0, errorCode: 0, offset: this.logStartOffset, timestamp: -1 }]
+    ListOffsets: ({ topics }) => {
+      const offset = topics[0].partitions[0].timestamp === LATEST ? this.endOffset : this.logStartOffset
+      const partitions = [{ partitionIndex: 0, errorCode: 0, offset, timestamp: -1 }]
       return { topics: [{ name: "orders", partitions }] }
     },
     Fetch: ({ topics }) => {
