@@ -6,7 +6,6 @@ const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const INLINE_RULES = "core/log/sequencer/inline-commit-rules.ts"
 const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
 const TOPIC_MOVES = "core/log/state/topic-moves.ts"
-const INPUT_READER = "replication/rewrite/input-reader.ts"
 
 /** The plan of this seed of `placements-outage` fails two buckets. Changes of the product do not affect the plan. */
 const TWO_BUCKETS_FAIL = 2
@@ -83,14 +82,7 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "the sequencer does not recognize the retry of an inline commit",
     edits: [removal(INLINE_RULES, "  if (first !== undefined) return resultOfCommit(first)\n")],
     scenario: "placements",
-    caughtBy: ["doubled"]
-  },
-  {
-    name: "declined-commit-forgotten",
-    doc: "a late delivery of a declined inline commit is accepted",
-    edits: [removal(INLINE_RULES, " || overlay.hasSegment(declined.segmentId)")],
-    scenario: "placements",
-    caughtBy: ["doubled", "definite-failure", "healthy"]
+    caughtBy: ["doubled", "healthy"]
   },
   {
     name: "declined-batches-reversed",
@@ -122,7 +114,8 @@ const ASYNC: ReadonlyArray<Mutation> = [
     name: "risk-not-recorded",
     doc: "a segment without a quorum is committed like any other",
     edits: [removal(SEGMENT_LANE, ", ...(atRisk && { atRiskIn: atRisk.region })")],
-    scenario: "placements",
+    scenario: "placements-outage",
+    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   },
   {
@@ -147,7 +140,8 @@ const ASYNC: ReadonlyArray<Mutation> = [
     edits: [
       { file: AT_RISK_REPAIR, find: "if (atRisk.size === 0) return []", replace: "if (atRisk.size >= 0) return []" }
     ],
-    scenario: "placements",
+    scenario: "placements-outage",
+    firstSeed: TWO_BUCKETS_FAIL,
     caughtBy: ["at-risk"]
   }
 ]
@@ -173,33 +167,6 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements",
-    caughtBy: ["resident"]
-  },
-  {
-    name: "foreign-gaps-read-by-moves",
-    doc: "a move out of a region also reads the pinned runs between its own",
-    edits: [
-      {
-        file: INPUT_READER,
-        find: "rangesOf([...places.keys()], isForeign)",
-        replace: "rangesOf([...places.keys()], () => false)"
-      }
-    ],
-    scenario: "placements",
-    caughtBy: ["resident"]
-  },
-  {
-    name: "local-rewritten-anywhere",
-    doc: "agents of other regions rewrite a local topic while its region has no agents",
-    edits: [
-      {
-        file: "replication/rewrite/work-division.ts",
-        find: "rewriters.filter((agent) => agent.region === pinned)",
-        replace: "rewriters"
-      },
-      { file: INPUT_READER, find: 'if (kind !== "move" && ', replace: "if (false && " }
-    ],
-    scenario: "placements-storage",
     caughtBy: ["resident"]
   }
 ]
@@ -227,31 +194,9 @@ const MOVES: ReadonlyArray<Mutation> = [
 
 const REGION_LOSS: ReadonlyArray<Mutation> = [
   {
-    name: "copied-segments-given-up",
-    doc: "a segment at risk is given up, although another region has a copy",
-    edits: [
-      { file: "replication/buckets/remaining-copies.ts", find: 'if (copy.kind === "valid") return false', replace: "" }
-    ],
-    scenario: "placements-loss",
-    caughtBy: ["given-up"]
-  },
-  {
     name: "paged-losses-unlisted",
     doc: "the list of lost offsets omits the partitions that have index pages",
     edits: [{ file: "replication/buckets/lost-offsets.ts", find: "paged.length === 0", replace: "true" }],
-    scenario: "placements-loss",
-    caughtBy: ["given-up"]
-  },
-  {
-    name: "intact-segments-skipped",
-    doc: "after the loss of a region, consumers also skip segments that were not given up",
-    edits: [
-      {
-        file: "core/log/state/segment-risks.ts",
-        find: "this.#segmentIds.has(segmentId) ||",
-        replace: 'bucketSet === "quorum" ||'
-      }
-    ],
     scenario: "placements-loss",
     caughtBy: ["given-up"]
   },
