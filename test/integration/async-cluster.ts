@@ -76,7 +76,7 @@ export const startAsyncCluster = Effect.fnUntraced(function* (options: Parameter
       ),
     /** Returns a function that brings the bucket back. */
     lose: (region) => faults.get(region).add({ fault: { kind: "bucket-vanished" } }),
-    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores, agentGroup = undefined } = {}) => {
+    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores, agentGroup } = {}) => {
       const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
       const directory = { self, allMembers: () => liveAgents, pinnedOnly: () => [] }
       const topology = { regions: REGIONS.map((name) => ({ name })) }
