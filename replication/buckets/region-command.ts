@@ -189,6 +189,7 @@ const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: stri
     (member) => member.region === region && member.state === "counts"
   )
   if (!drained.has(region) || counts) return { drained: [...drained] }
+  yield* refuseWithLatePins(log.state, region)
   const rest = yield* Effect.mapError(readRemainingWork(cluster, region), ({ message }) => unavailable(message))
   return { drained: [...drained], rest }
 })
@@ -209,6 +210,17 @@ const refuseWithOnlyCopies = ({ log: { state } }: Cluster, region: string): Effe
   if (why === undefined) return Effect.void
   const ifLost = `If the region is lost for good, run \`meridian region abandon ${region}\` first`
   return refused("invalid", `${region} cannot be evacuated, because ${why}. ${ifLost}`)
+}
+
+/**
+ * The compare-and-set of `evacuate` covers only the regions' configs, so a topic may have been pinned concurrently. That
+ * topic has no bucket set until the region is restored, and the evacuation must not be reported as complete.
+ */
+const refuseWithLatePins = (state: LogState, region: string): Effect.Effect<void, CommandRefused> => {
+  const why = localNeedOf(state, region)
+  if (why === undefined) return Effect.void
+  const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
+  return refused("invalid", `${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
 }
 
 const atRiskNeedOf = (state: LogState, region: string): string | undefined => {

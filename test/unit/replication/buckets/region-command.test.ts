@@ -186,6 +186,19 @@ describe("a region that is evacuated", () => {
     })
   )
 
+  it.effect("reports a topic that was pinned after the check, instead of its progress", () =>
+    Effect.gen(function* () {
+      const [asked, log] = [yield* cluster, makeLog()]
+      yield* change(asked, "evacuate", "r1", { log })
+      log.state = Object.assign(createLogState(0), log.state, {
+        usedLocalSets: new Set(["local=r1"]),
+        topics: () => [{ name: "clicks", configs: new Map([["meridian.placement", "local:r1"]]) }]
+      })
+      const watched = yield* change(asked, "watch", "r1", { log })
+      assert.match(watched.failure.message, /region restore r1.*pinned to r1: clicks/)
+    })
+  )
+
   it.effect("can be watched, which changes nothing, also when it is restored or only drained by then", () =>
     Effect.gen(function* () {
       const asked = yield* cluster
