@@ -16,6 +16,7 @@ import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command-check
 import { type Abandonment, type AbandonRegion } from "#core/log/format/risk.ts"
 import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { segmentsOfRewrites } from "#core/log/state/rewrites.ts"
+import { coversLostOffsets } from "#core/log/state/segment-risks.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -147,6 +148,7 @@ const draftCommand = Effect.fnUntraced(function* (
     (seq, { sealedSeq }) => Math.min(seq, (sealedSeq || Infinity) - 1),
     state.seq
   )
+  const outgoing = state.rewrites.open.filter(({ plan }) => plan.bucketSet !== localSet)
   const list = Effect.mapError(listLostOffsets({ store, state }, isLost), unavailable)
   yield* list
   // The region may have come back during the search, or an empty bucket may have received its first segments.
@@ -156,6 +158,9 @@ const draftCommand = Effect.fnUntraced(function* (
   // A rewrite may have moved runs into a lost segment after the search had passed them.
   if (segmentsOfRewrites(state.rewrites).some((segment) => segment.seq > settledSeq && isLost(segment)))
     return "changed"
+  // A move that read its inputs before the loss may have saved runs after the search had listed them.
+  const unsealed = new Set(state.rewrites.open.flatMap(({ planId, sealedSeq }) => (sealedSeq === 0 ? [planId] : [])))
+  if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics }))) return "changed"
   if (segmentIds.length === 0 && newestLocalMs < 0) return undefined
   if (after.responding.length > contents.responding.length || after.oldestLocalMs <= newestLocalMs) return "changed"
   const throughMs = Math.min(Math.max(log.nowMs(), newestLocalMs), after.oldestLocalMs - 1)

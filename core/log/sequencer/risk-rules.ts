@@ -2,7 +2,11 @@
  * Decides the commands that end a segment's risk [pure]. It is part of decide.ts. See format/risk.ts.
  *
  * Invariant: an abandonment is accepted only if its list of lost offsets is still exact, and it stays exact. No later
- * entry commits an abandoned segment, or swaps in a rewrite that has read one.
+ * entry commits an abandoned segment, or swaps in a rewrite that has read one: unsealed plans are dropped, and a sealed
+ * plan that would bring listed offsets back makes the list outdated.
+ *
+ * The state does not record when a plan was swapped, so the sender checks for swaps during its search. If a move is both
+ * sealed and swapped between that check and the entry, the list includes offsets that were saved.
  */
 import {
   type AbandonRegion,
@@ -11,7 +15,8 @@ import {
   type ConfirmCopiesResult
 } from "#core/log/format/risk.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { Abandoned, itemsOfAbandonment } from "#core/log/state/segment-risks.ts"
+import { outputsOf } from "#core/log/state/rewrites.ts"
+import { Abandoned, coversLostOffsets, itemsOfAbandonment } from "#core/log/state/segment-risks.ts"
 import { type DecideContext } from "./decide-context.ts"
 
 export const confirmCopies = ({ overlay, effects }: DecideContext, command: ConfirmCopies): ConfirmCopiesResult => {
@@ -29,6 +34,9 @@ export const abandonRegion = (
   const isOutdated =
     risks.abandoned.all.length !== seenCount ||
     !abandonment.segmentIds.every((segmentId) => risks.isAtRisk(segmentId)) ||
+    rewrites.open.some(
+      (rewrite) => outputsOf(rewrite).some((output) => !lost.has(output)) && coversLostOffsets(rewrite.plan, abandonment)
+    ) ||
     (abandonment.localThroughMs >= 0 && overlay.mayHaveAddedSince(seenSeq, (segment) => lost.has(segment)))
   if (isOutdated) return { result: "changed" }
   const items = [...risks.abandoned.all, abandonment].reduce((sum, each) => sum + itemsOfAbandonment(each), 0)

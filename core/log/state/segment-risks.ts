@@ -1,5 +1,6 @@
 /** The part of the log state that knows which segments are at risk, and which are abandoned [pure]. See format/risk.ts. */
 import { type Abandonment, type LostRange, type RiskEffect, type SegmentAtRisk } from "#core/log/format/risk.ts"
+import { partitionKeyOf, type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -64,6 +65,15 @@ export const NOTHING_ABANDONED = new Abandoned([])
 /** Returns the number of items that the log state holds for an abandonment. */
 export const itemsOfAbandonment = ({ segmentIds, topics }: Abandonment): number =>
   topics.reduce((items, { ranges }) => items + ranges.length, 1 + segmentIds.length)
+
+/** Returns whether the plan rewrites any of the listed offsets. */
+export const coversLostOffsets = (plan: RewritePlan, { topics }: Pick<Abandonment, "topics">): boolean =>
+  topics.some(({ topicId, ranges }) =>
+    ranges.some(({ partition, baseOffset, nextOffset }) => {
+      const span = spansOf(plan).get(partitionKeyOf({ topicId, partition }))
+      return span !== undefined && span.baseOffset < nextOffset && baseOffset < span.nextOffset
+    })
+  )
 
 export interface SegmentRisks {
   /** The segments at risk by id, in commit order. */

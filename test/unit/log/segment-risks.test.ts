@@ -120,8 +120,10 @@ describe("an abandonment", () => {
     assert.deepEqual([late.runs[0][0].result, fresh.runs[0][0].result], ["tooLate", "accepted"])
   })
 
-  it("drops the open rewrite plans, whose workers may have read the lost records", () => {
-    const state = stateAfter(atRisk(1))
+  const rewrite = (step) => ({ kind: "rewrite", step: { planId: idOf("nonce", 1), ...step } })
+
+  const stateWithPlan = (commit) => {
+    const state = stateAfter(commit)
     settle(state, [{ kind: "indexed", throughSeq: state.seq }])
     const { highWatermark: nextOffset, writtenBytes: position } = state.topics()[0].partitions[0]
     const piece = {
@@ -135,8 +137,24 @@ describe("an abandonment", () => {
     }
     const outputs = [{ segmentId: "00000000000080008000000000000001", pieces: [piece] }]
     const plan = { kind: "merge", createdAtMs: NOW_MS, bucketSet: "quorum", parameters: [], outputs }
-    settle(state, [{ kind: "rewrite", step: { name: "planned", planId: idOf("nonce", 1), plan } }])
+    settle(state, [rewrite({ name: "planned", plan })])
     assert.lengthOf(state.rewrites.open, 1)
+    return state
+  }
+
+  it("is refused if a sealed plan would bring back offsets of its list", () => {
+    const state = stateWithPlan(local(1))
+    const runs = [{ byteLength: 100, crc: 7, maxTimestampMs: -1 }]
+    const outputs = [{ segmentBytes: 236, appendTimeMs: NOW_MS, blockOffsets: [8, 108], runs }]
+    settle(state, [rewrite({ name: "written", bucket: "east", outputs }), rewrite({ name: "sealed" })])
+    const resultWith = (change) => settle(state, [abandon(state, { localThroughMs: NOW_MS, ...change })])[0].result
+    assert.strictEqual(resultWith({}), "changed")
+    const ranges = [{ partition: 0, baseOffset: 100, nextOffset: 101, offsetCount: 1 }]
+    assert.strictEqual(resultWith({ topics: [{ topicId: TOPIC, name: "orders", ranges }] }), "abandoned")
+  })
+
+  it("drops the unsealed rewrite plans, whose workers may have read the lost records", () => {
+    const state = stateWithPlan(atRisk(1))
     settle(state, [abandon(state, { segmentIds: idsOf(1) })])
     assert.lengthOf(state.rewrites.open, 0)
   })
