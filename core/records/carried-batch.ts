@@ -3,7 +3,8 @@
  * the source, which has the originals.
  *
  * The mark is the epoch of a batch without a producer id, which brokers store but ignore. The records' headers cannot
- * serve as the mark, because applications copy headers from their input to their output.
+ * serve as the mark, because applications copy headers from their input to their output. Produce rejects a
+ * client's batch that has the mark (validate-batch.ts).
  */
 import * as batchHeader from "./batch-header.ts"
 

@@ -12,6 +12,7 @@
  * - The lengths inside compressed records must add up. Kafka does not read them, and its consumers then fail.
  * - Timestamps and producer ids must be integers below 2^53, and a producer's epoch must be at least 0. Kafka accepts
  *   the epoch -1.
+ * - A batch without a producer id must not have the epoch that marks a carried batch (carried-batch.ts).
  * - The uncompressed size must be at most `uncompressedBytesMax`. The error is MESSAGE_TOO_LARGE, after which the Java
  *   client splits the batch.
  *
@@ -20,6 +21,7 @@
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "./batch-header.ts"
+import { CARRIED_EPOCH, isCarriedBatch } from "./carried-batch.ts"
 import { CODEC_BY_NAME, CODEC_NONE, CODEC_ZSTD, type CodecName, isKnownCodec } from "./codec-id.ts"
 import { compress } from "./compression.ts"
 import { recordLimits } from "./limits.ts"
@@ -188,6 +190,9 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
   }
   if (batchHeader.isControl(batch, 0)) {
     return refused(errorCodes.INVALID_RECORD, "clients must not write control records")
+  }
+  if (isCarriedBatch(batch, 0)) {
+    return refused(errorCodes.INVALID_RECORD, `epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`)
   }
   const producerId = batchHeader.producerId(batch, 0)
   if (producerId < 0) return undefined

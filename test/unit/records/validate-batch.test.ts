@@ -8,6 +8,7 @@ import { recordLimits } from "#core/records/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "../../build-batch.ts"
+import { CARRIED_EPOCH } from "#core/records/carried-batch.ts"
 import { CODEC_GZIP, type CodecName } from "#core/records/codec-id.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type BatchRefused, type BatchRules, validateProduced } from "#core/records/validate-batch.ts"
@@ -45,6 +46,12 @@ const refusal = (records: Buffer | null, other: Partial<BatchRules> = {}): Batch
 const CODEC_NAMES: ReadonlyArray<CodecName | "none"> = ["none", "gzip", "snappy", "lz4", "zstd"]
 
 describe("produced batches that are refused", () => {
+  it("include a batch with the mark of a carried batch, unless it has a producer id", () => {
+    const fields = { records: [{ key: null, value: null }], producerEpoch: CARRIED_EPOCH }
+    assert.match(refusal(buildBatch(fields)).message, /epoch 19779 is reserved/)
+    assert.isTrue(validateProduced(buildBatch({ ...fields, producerId: 1, baseSequence: 0 }), rules).ok)
+  })
+
   it("are those that are not there", () => {
     assert.strictEqual(refusal(null).errorCode, errorCodes.INVALID_RECORD)
     assert.strictEqual(refusal(Buffer.alloc(0)).errorCode, errorCodes.INVALID_RECORD)
