@@ -1,4 +1,5 @@
 /** Builds the status of each placement, its problems, and what the loss of a region would do to it [pure]. */
+import { logLimits } from "#core/log/limits.ts"
 import { type RegionRisk } from "#core/log/state/segment-risks.ts"
 import { bucketSetOf, parsePlacement } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "../local-sets.ts"
@@ -58,7 +59,11 @@ const whyNoWrites = (known: Known, text: string): string | null => {
       (bucket) =>
         bucket.region === region && report.buckets.some(({ name, takesWrites }) => name === bucket.name && takesWrites)
     )
-  if (placement.kind === "async") return reports.some((each) => writable(each).length > 0) ? null : quorumWrites.why
+  if (placement.kind === "async") {
+    // At the limit of segments at risk, an async write waits for its quorum.
+    const hasRoom = known.risks.reduce((sum, { segments }) => sum + segments, 0) < logLimits.segmentsAtRiskMax
+    return hasRoom && reports.some((each) => writable(each).length > 0) ? null : quorumWrites.why
+  }
   // Such an agent may send no report, but it renews its lease only while it can write the region's pinned topics.
   if (leasedRegions.includes(placement.region)) return null
   const own = reports.filter(({ region }) => region === placement.region)

@@ -1,6 +1,7 @@
 // The status reports each placement separately, and never says that all records survive a region if some topics have
 // chosen otherwise. The tests assemble it from written reports.
 import { assert, describe, it } from "@effect/vitest"
+import { logLimits } from "#core/log/limits.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { headlineOf } from "../../../../bin/status/page/headline.ts"
 import { acting, away, EAST, EUROPE, NO_TRAFFIC, problemsOf, report, statusOf, WEST } from "./reported-cluster.ts"
@@ -64,10 +65,20 @@ describe("the status by placement", () => {
     assert.deepInclude(writable(placed({ answers: { [EAST]: others, [WEST]: own } })), [`local:${EUROPE}`, true])
   })
 
-  it("shows that async and local topics continue without a quorum of buckets", () => {
+  const withoutQuorum = (risks = []) => {
     const buckets = away(EAST).map((bucket) => (bucket.name === WEST ? { ...bucket, takesWrites: false } : bucket))
     const [east, other] = [reporting(acting({ buckets })), reporting(report({ buckets }))]
-    assert.deepEqual(writable(placed({ answers: { [EAST]: east, [WEST]: other, [EUROPE]: other } })), [
+    return placed({ answers: { [EAST]: east, [WEST]: other, [EUROPE]: other }, risks })
+  }
+
+  it("shows that async topics need a quorum at the limit of segments at risk", () => {
+    const risks = [{ region: EUROPE, segments: logLimits.segmentsAtRiskMax, bytes: 10, oldestAgeMs: 900 }]
+    assert.deepInclude(writable(withoutQuorum(risks)), ["async", false])
+    assert.deepInclude(writable(placed({ risks })), ["async", true])
+  })
+
+  it("shows that async and local topics continue without a quorum of buckets", () => {
+    assert.deepEqual(writable(withoutQuorum()), [
       ["quorum", false],
       ["async", true],
       [`local:${EUROPE}`, true]
