@@ -11,7 +11,7 @@
  * The change is stored in the log (regions/drained-regions.ts, regions/bucket-members.ts), where every agent sees it.
  * The command is idempotent, and a repeated request returns the progress.
  */
-import { Context, Effect, Layer } from "effect"
+import { Context, Effect, Layer, Option, Semaphore } from "effect"
 import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -92,6 +92,8 @@ export class RegionCommand extends Context.Service<
 
 const isAbandon = (action: unknown): boolean => action === "abandon" || action === "abandon-preview"
 
+const DRY_RUN_IN_PROGRESS = "this agent is running another dry run of `region abandon`: try again when it has finished"
+
 export const regionTimeoutMs = ({ action }: CommandArguments): number =>
   isAbandon(action) ? bucketLimits.abandonCommandMs : agentLimits.clusterCommandMs
 
@@ -109,6 +111,8 @@ export const layer = (parts: RegionParts & BucketAccess) =>
         links: yield* PeerLinks
       }
       const change = makeChange(cluster)
+      // A dry run needs only Describe and reads every index page. It must not be able to delay the real command.
+      const dryRuns = yield* Semaphore.make(1)
       return RegionCommand.of({
         run: ({ action, region }) => {
           const known = action === "watch" ? action : ACTIONS.find((each) => each === action)
@@ -117,7 +121,11 @@ export const layer = (parts: RegionParts & BucketAccess) =>
           }
           if (typeof region !== "string") return refused("invalid", "region: must be the name of a region")
           if (known !== undefined) return change(known, region)
-          return abandonRegion(cluster, { region, isDryRun: action !== "abandon" })
+          if (action === "abandon") return abandonRegion(cluster, { region, isDryRun: false })
+          return Effect.flatMap(
+            dryRuns.withPermitsIfAvailable(1)(abandonRegion(cluster, { region, isDryRun: true })),
+            Option.match({ onSome: Effect.succeed, onNone: () => refused("unavailable", DRY_RUN_IN_PROGRESS) })
+          )
         }
       })
     })

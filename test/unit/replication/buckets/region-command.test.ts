@@ -3,7 +3,7 @@
  * Method: agents as members of the memory store (started-agent.ts), and a log that takes every change.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -67,10 +67,8 @@ const makeLog = () => {
   }
 }
 
-const change = Effect.fnUntraced(function* (
+const openCommand = Effect.fnUntraced(function* (
   asked: { readonly view: ClusterView["Service"]; readonly directory: PeerDirectory["Service"] },
-  action: string,
-  region: string,
   { log = makeLog(), awayBucket = "", others = REPORT as Buffer | "older" } = {}
 ) {
   const bucketSets = new ActiveBucketSets(topology)
@@ -89,8 +87,13 @@ const change = Effect.fnUntraced(function* (
     Effect.provideService(PeerLinks, linksThat(others)),
     Effect.provideService(QuorumStatus, { buckets: () => buckets } as never)
   )
-  return yield* Effect.result(run({ action, region }))
+  return run
 })
+
+type Opening = Parameters<typeof openCommand>
+
+const change = (asked: Opening[0], action: string, region: string, options?: Opening[1]) =>
+  Effect.flatMap(openCommand(asked, options), (run) => Effect.result(run({ action, region })))
 
 const drain = (asked: Parameters<typeof change>[0], region: string) => change(asked, "drain", region)
 
@@ -119,6 +122,24 @@ describe("a region with segments at risk", () => {
       log.state.atRisk.set("id", { region: "r1", segmentBytes: 1, createdAtMs: 0 })
       const refused = yield* change(asked, "evacuate", "r1", { log })
       assert.match(refused.failure.message, /only known copy of 1 segment.*region drain r1.*region abandon r1/)
+    })
+  )
+})
+
+describe("a dry run of an abandonment", () => {
+  it.effect("is refused while the agent runs another one, which does not block the real command", () =>
+    Effect.gen(function* () {
+      const asked = yield* startAgent(yield* memoryMetadata.make, { name: "b", region: "r2" })
+      const barrier = Effect.andThen(Effect.sleep(10), Effect.fail({ message: "the search has started" }))
+      const run = yield* openCommand(asked, { log: { ...makeLog(), barrier } })
+      const messagesOf = Effect.fnUntraced(function* (...actions: ReadonlyArray<string>) {
+        const send = (action: string) => Effect.flip(run({ action, region: "r1" }))
+        const running = yield* Effect.forkChild(Effect.forEach(actions, send, { concurrency: "unbounded" }))
+        yield* TestClock.adjust(10)
+        return (yield* Fiber.join(running)).map(({ message }) => message).join("; ")
+      })
+      assert.match(yield* messagesOf("abandon-preview", "abandon-preview", "abandon"), /has started; .*another dry run.*has started$/)
+      assert.match(yield* messagesOf("abandon-preview"), /has started$/)
     })
   )
 })
