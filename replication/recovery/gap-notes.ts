@@ -97,6 +97,7 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
     // An evacuated bucket keeps segments that garbage collection has deleted everywhere else.
     const isStale = set !== undefined && !copies.some(({ bucket }) => isMemberOf(set, bucket.name))
     if (isStale || !isInGap(gaps, address) || isOutputId(address.segmentId) || isPackId(address.segmentId)) return false
+    if (state.abandoned.has(address)) return false
     return !(yield* isReferenced(address)) && (yield* readProgress(store, settledName(address.segmentId))) === 0
   })
   yield* listSegments(buckets, { fromMs, untilMs }, (some) => Effect.flatMap(Effect.filter(some, isLeftOut), take))

@@ -23,7 +23,7 @@ import { bytesOfRun, type FoundSegment, foundSegmentOf, weightOf } from "./found
 import { recoveryLimits } from "./limits.ts"
 import { openPacks, type StoredPack } from "./pack-reader.ts"
 
-type State = Pick<LogState, "segments">
+type State = Pick<LogState, "segments" | "abandoned">
 
 export class InlineCommits {
   /** The creation time of the newest pack that could not be read. marker-reader.ts reports such packs. */

@@ -25,7 +25,7 @@ const PACK_BYTES_AT_ONCE = 4 * 1024 * 1024
 /** Returns an effect that reads the next pack, or returns undefined after the last one. */
 export const openPacks = Effect.fnUntraced(function* (
   buckets: ReadonlyArray<Bucket>,
-  state: Pick<LogState, "segments">
+  state: Pick<LogState, "segments" | "abandoned">
 ): Effect.fn.Return<Effect.Effect<StoredPack | undefined, ObjectStoreError>, ObjectStoreError> {
   const listNext = yield* openListing(buckets, committableRange(state))
   let unread: Array<StoredSegment> = []

@@ -35,7 +35,7 @@ type Reading<A> = Effect.Effect<A, ObjectStoreError | RecoveryFailed>
 
 /** `onRead` is called with each valid segment when it enters the queue. */
 export const makeSegmentQueue = (
-  parts: LoaderParts & { readonly state: Pick<LogState, "segments"> },
+  parts: LoaderParts & { readonly state: Pick<LogState, "segments" | "abandoned"> },
   listNext: NextSegments,
   inlineCommits: InlineCommits,
   onRead: (segment: FoundSegment) => void

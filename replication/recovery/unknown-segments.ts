@@ -40,15 +40,18 @@ export const committableRange = ({ segments }: Pick<LogState, "segments">): Time
 
 /**
  * `rewritten` means an output of merging or compaction, which only repeats records of other segments. A `pack` has
- * inline records and transaction markers, which may or may not be in the log (pack-reader.ts).
+ * inline records and transaction markers, which may or may not be in the log (pack-reader.ts). An `abandoned` segment
+ * was never committed, and `region abandon` has ruled out that it ever will be.
  */
 export const segmentStatusOf = (
-  { segments }: Pick<LogState, "segments">,
-  { segmentId }: SegmentAddress
-): "committed" | "rewritten" | "pack" | "unknown" => {
+  { segments, abandoned }: Pick<LogState, "segments" | "abandoned">,
+  address: SegmentAddress
+): "committed" | "rewritten" | "pack" | "abandoned" | "unknown" => {
+  const { segmentId } = address
   if (isPackId(segmentId)) return "pack"
   if (isOutputId(segmentId)) return "rewritten"
-  return segments.has(segmentId) ? "committed" : "unknown"
+  if (segments.has(segmentId)) return "committed"
+  return abandoned.has(address) ? "abandoned" : "unknown"
 }
 
 export const bytesOf = ({ copies }: StoredSegment): number => Math.max(...copies.map(({ bytes }) => bytes))
@@ -60,6 +63,7 @@ export interface SegmentCounts {
   pack: number
   /** The creation time of the last pack. */
   lastPackMs: number
+  abandoned: number
   unknown: number
   unknownBytes: number
   /** The creation times of the first and the last unknown segment. */
@@ -69,7 +73,7 @@ export interface SegmentCounts {
 
 export const countSegments = (
   buckets: ReadonlyArray<Bucket>,
-  state: Pick<LogState, "segments">
+  state: Pick<LogState, "segments" | "abandoned">
 ): Effect.Effect<Readonly<SegmentCounts>, ObjectStoreError> =>
   Effect.suspend(() => {
     const counts = {
@@ -77,6 +81,7 @@ export const countSegments = (
       rewritten: 0,
       pack: 0,
       lastPackMs: 0,
+      abandoned: 0,
       unknown: 0,
       unknownBytes: 0,
       firstMs: Infinity,

@@ -300,10 +300,11 @@ const lossesText = ({ known, added }: Losses, state: LogState): string => {
 }
 
 const segmentsText = (counts: SegmentCounts, state: LogState): string => {
-  const { committed, rewritten, pack, unknown, unknownBytes, firstMs, lastMs } = counts
+  const { committed, rewritten, pack, abandoned, unknown, unknownBytes, firstMs, lastMs } = counts
   const listed =
-    `${committed + rewritten + pack + unknown} segments were created since ${isoTime(committableRange(state).fromMs)}: ` +
-    `${committed} are in the log, ${pack === 0 ? "" : `${pack} are packs, `}and ${rewritten} are merged or compacted copies of other segments\n`
+    `${committed + rewritten + pack + abandoned + unknown} segments were created since ${isoTime(committableRange(state).fromMs)}: ` +
+    `${committed} are in the log, ${abandoned === 0 ? "" : `${abandoned} were given up with their region, `}` +
+    `${pack === 0 ? "" : `${pack} are packs, `}and ${rewritten} are merged or compacted copies of other segments\n`
   if (unknown === 0) return `${listed}the buckets hold no segment that the log does not know\n`
   return (
     `${listed}the buckets hold ${unknown} segments (${unknownBytes} bytes) that the log does not know, created from ` +

@@ -63,6 +63,19 @@ it.live("the other topics are recovered while the region of a pinned topic is do
   })
 )
 
+it.live("a recovery skips an uncommitted local segment that an abandonment in the backup covers", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPinnedTopic
+    const times = { abandonedAtMs: world.backupMs, localThroughMs: world.backupMs + 1_000 }
+    const abandonment = { region: "b2", ...times, segmentIds: [], topics: [], isJoined: false }
+    yield* world.backup.append([{ kind: "region-abandoned", abandonment }])
+    yield* world.put(1, [produced("given up")], IN_B2)
+    yield* world.put(2, [produced("later")], IN_B2)
+    assert.match(yield* world.recover({ accept: true }), /1 were given up with their region[^]*agents can start now/)
+    assert.deepStrictEqual(yield* world.read(), ["0 later"])
+  })
+)
+
 it.live("a recovery asks for consent if an unavailable bucket may have the only copy of an async segment", () =>
   Effect.gen(function* () {
     const world = yield* worldWithPlacement("async")
