@@ -192,7 +192,10 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
     return refused(errorCodes.INVALID_RECORD, "clients must not write control records")
   }
   if (isCarriedBatch(batch, 0)) {
-    return refused(errorCodes.INVALID_RECORD, `epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`)
+    return refused(
+      errorCodes.INVALID_RECORD,
+      `epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`
+    )
   }
   const producerId = batchHeader.producerId(batch, 0)
   if (producerId < 0) return undefined

@@ -160,7 +160,8 @@ const draftCommand = Effect.fnUntraced(function* (
     return "changed"
   // A move that read its inputs before the loss may have saved runs after the search had listed them.
   const unsealed = new Set(state.rewrites.open.flatMap(({ planId, sealedSeq }) => (sealedSeq === 0 ? [planId] : [])))
-  if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics }))) return "changed"
+  if (outgoing.some(({ planId, plan }) => !unsealed.has(planId) && coversLostOffsets(plan, { topics })))
+    return "changed"
   if (segmentIds.length === 0 && newestLocalMs < 0) return undefined
   if (after.responding.length > contents.responding.length || after.oldestLocalMs <= newestLocalMs) return "changed"
   const throughMs = Math.min(Math.max(log.nowMs(), newestLocalMs), after.oldestLocalMs - 1)

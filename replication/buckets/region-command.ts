@@ -228,7 +228,8 @@ const refuseWithLatePins = (state: LogState, region: string): Effect.Effect<void
   const why = localNeedOf(state, region)
   if (why === undefined) return Effect.void
   const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
-  return refused("invalid", `${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
+  // The CLI interprets `invalid` as the response of an older agent that does not support `watch`.
+  return refused("unavailable", `${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
 }
 
 const atRiskNeedOf = (state: LogState, region: string): string | undefined => {

@@ -35,7 +35,8 @@ export const abandonRegion = (
     risks.abandoned.all.length !== seenCount ||
     !abandonment.segmentIds.every((segmentId) => risks.isAtRisk(segmentId)) ||
     rewrites.open.some(
-      (rewrite) => outputsOf(rewrite).some((output) => !lost.has(output)) && coversLostOffsets(rewrite.plan, abandonment)
+      (rewrite) =>
+        outputsOf(rewrite).some((output) => !lost.has(output)) && coversLostOffsets(rewrite.plan, abandonment)
     ) ||
     (abandonment.localThroughMs >= 0 && overlay.mayHaveAddedSince(seenSeq, (segment) => lost.has(segment)))
   if (isOutdated) return { result: "changed" }

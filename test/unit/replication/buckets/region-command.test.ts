@@ -138,7 +138,10 @@ describe("a dry run of an abandonment", () => {
         yield* TestClock.adjust(10)
         return (yield* Fiber.join(running)).map(({ message }) => message).join("; ")
       })
-      assert.match(yield* messagesOf("abandon-preview", "abandon-preview", "abandon"), /has started; .*another dry run.*has started$/)
+      assert.match(
+        yield* messagesOf("abandon-preview", "abandon-preview", "abandon"),
+        /has started; .*another dry run.*has started$/
+      )
       assert.match(yield* messagesOf("abandon-preview"), /has started$/)
     })
   )
