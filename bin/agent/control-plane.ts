@@ -7,7 +7,7 @@
  * report to other agents.
  */
 import { Context, Effect, Layer } from "effect"
-import { type ClusterCommands, CommandRefused, reading } from "#core/agent/cluster-commands.ts"
+import { type ClusterCommands, reading, unavailable } from "#core/agent/cluster-commands.ts"
 import { encodeReport } from "#regions/status/agent-report.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
 import { RegionCommand, regionTimeoutMs } from "#replication/buckets/region-command.ts"
@@ -34,8 +34,7 @@ export const clusterCommandsOf = (handlers: () => Handlers | undefined): Cluster
   const gated =
     (name: keyof Handlers): Command =>
     (args, caller) =>
-      handlers()?.[name](args, caller) ??
-      Effect.fail(new CommandRefused({ reason: "unavailable", message: "the agent is starting: try again soon" }))
+      handlers()?.[name](args, caller) ?? Effect.fail(unavailable("the agent is starting: try again soon"))
   return {
     mirror: Object.assign(reading(gated("mirror"), ["list", "plan", "status", "topics"]), {
       auditedArguments: auditedMirrorArguments,

@@ -16,6 +16,12 @@ export class CommandRefused extends Schema.TaggedError<CommandRefused>()("Comman
   message: Schema.String
 }) {}
 
+export const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })
+
+/** `cause` is the message, or an error that has one. */
+export const unavailable = (cause: string | { readonly message: string }): CommandRefused =>
+  new CommandRefused({ reason: "unavailable", message: typeof cause === "string" ? cause : cause.message })
+
 export type CommandArguments = Readonly<Record<string, unknown>>
 
 interface Command {

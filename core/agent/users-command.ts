@@ -17,7 +17,7 @@ import {
   iterationsIn
 } from "#core/security/credentials.ts"
 import { SCRAM_MECHANISMS, type ScramMechanism } from "#core/security/scram.ts"
-import { type ClusterCommands, CommandRefused, reading } from "./cluster-commands.ts"
+import { type ClusterCommands, type CommandRefused, invalid, reading, unavailable } from "./cluster-commands.ts"
 import { changeCredentials, type CredentialChanger } from "./credential-changes.ts"
 
 /** The complete set of credentials that a user should have, as row values. An empty list deletes the user. */
@@ -75,14 +75,12 @@ export const storeUsers = Effect.fnUntraced(function* (
   const { errorCode, errorMessage } = yield* changeCredentials(changer, changed)
   if (errorCode === errorCodes.NONE) return changes
   const isTransient = errorCode === errorCodes.REQUEST_TIMED_OUT || errorCode === errorCodes.KAFKA_STORAGE_ERROR
-  return yield* new CommandRefused({ reason: isTransient ? "unavailable" : "invalid", message: errorMessage ?? "" })
+  return yield* (isTransient ? unavailable : invalid)(errorMessage ?? "")
 })
-
-const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })
 
 const currentRows = (log: SecurityLog) =>
   Effect.mapBoth(log.barrier, {
-    onFailure: ({ message }) => new CommandRefused({ reason: "unavailable", message }),
+    onFailure: unavailable,
     onSuccess: () => log.state.security.credentials.rows
   })
 

@@ -10,7 +10,7 @@
  * was given up before, and adds only what has been lost since.
  */
 import { Effect } from "effect"
-import { CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command-check.ts"
 import { type Abandonment, type AbandonRegion } from "#core/log/format/risk.ts"
@@ -92,7 +92,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
     yield* Effect.mapError(log.barrier, unavailable)
     return responseOf(log.state, region, { ...finding, command: undefined })
   }
-  return yield* unavailable({ message: `the data of ${region} kept changing, so nothing was given up: try again` })
+  return yield* unavailable(`the data of ${region} kept changing, so nothing was given up: try again`)
 })
 
 const TOO_MANY = "the log has no room for the list of lost offsets: delete and purge some of the affected topics first"
@@ -199,8 +199,3 @@ const lossOf = (state: LogState, { abandonedAtMs, isJoined, topics }: Abandonmen
     }))
     .sort((left, right) => (left.name < right.name ? -1 : 1))
 })
-
-const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })
-
-const unavailable = ({ message }: { readonly message: string }): CommandRefused =>
-  new CommandRefused({ reason: "unavailable", message })

@@ -12,7 +12,7 @@
  * The command is idempotent, and a repeated request returns the progress.
  */
 import { Context, Effect, Layer, Option, Semaphore } from "effect"
-import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { risksByRegion } from "#core/log/state/segment-risks.ts"
@@ -117,14 +117,14 @@ export const layer = (parts: RegionParts & BucketAccess) =>
         run: ({ action, region }) => {
           const known = action === "watch" ? action : ACTIONS.find((each) => each === action)
           if (known === undefined && !isAbandon(action)) {
-            return refused("invalid", `action: must be one of ${ACTIONS.join(", ")}, abandon`)
+            return Effect.fail(invalid(`action: must be one of ${ACTIONS.join(", ")}, abandon`))
           }
-          if (typeof region !== "string") return refused("invalid", "region: must be the name of a region")
+          if (typeof region !== "string") return Effect.fail(invalid("region: must be the name of a region"))
           if (known !== undefined) return change(known, region)
           if (action === "abandon") return abandonRegion(cluster, { region, isDryRun: false })
           return Effect.flatMap(
             dryRuns.withPermitsIfAvailable(1)(abandonRegion(cluster, { region, isDryRun: true })),
-            Option.match({ onSome: Effect.succeed, onNone: () => refused("unavailable", DRY_RUN_IN_PROGRESS) })
+            Option.match({ onSome: Effect.succeed, onNone: () => Effect.fail(unavailable(DRY_RUN_IN_PROGRESS)) })
           )
         }
       })
@@ -146,25 +146,22 @@ const makeChange = (cluster: Cluster): Change =>
     const { log, topology, store } = cluster
     // Only a production agent knows whether other regions can serve the production clients.
     if (!isProduction(cluster.directory.self)) {
-      return yield* refused(
-        "invalid",
-        `an agent group cannot ${action} a region: send the command to a production agent`
-      )
+      return yield* invalid(`an agent group cannot ${action} a region: send the command to a production agent`)
     }
     const kind = isBucketsOnly(topology.regions, region) ? ({ isBucketsOnly: true } as const) : {}
     if (action === "drain" && "isBucketsOnly" in kind) {
-      return yield* refused("invalid", `${region} has buckets only, and no clients to redirect: evacuate it instead`)
+      return yield* invalid(`${region} has buckets only, and no clients to redirect: evacuate it instead`)
     }
     if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
     // Another agent may have made a change a moment ago.
-    yield* Effect.mapError(log.barrier, ({ message }) => unavailable(message))
+    yield* Effect.mapError(log.barrier, unavailable)
     if (action === "evacuate") yield* refuseWithOnlyCopies(cluster, region)
     const before = bucketMembersOf(log.state)
     const nowMs = Math.max(1, log.nowMs())
     // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
     // unnecessary scrub.
     if (needsFullScrub(before, cluster, { action, region })) {
-      yield* Effect.mapError(noteProgress(store, WALK_REQUESTED, nowMs), ({ message }) => unavailable(message))
+      yield* Effect.mapError(noteProgress(store, WALK_REQUESTED, nowMs), unavailable)
     }
     const regions = topology.regions.map(({ name }) => name)
     const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {
@@ -178,27 +175,27 @@ const makeChange = (cluster: Cluster): Change =>
     })
     if (errorCode !== errorCodes.NONE) {
       const message = errorMessage ?? `error ${errorCode}`
-      return yield* errorCode === errorCodes.INVALID_REQUEST ? refused("invalid", message) : unavailable(message)
+      return yield* errorCode === errorCodes.INVALID_REQUEST ? invalid(message) : unavailable(message)
     }
     const drained = [...drainedRegions(log.state)]
     const { live } = pinnedTopicsOf(log.state, region)
     if (action === "drain" && live.length > 0) return { drained, pinnedTopics: topicsText(live) }
     if (action !== "evacuate") return { drained, ...kind }
-    const rest = yield* Effect.mapError(readRemainingWork(cluster, region), ({ message }) => unavailable(message))
+    const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
     return { drained, ...kind, rest, writes: waitsOf(cluster, region) }
   })
 
 /** Reads the log to its end first, because another agent may have made the change a moment ago. */
 const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: string) {
   const { log } = cluster
-  yield* Effect.mapError(log.barrier, ({ message }) => unavailable(message))
+  yield* Effect.mapError(log.barrier, unavailable)
   const drained = drainedRegions(log.state)
   const counts = [...bucketMembersOf(log.state).values()].some(
     (member) => member.region === region && member.state === "counts"
   )
   if (!drained.has(region) || counts) return { drained: [...drained] }
   yield* refuseWithLatePins(log.state, region)
-  const rest = yield* Effect.mapError(readRemainingWork(cluster, region), ({ message }) => unavailable(message))
+  const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
   return { drained: [...drained], rest }
 })
 
@@ -209,15 +206,14 @@ const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: stri
 const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }: Cluster) {
   const others = yield* fetchOtherTopologies(directory, links)
   const older = others.flatMap(({ agent, isOlder }) => (isOlder ? [agent] : []))
-  if (older.length > 0)
-    yield* refused("invalid", `${older.join(", ")}: these agents run an older version: upgrade them first`)
+  if (older.length > 0) yield* invalid(`${older.join(", ")}: these agents run an older version: upgrade them first`)
 })
 
 const refuseWithOnlyCopies = ({ log: { state } }: Cluster, region: string): Effect.Effect<void, CommandRefused> => {
   const why = atRiskNeedOf(state, region) ?? localNeedOf(state, region)
   if (why === undefined) return Effect.void
   const ifLost = `If the region is lost for good, run \`meridian region abandon ${region}\` first`
-  return refused("invalid", `${region} cannot be evacuated, because ${why}. ${ifLost}`)
+  return Effect.fail(invalid(`${region} cannot be evacuated, because ${why}. ${ifLost}`))
 }
 
 /**
@@ -229,7 +225,9 @@ const refuseWithLatePins = (state: LogState, region: string): Effect.Effect<void
   if (why === undefined) return Effect.void
   const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
   // The CLI interprets `invalid` as the response of an older agent that does not support `watch`.
-  return refused("unavailable", `${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
+  return Effect.fail(
+    unavailable(`${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
+  )
 }
 
 const atRiskNeedOf = (state: LogState, region: string): string | undefined => {
@@ -293,8 +291,3 @@ const waitsOf = ({ topology, quorum, log }: Cluster, region: string): NonNullabl
     writeWaitOf(activeBucketSets(topology, some).get(QUORUM_SET)!, topology.buckets, (bucket) => times.get(bucket))
   return { before: waitWith(restoredMembers(members, region, 0)), after: waitWith(members) }
 }
-
-const unavailable = (message: string): CommandRefused => new CommandRefused({ reason: "unavailable", message })
-
-const refused = (reason: CommandRefused["reason"], message: string) =>
-  Effect.fail(new CommandRefused({ reason, message }))

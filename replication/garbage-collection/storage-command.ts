@@ -15,7 +15,7 @@
  *    get their committed offsets back. No data is copied.
  */
 import { Context, Effect, Layer } from "effect"
-import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
@@ -97,7 +97,7 @@ export const layer = (parts: StorageParts) =>
         run: (args) => {
           if (args["action"] === "status") return readStatus(cluster)
           if (args["action"] === "undelete") return undelete(cluster.log, args)
-          return invalid("action: must be status or undelete")
+          return Effect.fail(invalid("action: must be status or undelete"))
         }
       })
     })
@@ -213,10 +213,3 @@ const conflictText = (name: string, existing: string | undefined): string =>
   existing === undefined || existing === name
     ? `the name "${name}" is taken by another topic`
     : `the name "${name}" collides with the existing topic "${existing}", because "." and "_" count as the same character`
-
-const invalid = (message: string): Effect.Effect<never, CommandRefused> =>
-  Effect.fail(new CommandRefused({ reason: "invalid", message }))
-
-function unavailable({ message }: { readonly message: string }): CommandRefused {
-  return new CommandRefused({ reason: "unavailable", message })
-}

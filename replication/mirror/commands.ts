@@ -4,7 +4,13 @@
  * Its decisions are stored in the log (mirrors-in-log.ts), so a request can go to any agent, and can be repeated.
  */
 import { Context, Effect, Layer, Schema, type Scope } from "effect"
-import { CommandRefused, type CommandArguments, simpleArguments } from "#core/agent/cluster-commands.ts"
+import {
+  CommandRefused,
+  type CommandArguments,
+  invalid,
+  simpleArguments,
+  unavailable
+} from "#core/agent/cluster-commands.ts"
 import { reachesLevel } from "#core/agent/security-tables.ts"
 import { type AuditFields } from "#core/authorization/change-audit.ts"
 import { problemText } from "#core/config/problem.ts"
@@ -490,6 +496,3 @@ const configure = (
   resource: ConfigResource,
   changed: (current: ReadonlyMap<string, string>) => ReadonlyMap<string, string>
 ): Effect.Effect<void, MirrorError> => Effect.flatMap(changeConfigs({ log }, resource, changed), requireDone)
-
-const unavailable = (message: string): CommandRefused => new CommandRefused({ reason: "unavailable", message })
-const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })

@@ -3,7 +3,7 @@
  * does all the work (core/log/state/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
  */
 import { Effect } from "effect"
-import { type CommandArguments, CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
 import { type RequestedTopic, type SnapshotRequest } from "#core/log/format/snapshot.ts"
@@ -48,11 +48,6 @@ const PENDING_MS_MAX = logLimits.snapshotWaitMsMax + limits.commandResolveMs
 
 /** A request may wait for another caller's snapshot, and then for its own. */
 export const CREATE_MS_MAX = 2 * PENDING_MS_MAX
-
-export const invalid = (message: string): CommandRefused => new CommandRefused({ reason: "invalid", message })
-
-export const unavailable = ({ message }: { readonly message: string }): CommandRefused =>
-  new CommandRefused({ reason: "unavailable", message })
 
 /** The log state must be current. If a snapshot has the name and the topics, that snapshot is returned unchanged. */
 export const createSnapshot = Effect.fnUntraced(function* (
@@ -173,7 +168,7 @@ const awaitSettled = Effect.fnUntraced(function* (
     return false
   }
   yield* awaitState(log, isSettled, PENDING_MS_MAX)
-  if (!isSettled()) return yield* unavailable({ message: "the commit log does not advance: try again" })
+  if (!isSettled()) return yield* unavailable("the commit log does not advance: try again")
   return waitedFor
 })
 

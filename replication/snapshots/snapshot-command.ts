@@ -1,20 +1,12 @@
 /** Handles the cluster command `snapshot`, whose actions are `create`, `list`, `show` and `delete`. */
 import { Context, Effect, Layer } from "effect"
-import { type CommandArguments, type CommandRefused } from "#core/agent/cluster-commands.ts"
+import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import {
-  CREATE_MS_MAX,
-  type Created,
-  createSnapshot,
-  invalid,
-  type SnapshotCluster,
-  TOO_EARLY,
-  unavailable
-} from "./create-snapshot.ts"
+import { CREATE_MS_MAX, type Created, createSnapshot, type SnapshotCluster, TOO_EARLY } from "./create-snapshot.ts"
 import { rangesOf, type SnapshotRanges, type SnapshotSummary, summaryOf } from "./snapshot-report.ts"
 
 export interface SnapshotResponses {
