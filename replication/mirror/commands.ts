@@ -256,12 +256,16 @@ const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (clus
     args,
     all.map(({ name }) => name)
   )
-  return all
-    .filter(({ name }) => isSelected(patterns, name))
-    .map((topic) => {
-      const { name, topicId, partitions } = topic
-      return { name, topicId, partitions: partitions.length, isUnverified: isUnverified(topic) }
-    })
+  const chosen = all.filter(({ name }) => isSelected(patterns, name))
+  if (args["isForDeletion"] === true) {
+    const { log } = cluster
+    const inSnapshot = chosen.find(({ topicId }) => log.state.snapshots.includes(topicId))
+    if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
+  }
+  return chosen.map((topic) => {
+    const { name, topicId, partitions } = topic
+    return { name, topicId, partitions: partitions.length, isUnverified: isUnverified(topic) }
+  })
 })
 
 const uncopied: Act<MirrorResponses["uncopied"]> = Effect.fnUntraced(function* (cluster, args) {

@@ -136,7 +136,12 @@ export const deleteMirror = Effect.fnUntraced(function* (
   yield* print(
     linesText(listed("warning: these records are missing here, and this is the last report of them", losses))
   )
-  if (deleteTopics) yield* Effect.andThen(send("pause", { name }), deleteCopies(send, name, []))
+  if (deleteTopics) {
+    // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
+    yield* deletableTopics(send, name, [])
+    yield* send("pause", { name })
+    yield* deleteCopies(send, name, [])
+  }
   const endedFeeds = (yield* send("delete", { name }))?.endedFeeds ?? []
   if (endedFeeds.length > 0) {
     yield* print(
@@ -171,8 +176,12 @@ export const endFeed = ({ name, ...flags }: TopicFlags) =>
         )
       )
 
+/** Lists the selected mirror topics, and fails if one of them is in a snapshot. */
+const deletableTopics = (send: Send, name: string, topics: ReadonlyArray<string>) =>
+  send("topics", { name, topics, isForDeletion: true })
+
 const deleteCopies = Effect.fnUntraced(function* (send: Send, name: string, topics: ReadonlyArray<string>) {
-  for (const some of chunksOf(yield* send("topics", { name, topics }), programLimits.mirrorTopicIdsPerRequest)) {
+  for (const some of chunksOf(yield* deletableTopics(send, name, topics), programLimits.mirrorTopicIdsPerRequest)) {
     yield* send("restart", { name, topicIds: some.map(({ topicId }) => topicId) })
     yield* print(linesText(some.map((topic) => `mirror topic ${topic.name} is deleted`)))
   }

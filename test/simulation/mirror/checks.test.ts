@@ -231,6 +231,21 @@ describe("a promotion", () => {
   })
 })
 
+describe("a mirror with a topic that is in a snapshot", () => {
+  it("keeps running with all of its topics when its deletion is refused", () => {
+    const m = new ScriptedMirror()
+    for (const name of ["orders", "payments"]) m.write(m.topic(name)[0], 1)
+    m.apply()
+    m.untilCopied()
+    const topics = [{ topicId: m.state.topicByName("payments")!.topicId, startOffsets: [] }]
+    m.run(m.agent.log.submit({ kind: "request-snapshot", name: "nightly", ttlMs: 3_600_000, waitMs: 5_000, topics }))
+    m.pass(1_000)
+    const deletion = m.command((ask) => deleteMirror(ask, "old", { deleteTopics: true }))
+    assertEnds(deletion, 2, /topic payments is in snapshot nightly/)
+    assert.deepEqual(m.ask("list"), [{ name: "old", isPaused: false, topics: 2, promoted: 0 }])
+  })
+})
+
 describe("a group", () => {
   const commitHere = (
     m: ScriptedMirror,
