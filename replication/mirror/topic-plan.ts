@@ -40,7 +40,7 @@ export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
   // written.
   if (typeof settings === "string") return { kind: "trouble", why: settings }
   const conflict = topicConfigsProblem(settings.settings)
-  if (conflict !== undefined) return { kind: "trouble", why: `${conflict}: change \`settings\` in the document` }
+  if (conflict !== undefined) return { kind: "trouble", why: `${conflict}: change \`settings\` in the mirror file` }
   return topic === undefined ? { kind: "create", ...settings } : { kind: "follow", topic, ...settings }
 }
 

@@ -90,7 +90,7 @@ export const forecastLines = (forecasts: ReadonlyArray<OffsetForecast>, detail: 
 
 const copiedText = ({ matched, copied }: SourcePreview["groups"], detail: Detail): string => {
   if (copied === undefined || matched === 0) return ""
-  if (copied.length === 0) return "; none has committed offsets in these topics"
+  if (copied.length === 0) return "; none has committed offsets in the topics that will be copied"
   return `; with committed offsets in these topics: ${shortened(copied, detail).join(", ")}`
 }
 

@@ -118,7 +118,8 @@ const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProb
   for (const [index, { name }] of agentGroups.entries()) {
     const isRepeated = agentGroups.findIndex((other) => other.name === name) < index
     const problem = isRepeated ? `${name} is given twice` : agentGroupNameProblem(name)
-    if (problem !== undefined) return `--group: ${problem}`
+    if (problem !== undefined)
+      return `--group: ${problem}${name.includes(":") ? ". The only suffix is :read-only" : ""}`
   }
   const { playgroundAgentsPerRegionMax: max } = programLimits
   return agentsPerRegion + agentGroups.length > max

@@ -86,6 +86,9 @@ const groupFindings = ({ document, sourceGroups, atMs }: Situation): ReadonlyArr
   return active.length === 0 ? [] : blocking("move-groups", [`it is read at the source by ${names}`])
 }
 
+const UNCHECKED_SOURCE =
+  "it is unknown whether the source can take the topic back (this is normal for a few seconds after a promotion)"
+
 const FEED_FIXES = { foreign: "carry-over", diverged: "give-up-feed", refused: "inspect" } as const
 
 /** `refusals` is the result of the controller's check of the source, or undefined if there is no recent result. */
@@ -97,7 +100,7 @@ export const rollbackFindings = (
   ...partitions.flatMap(({ stop, problem }) =>
     problem === undefined ? [] : blocking(stop === undefined ? "inspect" : FEED_FIXES[stop], [problem])
   ),
-  ...blocking("inspect", refusals ?? ["it is unknown whether the source can take the topic back"]),
+  ...blocking("inspect", refusals ?? [UNCHECKED_SOURCE]),
   ...(stage === "rolling-back" ? [{ step: "finish-rollback" } as const] : []),
   // Ending the feed would leave these groups without new records.
   { step: sourceGroups === null ? "inspect" : sourceGroups.length > 0 ? "move-groups" : "end-feed" }

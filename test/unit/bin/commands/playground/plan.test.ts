@@ -29,6 +29,7 @@ describe("--group", () => {
 
   it("is refused with a misspelt suffix, a repeated name or too many agents", () => {
     assert.include(plan({ groups: ["etl:readonly"] }), '--group: "etl:readonly" is not a valid name')
+    assert.include(plan({ groups: ["etl:readonly"] }), "The only suffix is :read-only")
     assert.strictEqual(plan({ groups: ["etl", "etl:read-only"] }), "--group: etl is given twice")
     assert.include(plan({ groups: ["etl"], agentsPerRegion: 16 }), "lower --agents-per-region")
   })
