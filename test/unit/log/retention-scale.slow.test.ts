@@ -9,6 +9,7 @@ import { decorated } from "#backends/metadata/store-calls.ts"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type LogStart } from "#core/log/format/command.ts"
 import { type LogState, type RunRef } from "#core/log/state/log-state.ts"
+import { NO_SNAPSHOTS } from "#core/log/state/snapshots.ts"
 import { writePages } from "#core/log/tail/bulk-pages.ts"
 import { makeRetention } from "#core/log/upkeep/retention.ts"
 import { limits } from "#core/model/limits.ts"
@@ -54,7 +55,12 @@ const stateOf = (partitionCount: number, configs: Readonly<Record<string, string
     ...offsets,
     ...sizes
   }))
-  return { formatLevel: 5, topics: () => [topic], configsOf: () => new Map() } as unknown as LogState
+  return {
+    formatLevel: 5,
+    topics: () => [topic],
+    configsOf: () => new Map(),
+    snapshots: NO_SNAPSHOTS
+  } as unknown as LogState
 }
 
 describe("retention with 100,000 partitions over a distant database", () => {
