@@ -74,6 +74,10 @@ const inWritten: ReadonlyArray<Allowed> = [
     reason: "Kafka has no limits per principal, and takes any value for a name that it does not know"
   },
   {
+    where: /^IncrementalAlterConfigs v\d decided of one: meridian\.default\.placement=/,
+    reason: "the default placement applies to the whole cluster, and Kafka accepts any name that it does not know"
+  },
+  {
     where: /^DescribeConfigs v\d twice the same\/results/,
     reason: "a resource that is named twice is described once, so that an answer stays in proportion to its question"
   },
