@@ -3,6 +3,34 @@ import { type Mutation } from "./mutation.ts"
 
 export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
+    name: "promotion-ignores-leases",
+    doc: "a promotion reads the source's end offsets before the agents' leases have expired",
+    edits: [
+      {
+        file: "replication/mirror/ownership/held-seal.ts",
+        find: "yield* Effect.sleep(mirrorForwardLeaseMs * mirrorLeaseWaitFactor)",
+        replace: ""
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 2,
+    caughtBy: ["both-logs"]
+  },
+  {
+    name: "forwarded-without-lease",
+    doc: "an agent acknowledges a forwarded write after its lease has expired",
+    edits: [
+      {
+        file: "replication/mirror/forward/stream.ts",
+        find: "const fate = respondedAtMs < leaseEndMs ?",
+        replace: "const fate = leaseEndMs < Infinity ?"
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 2,
+    caughtBy: ["both-logs"]
+  },
+  {
     name: "forwarded-sequences-forgotten",
     doc: "the log does not track the sequences of forwarded batches, so it accepts their retries after a promotion",
     edits: [
@@ -31,6 +59,30 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["doubled"]
   },
   {
+    name: "first-batch-overtaken",
+    doc: "a producer that the source does not know has several batches in flight",
+    edits: [
+      {
+        file: "replication/mirror/forward/stream.ts",
+        find: "if (previous !== undefined && !this.#isKnownAtSource(write.batch.summary)) return undefined",
+        replace: ""
+      }
+    ],
+    scenario: "migration",
+    firstSeed: 13,
+    caughtBy: ["fenced", "order", "both-logs"]
+  },
+  {
+    name: "same-ids-in-each-term",
+    doc: "the producer ids at the source stay the same after a rollback",
+    edits: [
+      { file: "replication/mirror/source-producer-ids.ts", find: "((term * IDS_PER_TERM) % count)", replace: "0" }
+    ],
+    scenario: "migration",
+    firstSeed: 2,
+    caughtBy: ["fenced", "feed-stop", "liveness"]
+  },
+  {
     name: "acknowledged-without-shift",
     doc: "a producer gets the source's offset although the two clusters have different offsets",
     edits: [
@@ -38,6 +90,20 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/forward/stream.ts",
         find: "baseOffset: sourceOffset + shift",
         replace: "baseOffset: sourceOffset"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["both-logs"]
+  },
+  {
+    name: "rollback-before-last-feed",
+    doc: "a rollback does not wait until the last records are fed",
+    edits: [
+      { file: "replication/mirror/ownership/rollback.ts", find: "yield* awaitFed(log.state, fed)", replace: "" },
+      {
+        file: "core/log/sequencer/mirror-rules.ts",
+        find: "return resumed !== numbersText(endOffsets)",
+        replace: "return false"
       }
     ],
     scenario: "migration",
@@ -81,6 +147,20 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["feed-stop"]
   },
   {
+    name: "unfed-records-deleted",
+    doc: "records are deleted before they are fed",
+    edits: [
+      {
+        file: "core/log/state/feed-progress.ts",
+        find: "feedProgressOf(state, partition)?.offset ?? Infinity",
+        replace: "Infinity"
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 2,
+    caughtBy: ["fed"]
+  },
+  {
     name: "carried-records-fed",
     doc: "the feed sends the records that were carried over back to the source",
     edits: [
@@ -97,6 +177,19 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/offsets/translation.ts",
         find: "Math.min(mapped, uncarried, ahead)",
         replace: "Math.min(offset, uncarried, ahead)"
+      }
+    ],
+    scenario: "migration",
+    caughtBy: ["translated"]
+  },
+  {
+    name: "offset-skips-late-records",
+    doc: "a group returns to the source behind late records that it has not consumed",
+    edits: [
+      {
+        file: "replication/mirror/offsets/translation.ts",
+        find: "Math.min(mapped, uncarried, ahead)",
+        replace: "mapped"
       }
     ],
     scenario: "migration",
