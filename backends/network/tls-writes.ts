@@ -12,18 +12,16 @@
  */
 import type { TLSSocket } from "node:tls"
 import { bufferPool } from "#core/model/buffer-pool.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { ChunkCursor } from "#core/model/chunk-cursor.ts"
 import type { AcceptedTransport } from "#core/ports/network.ts"
 import { makeAcceptedTransport, type SinkReads } from "./accepted-socket.ts"
 import { networkLimits } from "./limits.ts"
 
 interface Write {
-  readonly chunks: ReadonlyArray<Uint8Array>
+  /** The bytes that are not in a slice yet. */
+  readonly body: ChunkCursor
   readonly release: () => void
   readonly taken: () => void
-  /** The chunk index and the offset of the first byte that is not in a slice yet. */
-  index: number
-  offset: number
 }
 
 export const makeTlsTransport = (socket: TLSSocket, reads: SinkReads): AcceptedTransport => {
@@ -55,8 +53,9 @@ export const makeTlsTransport = (socket: TLSSocket, reads: SinkReads): AcceptedT
   return {
     ...transport,
     write: (chunks, taken) => {
-      writes.push({ chunks, release: bufferPool.hold(chunks), taken, index: 0, offset: 0 })
-      unsentBytes += bytesOf(chunks)
+      const body = new ChunkCursor(chunks)
+      writes.push({ body, release: bufferPool.hold(chunks), taken })
+      unsentBytes += body.bytesLeft
       if (!isWriting) writeSlice()
       isFull ||= unsentBytes >= networkLimits.tlsUnsentBytesFull
       return isFull ? "full" : "more"
@@ -81,18 +80,12 @@ const takeSlice = (writes: Array<Write>) => {
   const finished: Array<Write> = []
   let bytes = 0
   while (writes.length > 0 && bytes < networkLimits.tlsSliceBytes) {
-    const write = writes[0]!
-    const chunk = write.chunks[write.index]
-    if (chunk !== undefined) {
-      const part = chunk.subarray(write.offset, write.offset + networkLimits.tlsSliceBytes - bytes)
-      // Empty chunks are skipped, because during an empty write Node would call the read callback re-entrantly.
-      if (part.length > 0) chunks.push(part)
-      bytes += part.length
-      write.offset += part.length
-      if (write.offset < chunk.length) break
-    }
-    write.offset = 0
-    if (++write.index >= write.chunks.length) finished.push(writes.shift()!)
+    const { body } = writes[0]!
+    const room = networkLimits.tlsSliceBytes - bytes
+    // `peek` omits empty chunks. During an empty write, Node would call the read callback re-entrantly.
+    body.peek(room, chunks)
+    bytes += body.skip(room)
+    if (body.bytesLeft === 0) finished.push(writes.shift()!)
   }
   return { chunks, bytes, finished }
 }

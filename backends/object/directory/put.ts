@@ -14,13 +14,13 @@
 import { type Stats, constants } from "node:fs"
 import { directoriesOf } from "#backends/object/key-directories.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
 import { makeDirectory, requireBucketBlocking, syncDirectory, temporaryPath } from "./bucket.ts"
 import type { DirectoryBucket } from "./bucket.ts"
 import { blockingCalls } from "./call.ts"
 import type { DirectoryCall } from "./call.ts"
 import { DirectoryFault, errnoOf, isAbsence } from "./error.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
+import { ChunkCursor } from "#core/model/chunk-cursor.ts"
 
 const { open, writev, fdatasync, link, rename, fstat, stat, close, unlink } = blockingCalls
 
@@ -77,23 +77,21 @@ export const writeAll = async (
   chunks: ReadonlyArray<Uint8Array>,
   writeOnce: WriteOnce = (into, some) => ({ bytesWritten: writev(into, some) })
 ): Promise<void> => {
-  let left = chunks.filter((chunk) => chunk.length > 0)
-  let bytesLeft = bytesOf(left)
+  const body = new ChunkCursor(chunks)
   let idleWrites = 0
-  while (bytesLeft > 0) {
-    const bytesWritten = await writeSome(descriptor, firstOf(left, objectStoreLimits.directoryWriteBytes), writeOnce)
-    if (bytesWritten < 0 || bytesWritten > bytesLeft) {
+  while (body.bytesLeft > 0) {
+    const bytesWritten = await writeSome(descriptor, body.peek(objectStoreLimits.directoryWriteBytes), writeOnce)
+    if (bytesWritten < 0 || bytesWritten > body.bytesLeft) {
       throw new DirectoryFault(
         "Unavailable",
-        `a write reported an impossible result: ${bytesWritten} of ${bytesLeft} bytes`
+        `a write reported an impossible result: ${bytesWritten} of ${body.bytesLeft} bytes`
       )
     }
     idleWrites = bytesWritten === 0 ? idleWrites + 1 : 0
     if (idleWrites >= objectStoreLimits.directoryIdleWritesMax) {
       throw new DirectoryFault("Unavailable", `${idleWrites} consecutive writes made no progress`)
     }
-    bytesLeft -= bytesWritten
-    if (bytesLeft > 0) left = withoutFirst(left, bytesWritten)
+    body.skip(bytesWritten)
   }
 }
 
@@ -142,22 +140,7 @@ const writeSome = async (
   }
 }
 
-/** Returns the first bytes of the chunks, or all chunks if they are shorter. */
-const firstOf = (chunks: ReadonlyArray<Uint8Array>, bytes: number): ReadonlyArray<Uint8Array> => {
-  let left = bytes
-  for (const [index, chunk] of chunks.entries()) {
-    if (chunk.length >= left) return [...chunks.slice(0, index), chunk.subarray(0, left)]
-    left -= chunk.length
-  }
-  return chunks
-}
 
-const withoutFirst = (chunks: ReadonlyArray<Uint8Array>, bytes: number): Array<Uint8Array> => {
-  let index = 0
-  let skip = bytes
-  while (skip >= chunks[index]!.length) skip -= chunks[index++]!.length
-  return [chunks[index]!.subarray(skip), ...chunks.slice(index + 1)]
-}
 
 /**
  * Gives the temporary file its final name. Missing directories are created, and created again if another call, such as

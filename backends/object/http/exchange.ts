@@ -15,6 +15,7 @@ import { type Socket } from "node:net"
 import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
 import { targetOf } from "#backends/object/bytes.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
+import { ChunkCursor } from "#core/model/chunk-cursor.ts"
 import { BodyDiversion } from "./body-diversion.ts"
 import type { SocketPool } from "./socket-pool.ts"
 
@@ -130,7 +131,7 @@ export class Exchange implements RunningExchange {
       if (divertedBytes === undefined) this.#receive(response)
       else this.#completeDiverted(response, divertedBytes)
     })
-    this.#write(sending, slicesOf(body ?? []), 0)
+    this.#write(sending, new ChunkCursor(body ?? []))
   }
 
   /** With TLS, no byte of the request is sent until the handshake has completed. The handshake has its own timeout. */
@@ -145,11 +146,12 @@ export class Exchange implements RunningExchange {
   }
 
   /** Writes each slice when the kernel has accepted the previous one. */
-  #write(sending: http.ClientRequest, slices: ReadonlyArray<ReadonlyArray<Uint8Array>>, index: number): void {
-    const slice = slices[index]!
-    const isLast = index === slices.length - 1
+  #write(sending: http.ClientRequest, body: ChunkCursor): void {
+    const slice = body.peek(objectStoreLimits.httpSliceBytes)
+    body.skip(objectStoreLimits.httpSliceBytes)
+    const isLast = body.bytesLeft === 0
     const writeNext = (error?: Error | null): void => {
-      if (!isLast && !error && !this.#isEnded) this.#write(sending, slices, index + 1)
+      if (!isLast && !error && !this.#isEnded) this.#write(sending, body)
     }
     // Node joins the writes of one tick, so a slice of many small chunks costs one system call.
     for (const [at, piece] of slice.entries()) sending.write(piece, at === slice.length - 1 ? writeNext : undefined)
@@ -219,24 +221,6 @@ export class Exchange implements RunningExchange {
   }
 }
 
-/** Divides the chunks into slices of `httpSliceBytes`, without copying. There is always at least one slice. */
-const slicesOf = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<ReadonlyArray<Uint8Array>> => {
-  const slices: Array<Array<Uint8Array>> = [[]]
-  let room: number = objectStoreLimits.httpSliceBytes
-  for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length;) {
-      if (room === 0) {
-        slices.push([])
-        room = objectStoreLimits.httpSliceBytes
-      }
-      const piece = chunk.subarray(at, at + room)
-      slices.at(-1)!.push(piece)
-      at += piece.length
-      room -= piece.length
-    }
-  }
-  return slices
-}
 
 const contentLengthOf = (headers: http.IncomingHttpHeaders): number | undefined => {
   const text = headers["content-length"]
