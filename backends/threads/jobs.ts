@@ -9,9 +9,7 @@ import type { ThreadPool } from "./thread-pool.ts"
 import type { Channel, WorkerThread } from "./worker-thread.ts"
 
 export const makeWorkers = (pool: ThreadPool): Workers => {
-  // No client waits for background work, so it may wait for a thread to start.
-  const pick = (priority: WorkPriority): WorkerThread | undefined =>
-    pool.pick(JOB_SERVICE, priority, { canWait: priority === "background" })
+  const pick = (priority: WorkPriority): WorkerThread | undefined => pool.pick(JOB_SERVICE, priority)
 
   return {
     run: <Input, Output>(job: Job<Input, Output>, input: Input, onBusy?: (ms: number) => void) =>

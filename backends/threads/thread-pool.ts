@@ -57,8 +57,9 @@ export class ThreadPool {
    * Returns the responsive thread with the fewest channels of the service, or undefined if there is none. If that
    * thread is occupied, another one is started for later calls. A caller that `canWait` may get a thread that is still
    * starting, which takes about 0.1 s. Such callers start several threads at once, because their work stays for long.
+   * Background work can wait by default, because no client waits for it.
    */
-  pick(service: string, priority: WorkPriority, { canWait = false } = {}): WorkerThread | undefined {
+  pick(service: string, priority: WorkPriority, { canWait = priority === "background" } = {}): WorkerThread | undefined {
     const { threads } = this.#groups[priority]
     let best: WorkerThread | undefined
     for (const thread of threads) {

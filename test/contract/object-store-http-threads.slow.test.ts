@@ -332,7 +332,7 @@ describe("the checksum of a large body", () => {
   it.effect("is computed on the main thread if its thread is lost", () =>
     Effect.gen(function* () {
       const { store, pool, allReleased } = yield* setUp(ADAPTERS["azure"]!)
-      runJob(pool.pick(JOB_SERVICE, "background", { canWait: true })!, "crash", undefined)
+      runJob(pool.pick(JOB_SERVICE, "background")!, "crash", undefined)
       yield* store.put("k", [BYTES])
       assert.isTrue((yield* store.get("k")).bytes.equals(BYTES))
       yield* allReleased

@@ -4,6 +4,7 @@
  * costs more than reading a whole cached file.
  */
 import type { ByteRange, ObjectStoreReason } from "#core/ports/object-store.ts"
+import type { WorkPriority } from "#core/ports/workers.ts"
 import type { DirectoryBucket } from "./bucket.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
 
@@ -15,7 +16,7 @@ export interface ThreadOptions {
    * store was closed.
    */
   readonly abandoned: SharedArrayBuffer
-  readonly isBackground: boolean
+  readonly priority: WorkPriority
 }
 
 export interface PutRequest {

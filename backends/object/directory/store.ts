@@ -56,18 +56,18 @@ const open = ({ workerUrl, ...options }: DirectoryStoreOptions): Effect.Effect<O
     try: async () => {
       const bucket = await openBucket(options)
       const place = { bucket, workerUrl: workerUrl ?? new URL("./worker.ts", import.meta.url) }
-      const makePutThreads = (isBackground: boolean): BucketThreads =>
+      const makePutThreads = (priority: WorkPriority): BucketThreads =>
         new BucketThreads({
           ...place,
           work: "put",
-          isBackground,
+          priority,
           callsMax: objectStoreLimits.directoryPutsRunning,
-          threadsMax: bucket.fsync && !isBackground ? objectStoreLimits.directoryPutThreadsSyncing : 1,
+          threadsMax: bucket.fsync && priority === "foreground" ? objectStoreLimits.directoryPutThreadsSyncing : 1,
           behindMs: 0
         })
       return {
         bucket,
-        putThreads: { foreground: makePutThreads(false), background: makePutThreads(true) },
+        putThreads: { foreground: makePutThreads("foreground"), background: makePutThreads("background") },
         getThreads: new BucketThreads({
           ...place,
           work: "get",

@@ -16,6 +16,7 @@ import { copyChunks } from "#core/model/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ByteRange, ObjectBytes } from "#core/ports/object-store.ts"
+import type { WorkPriority } from "#core/ports/workers.ts"
 import { watchThread } from "#backends/running-threads.ts"
 import { Outbox } from "#backends/threads/messages.ts"
 import { type DirectoryBucket } from "./bucket.ts"
@@ -34,8 +35,8 @@ export interface BucketThreadsOptions {
   readonly bucket: DirectoryBucket
   readonly workerUrl: URL
   readonly work: "put" | "get"
-  /** Background threads run at a lower priority. */
-  readonly isBackground?: boolean
+  /** The default is "foreground". */
+  readonly priority?: WorkPriority
   /** The maximum number of calls that the threads have received and not yet finished. */
   readonly callsMax: number
   readonly threadsMax: number
@@ -78,7 +79,7 @@ export class BucketThreads {
     this.#threadOptions = {
       bucket: { bucket, directory, fsync, owner },
       abandoned: this.#abandoned.buffer as SharedArrayBuffer,
-      isBackground: options.isBackground ?? false
+      priority: options.priority ?? "foreground"
     }
   }
 

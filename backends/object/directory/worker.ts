@@ -18,7 +18,7 @@ import { putFile } from "./put.ts"
 assert(parentPort !== null, "this script must run in a worker thread")
 const port = parentPort
 const options = workerData as ThreadOptions
-if (options.isBackground) lowerPriority()
+if (options.priority === "background") lowerPriority()
 const abandoned = new Int32Array(options.abandoned)
 const bucket: DirectoryBucket = { ...options.bucket, durableDirectories: new Set(), isClosed: false }
 const responses = new ResponseBatcher((held, transferred) => port.postMessage(held, transferred))

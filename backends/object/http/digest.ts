@@ -47,8 +47,7 @@ const hashOnThread = (
   { threads, priority = "foreground" }: BucketCall
 ): Promise<string | undefined> =>
   new Promise((resolve) => {
-    const canWait = priority === "background"
-    const thread = isWorthAThread(input.chunks) ? threads?.pick(JOB_SERVICE, priority, { canWait }) : undefined
+    const thread = isWorthAThread(input.chunks) ? threads?.pick(JOB_SERVICE, priority) : undefined
     if (thread === undefined) return resolve(undefined)
     const body: JobRequest = { name: digestJob.name, input }
     thread.open<never, JobResult>(

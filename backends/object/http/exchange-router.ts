@@ -47,7 +47,7 @@ export class ExchangeRouter {
     if (threads === undefined || (priority === "foreground" && this.#isIsolated())) return undefined
     const last = this.#lastThread[priority]
     const hasRoom = last?.isResponsive && last.channelCount(EXCHANGE_SERVICE) < objectStoreLimits.exchangesPerThread
-    const thread = hasRoom ? last : threads.pick(EXCHANGE_SERVICE, priority, { canWait: priority === "background" })
+    const thread = hasRoom ? last : threads.pick(EXCHANGE_SERVICE, priority)
     this.#lastThread[priority] = thread
     return thread
   }
