@@ -12,6 +12,7 @@ import { assert } from "#core/model/assert.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { SEQUENCES } from "#core/records/batch-header.ts"
 import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Cluster, type View } from "./cluster.ts"
@@ -48,7 +49,6 @@ export interface ProducerOptions {
 /** Versions from 13 on identify topics by id. */
 export const PRODUCE_BY_NAME = 12
 export const ACKS_ALL = -1
-const SEQUENCES = 2 ** 31
 const EPOCH_MAX = 32_767
 
 interface Lane {

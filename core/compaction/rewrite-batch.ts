@@ -82,8 +82,6 @@ export const withMarkerHorizon = (marker: Buffer, deleteHorizonMs: number | unde
   return seal(rewritten, { ...kept, attributes: batchHeader.attributes(marker, 0) & ~batchHeader.DELETE_HORIZON_BIT })
 }
 
-/** Sequence numbers wrap around. */
-const SEQUENCES = 2 ** 31
 
 /**
  * Returns the part of a batch from `offset` onwards. The offset must be within the batch. Throws RecordError if the
@@ -104,7 +102,7 @@ export const trimmedBatch = (batch: Buffer, offset: number): Buffer => {
   batchHeader.writeInt64(header, offset, batchHeader.AT_BASE_OFFSET)
   header.writeInt32BE(batchHeader.lastOffsetDelta(batch, 0) - skipped, batchHeader.AT_LAST_OFFSET_DELTA)
   const sequence = batchHeader.baseSequence(batch, 0)
-  if (sequence >= 0) header.writeInt32BE((sequence + skipped) % SEQUENCES, batchHeader.AT_BASE_SEQUENCE)
+  if (sequence >= 0) header.writeInt32BE((sequence + skipped) % batchHeader.SEQUENCES, batchHeader.AT_BASE_SEQUENCE)
   if (records.length === 0) return emptiedBatch(header, -1)
   const bytes = Buffer.concat(records)
   return rewriteBatch(header, { bytes, ranges: [0, bytes.length], count: records.length, maxTimestampMs }, undefined)

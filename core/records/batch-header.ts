@@ -47,6 +47,9 @@ export const TRANSACTIONAL_BIT = 0x10
 export const CONTROL_BIT = 0x20
 export const DELETE_HORIZON_BIT = 0x40
 
+/** The number of different sequence numbers. A producer's sequence wraps from 2^31 - 1 to 0. */
+export const SEQUENCES = 2 ** 31
+
 export type TimestampType = "create" | "append"
 
 const TWO_TO_32 = 2 ** 32

@@ -7,10 +7,9 @@ import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
 import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
+import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 
-/** Sequences wrap from 2^31 - 1 to 0. */
-const SEQUENCES = SEQUENCE_MAX + 1
 /**
  * The cap on `acceptedCount`. The cap is half of the sequence space. With a larger count, a future sequence could look
  * like an old one. A batch after a gap would then be treated as a duplicate and silently lost.

@@ -23,8 +23,6 @@ export interface Outgoing extends Step {
   readonly bytes?: Buffer
 }
 
-/** Sequence numbers wrap around to 0 after 2^31 - 1. */
-export const SEQUENCES = 2 ** 31
 
 interface Destination {
   readonly producerId: number
@@ -46,7 +44,7 @@ export const buildOutgoing = (
   const isBacklog = batches.length > feedLimits.batchesInFlight
   const outgoing: Array<Outgoing> = []
   const producerOfLast = (count: number): ProducerFields => {
-    return { producerId, producerEpoch: 0, baseSequence: (walk.records - count) % SEQUENCES }
+    return { producerId, producerEpoch: 0, baseSequence: (walk.records - count) % batchHeader.SEQUENCES }
   }
   let codec = CODEC_NONE
   const finishJoined = (): void => {

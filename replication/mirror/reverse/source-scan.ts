@@ -10,7 +10,6 @@
 import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import { type FeedPosition } from "#core/log/format/feed.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { SEQUENCES } from "./outgoing-batches.ts"
 
 /** Consecutive offsets at the source. */
 export interface ScannedRange {
@@ -53,8 +52,8 @@ export const scanSource = (batches: Buffer, from: FeedPosition, producerId: numb
       return divergence === undefined
     }
     const sequence = batchHeader.baseSequence(batches, at)
-    if (missing > 0 && sequence === records % SEQUENCES) pass(true, baseOffset)
-    if (sequence === (records + baseOffset - sourceOffset) % SEQUENCES) pass(false, endOffset)
+    if (missing > 0 && sequence === records % batchHeader.SEQUENCES) pass(true, baseOffset)
+    if (sequence === (records + baseOffset - sourceOffset) % batchHeader.SEQUENCES) pass(false, endOffset)
     else if (missing > 0) divergence = removedText(sourceOffset, baseOffset)
     else
       divergence = `the source has lost the feed's producer state, and accepted a batch out of order at offset ${baseOffset}`

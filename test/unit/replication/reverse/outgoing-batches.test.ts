@@ -12,7 +12,7 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { buildMarker } from "#core/records/transaction-marker.ts"
 import { committedIn } from "#replication/mirror/reverse/committed-reads.ts"
 import { feedLimits } from "#replication/mirror/reverse/limits.ts"
-import { buildOutgoing, SEQUENCES } from "#replication/mirror/reverse/outgoing-batches.ts"
+import { buildOutgoing } from "#replication/mirror/reverse/outgoing-batches.ts"
 
 const PRODUCER_ID = 2 ** 52 + 5
 const START = { offset: 10, sourceOffset: 100, records: 0 }
@@ -57,7 +57,7 @@ const convert = (
       [batchHeader.baseOffset, batchHeader.producerId, batchHeader.producerEpoch, batchHeader.baseSequence].map(
         (field) => field(batch, 0)
       ),
-      [0, PRODUCER_ID, 0, sequence % SEQUENCES]
+      [0, PRODUCER_ID, 0, sequence % batchHeader.SEQUENCES]
     )
     assert.equal(batchHeader.attributes(batch, 0), batchHeader.codec(batch, 0))
     assert.equal(batchHeader.lastOffsetDelta(batch, 0), batchHeader.recordCount(batch, 0) - 1)
@@ -144,9 +144,9 @@ describe("the batches of the reverse feed", () => {
 
   it("continue in the middle of a batch that another agent has split, and wrap their sequence numbers around", () => {
     const input = [stored(10, 4), stored(14, 2)]
-    const { batches, to } = convert(input, { from: { offset: 11, sourceOffset: 7, records: SEQUENCES - 2 } })
+    const { batches, to } = convert(input, { from: { offset: 11, sourceOffset: 7, records: batchHeader.SEQUENCES - 2 } })
     assert.deepEqual(contentsOf(batches), contentsOf(input).slice(1))
-    assert.deepEqual([batchHeader.baseSequence(batches[1]!, 0), to?.records], [1, SEQUENCES + 3])
+    assert.deepEqual([batchHeader.baseSequence(batches[1]!, 0), to?.records], [1, batchHeader.SEQUENCES + 3])
   })
 
   it("close the gaps in and between batches", () => {

@@ -1,7 +1,7 @@
 /** Goal: a scan attributes every offset at the source exactly, or reports that it cannot. Method: scripted batches. */
 import { assert, describe, it } from "vitest"
 import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
-import { SEQUENCES } from "#replication/mirror/reverse/outgoing-batches.ts"
+import { SEQUENCES } from "#core/records/batch-header.ts"
 import { scanSource } from "#replication/mirror/reverse/source-scan.ts"
 
 const FEED = 2 ** 52 + 5
