@@ -2,6 +2,7 @@
  * Selects a partition's input runs for one plan of a compaction or a move, and groups them into pieces that each become
  * one output run [pure].
  */
+import { groupsWithin } from "#core/model/sized-groups.ts"
 import { compactionLimits } from "./limits.ts"
 
 export interface InputRun {
@@ -62,10 +63,5 @@ export class PlanPieces {
 }
 
 /** Groups the runs into reads of at most `compactionLimits.pieceBytes`. */
-export function* inReads<Run extends InputRun>(runs: ReadonlyArray<Run>): Generator<ReadonlyArray<Run>> {
-  for (let first = 0, end = 1; first < runs.length; first = end++) {
-    let bytes = runs[first]!.byteLength
-    while (end < runs.length && (bytes += runs[end]!.byteLength) <= compactionLimits.pieceBytes) end++
-    yield runs.slice(first, end)
-  }
-}
+export const inReads = <Run extends InputRun>(runs: ReadonlyArray<Run>): ReadonlyArray<ReadonlyArray<Run>> =>
+  groupsWithin(runs, ({ byteLength }) => byteLength, compactionLimits.pieceBytes)

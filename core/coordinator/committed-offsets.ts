@@ -17,6 +17,7 @@ import {
   type TopicPartition,
   type OffsetToCommit
 } from "#core/log/format/command.ts"
+import { groupsWithin } from "#core/model/sized-groups.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { coordinatorLimits } from "./limits.ts"
 
@@ -118,20 +119,8 @@ interface ValidOffset {
 }
 
 /** Splits the offsets into parts that each fit into a log entry. */
-const splitIntoCommands = (valid: ReadonlyArray<ValidOffset>): ReadonlyArray<ReadonlyArray<ValidOffset>> => {
-  const parts: Array<Array<ValidOffset>> = []
-  let length = Infinity
-  for (const each of valid) {
-    const added = OFFSET_LENGTH + each.offset.metadata.length
-    if (length + added > coordinatorLimits.offsetsCommandLength) {
-      parts.push([])
-      length = 0
-    }
-    parts.at(-1)!.push(each)
-    length += added
-  }
-  return parts
-}
+const splitIntoCommands = (valid: ReadonlyArray<ValidOffset>): ReadonlyArray<ReadonlyArray<ValidOffset>> =>
+  groupsWithin(valid, ({ offset }) => OFFSET_LENGTH + offset.metadata.length, coordinatorLimits.offsetsCommandLength)
 
 /** An upper limit for the encoded size of an offset without its metadata. */
 const OFFSET_LENGTH = 64

@@ -112,8 +112,8 @@ const inCalls = <Row extends SegmentList>(
   rows: ReadonlyArray<Row>,
   call: (some: ReadonlyArray<Row>) => Effect.Effect<void, MetadataError>
 ): Effect.Effect<void, MetadataError> => {
-  const size = { bytes: logLimits.segmentListBytesPerWrite, itemsMax: portLimits.segmentListsPerWrite }
-  const calls = sizedGroupsOf(rows, ({ list }) => list.length, size)
+  const bounds = { size: logLimits.segmentListBytesPerWrite, itemsMax: portLimits.segmentListsPerWrite }
+  const calls = sizedGroupsOf(rows, ({ list }) => list.length, bounds)
   return Effect.forEach(calls, call, { concurrency: gcLimits.gcCallsInFlight, discard: true })
 }
 

@@ -18,6 +18,7 @@ import { type JoinedPiece, piecesOf, type RewritePlan } from "#core/log/format/r
 import { logLimits } from "#core/log/limits.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
 import { bytesOfRuns, pieceOf } from "../rewrite/stored-runs.ts"
@@ -213,16 +214,7 @@ const fitIntoRewrite = (all: ReadonlyArray<Chosen>, { planBytes }: MergeSizes): 
 }
 
 const fitIntoJoins = (all: ReadonlyArray<Chosen>): ReadonlyArray<ReadonlyArray<Chosen>> => {
-  const joins: Array<Array<Chosen>> = []
-  let runs = Infinity
-  for (const chosen of all) {
-    if (runs >= rewriteLimits.mergeJoinRunsMax) {
-      joins.push([])
-      runs = 0
-    }
-    joins.at(-1)!.push(chosen)
-    runs += chosen.runs.length
-  }
+  const joins = sizedGroupsOf(all, ({ runs }) => runs.length, { size: rewriteLimits.mergeJoinRunsMax })
   return joins.slice(0, rewriteLimits.mergeJoinsPerGroup)
 }
 

@@ -186,8 +186,8 @@ const useLeased = <A, E, UseError>(
 /** Copies the range's runs to their places. Returns false if a run is corrupt. */
 const copyRuns = Effect.fnUntraced(function* ({ takeTurn, places, copies }: Reading, range: InputRange, bytes: Buffer) {
   const workers = range.runBytes <= rewriteLimits.rewriteInlineBytesMax ? inlineWorkers : yield* Workers
-  const size = { bytes: rewriteLimits.rewriteJobBytes, itemsMax: rewriteLimits.rewriteYieldRuns }
-  for (const runs of sizedGroupsOf(range.runs, ({ byteLength }) => byteLength, size)) {
+  const bounds = { size: rewriteLimits.rewriteJobBytes, itemsMax: rewriteLimits.rewriteYieldRuns }
+  for (const runs of sizedGroupsOf(range.runs, ({ byteLength }) => byteLength, bounds)) {
     yield* takeTurn
     const placed = runs.map((run) => places.get(run)!)
     const table = yield* Effect.mapError(

@@ -10,6 +10,7 @@ import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { comparePartitions, partitionKeyOf, type RewritePiece } from "#core/log/format/rewrite.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { groupsWithin } from "#core/model/sized-groups.ts"
 import { rewriteLimits } from "./limits.ts"
 
 /**
@@ -61,19 +62,7 @@ const cutIntoOutputs = (pieces: ReadonlyArray<RewritePiece>): ReadonlyArray<Read
   for (const ofPartition of Map.groupBy(pieces, partitionKeyOf).values()) {
     for (const [round, piece] of ofPartition.entries()) (rounds[round] ??= []).push(piece)
   }
-  return rounds.flatMap(cutBySize)
-}
-
-const cutBySize = (pieces: ReadonlyArray<RewritePiece>): ReadonlyArray<ReadonlyArray<RewritePiece>> => {
-  const outputs: Array<Array<RewritePiece>> = []
-  let bytes = Infinity
-  for (const piece of pieces) {
-    if (bytes + piece.inputBytes > rewriteLimits.rewriteOutputBytes) {
-      outputs.push([])
-      bytes = 0
-    }
-    outputs.at(-1)!.push(piece)
-    bytes += piece.inputBytes
-  }
-  return outputs
+  return rounds.flatMap((round) =>
+    groupsWithin(round, ({ inputBytes }) => inputBytes, rewriteLimits.rewriteOutputBytes)
+  )
 }

@@ -73,7 +73,7 @@ export const writePages = (
 
 const splitIntoWrites = (pages: PageList): ReadonlyArray<PageList> =>
   sizedGroupsOf(pages, ({ page }) => page.length, {
-    bytes: logLimits.indexPageBytesPerWrite,
+    size: logLimits.indexPageBytesPerWrite,
     itemsMax: portLimits.indexPagesPerWrite
   })
 

@@ -2,6 +2,7 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type FeedUpdate, updateBytesMax } from "#core/log/format/feed.ts"
+import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { type Failure } from "../mirror-error.ts"
 import { feedLimits } from "./limits.ts"
 
@@ -10,16 +11,7 @@ export const submitFeedUpdates = (
   log: Pick<CommitLog["Service"], "submit">,
   updates: ReadonlyArray<FeedUpdate>
 ): Effect.Effect<ReadonlyArray<boolean>, Failure> => {
-  const commands: Array<Array<FeedUpdate>> = []
-  let bytes = Infinity
-  for (const update of updates) {
-    if (bytes >= feedLimits.commandBytes) {
-      commands.push([])
-      bytes = 0
-    }
-    commands.at(-1)!.push(update)
-    bytes += updateBytesMax(update)
-  }
+  const commands = sizedGroupsOf(updates, updateBytesMax, { size: feedLimits.commandBytes })
   return Effect.map(
     Effect.forEach(commands, (some) => log.submit({ kind: "advance-feed", updates: some })),
     (results) => results.flatMap(({ areStored }) => areStored)
