@@ -46,7 +46,7 @@ export const takeValidBatches = (records: Buffer, fromOffset: number): ValidBatc
       parts.push(records.subarray(partAt, at), batch)
       partAt = end
     }
-    const batchEnd = baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1
+    const batchEnd = batchHeader.nextOffset(batch, 0)
     nextOffset = Math.max(nextOffset, batchEnd)
     leaderEpoch = batchHeader.leaderEpoch(batch, 0)
     at = end

@@ -17,7 +17,8 @@ import {
   baseOffset,
   batchBytes,
   checkedBatchBytes,
-  lastOffsetDelta
+  lastOffsetDelta,
+  offsetCount
 } from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
@@ -50,7 +51,7 @@ export const stampRun = (bytes: Buffer, run: RunContents): void => {
       const stamp = { baseOffset: offset, leaderEpoch: LEADER_EPOCH }
       const { appendTimeMs } = run.segment
       stampBatch(bytes, at, run.timestampType === "append" ? { ...stamp, appendTimeMs } : stamp)
-      offset += lastOffsetDelta(bytes, at) + 1
+      offset += offsetCount(bytes, at)
     }
     at += length
   }

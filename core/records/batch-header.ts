@@ -77,6 +77,11 @@ export const baseSequence = (bytes: Buffer, at: number): number => bytes.readInt
 /** After compaction, a batch may have fewer records than offsets. */
 export const recordCount = (bytes: Buffer, at: number): number => bytes.readInt32BE(at + AT_RECORD_COUNT)
 
+/** Returns the number of offsets that the batch covers. */
+export const offsetCount = (bytes: Buffer, at: number): number => lastOffsetDelta(bytes, at) + 1
+/** Returns the offset after the batch. */
+export const nextOffset = (bytes: Buffer, at: number): number => baseOffset(bytes, at) + lastOffsetDelta(bytes, at) + 1
+
 /** Computes the CRC of the batch's bytes, which may differ from the one in its header. */
 export const computeCrc = (bytes: Buffer, at: number): number =>
   crc32c(bytes.subarray(at + AT_ATTRIBUTES, at + batchBytes(bytes, at)))

@@ -180,7 +180,7 @@ const checkEnvelope = (batch: Buffer, rules: BatchRules): BatchRefused | undefin
 }
 
 const checkHeader = (batch: Buffer): BatchRefused | undefined => {
-  const offsetCount = batchHeader.lastOffsetDelta(batch, 0) + 1
+  const offsetCount = batchHeader.offsetCount(batch, 0)
   const recordCount = batchHeader.recordCount(batch, 0)
   if (offsetCount <= 0 || recordCount <= 0 || offsetCount !== recordCount) {
     return refused(

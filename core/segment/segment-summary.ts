@@ -53,7 +53,7 @@ export const summarizeBatch = (
   at: number,
   timestampType: RunSummary["timestampType"]
 ): BatchSummary => ({
-  offsetCount: batchHeader.lastOffsetDelta(bytes, at) + 1,
+  offsetCount: batchHeader.offsetCount(bytes, at),
   // The produce path summarizes timestamps in the same way.
   maxTimestampMs:
     timestampType === "append" ? -1 : Math.min(batchHeader.maxTimestamp(bytes, at), limits.timestampMsMax),

@@ -60,7 +60,7 @@ export const compareBatches = (
  */
 const countRecords = (batch: Buffer, range: OffsetRange): number => {
   const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
-  const offsets = batchHeader.lastOffsetDelta(batch, 0) + 1
+  const offsets = batchHeader.offsetCount(batch, 0)
   const within = Math.min(baseOffset + offsets, range.endOffset) - Math.max(baseOffset, range.offset)
   if (within === offsets) return count
   return count === offsets ? Math.max(0, within) : digestsOf([batch], range).size

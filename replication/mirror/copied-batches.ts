@@ -43,7 +43,7 @@ export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: numb
     if (end - start < bytes && end < batches.length) return
     pieces.push({ fromOffset: offset, batches: batches.subarray(start, end) })
     start = end
-    offset = batchHeader.baseOffset(batches, at) + batchHeader.lastOffsetDelta(batches, at) + 1
+    offset = batchHeader.nextOffset(batches, at)
   })
   return pieces
 }
@@ -67,7 +67,7 @@ export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, bat
   let nextOffset = expectedOffset
   batchHeader.walkBatches(batches, (at) => {
     const baseOffset = batchHeader.baseOffset(batches, at)
-    nextOffset = baseOffset + batchHeader.lastOffsetDelta(batches, at) + 1
+    nextOffset = batchHeader.nextOffset(batches, at)
     maxTimestampMs = Math.max(maxTimestampMs, batchHeader.maxTimestamp(batches, at))
     if (!batchHeader.isTransactional(batches, at)) return
     const producerId = batchHeader.producerId(batches, at)

@@ -68,7 +68,7 @@ export const recordKeyCheck = (
 const hasGap = ({ batches, fromOffset }: Fetched): boolean => {
   let [expectedOffset, found] = [fromOffset, false]
   batchHeader.walkBatches(batches, (at) => {
-    const [baseOffset, offsets] = [batchHeader.baseOffset(batches, at), batchHeader.lastOffsetDelta(batches, at) + 1]
+    const [baseOffset, offsets] = [batchHeader.baseOffset(batches, at), batchHeader.offsetCount(batches, at)]
     found ||= baseOffset > expectedOffset || batchHeader.recordCount(batches, at) < offsets
     expectedOffset = baseOffset + offsets
   })

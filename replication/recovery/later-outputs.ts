@@ -112,7 +112,7 @@ export const readRun = (
     let nextOffset = 0
     let records = 0
     batchHeader.walkBatches(bytes, (at) => {
-      nextOffset = batchHeader.baseOffset(bytes, at) + batchHeader.lastOffsetDelta(bytes, at) + 1
+      nextOffset = batchHeader.nextOffset(bytes, at)
       records += batchHeader.recordCount(bytes, at)
     })
     const segment = { ...address, appendTimeMs: address.createdAtMs }

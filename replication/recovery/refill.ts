@@ -244,7 +244,7 @@ const readPartBatches = Effect.fnUntraced(function* (refiller: Refiller, part: I
     found.push(...within)
   }
   const last = found.at(-1)
-  const isWhole = last !== undefined && nextOffsetOf(last) === part.nextOffset
+  const isWhole = last !== undefined && batchHeader.nextOffset(last, 0) === part.nextOffset
   return Buffer.concat(isWhole ? found : [...found, gapBatchOf(part)])
 })
 
@@ -256,14 +256,13 @@ const readLaterBatches = Effect.fnUntraced(function* ({ buckets, read }: Refille
   return bytes
 })
 
-const nextOffsetOf = (batch: Buffer): number =>
-  batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) + 1
-
 /** Returns the batches that end within the range. */
 const batchesWithin = (bytes: Buffer, { baseOffset, nextOffset }: Source): ReadonlyArray<Buffer> => {
   const batches: Array<Buffer> = []
   batchHeader.walkBatches(bytes, (at, length) => void batches.push(bytes.subarray(at, at + length)))
-  return batches.filter((batch) => nextOffsetOf(batch) > baseOffset && nextOffsetOf(batch) <= nextOffset)
+  return batches.filter(
+    (batch) => batchHeader.nextOffset(batch, 0) > baseOffset && batchHeader.nextOffset(batch, 0) <= nextOffset
+  )
 }
 
 /** Returns whether the batch can belong to the part, judging by the offsets and the timestamp in the index. */

@@ -13,7 +13,7 @@ import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { joinAdjacent } from "#core/model/copy-bytes.ts"
 import { type ObjectBody } from "#core/ports/object-store.ts"
-import { baseOffset, lastOffsetDelta, walkBatches } from "#core/records/batch-header.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
@@ -57,13 +57,13 @@ export class OutputBuilder {
    */
   add(batches: Buffer, summary: BatchSummary = summarizeBatches(batches)): void {
     if (batches.length === 0) return
-    if (summary.misplacedCount === 0 && baseOffset(batches, 0) >= this.#open.nextOffset) {
+    if (summary.misplacedCount === 0 && batchHeader.baseOffset(batches, 0) >= this.#open.nextOffset) {
       return this.#append(batches, summary)
     }
-    walkBatches(batches, (at, length) => {
+    batchHeader.walkBatches(batches, (at, length) => {
       const batch = batches.subarray(at, at + length)
       const endOffset = this.#open.nextOffset
-      const overlaps = baseOffset(batch, 0) < endOffset && endOffset < firstBatchEndOf(batch)
+      const overlaps = batchHeader.baseOffset(batch, 0) < endOffset && endOffset < batchHeader.nextOffset(batch, 0)
       const kept = overlaps ? trimmedBatch(batch, endOffset) : batch
       this.#append(kept, summarizeBatches(kept))
       this.#isTrimmed ||= overlaps
@@ -75,7 +75,9 @@ export class OutputBuilder {
     const piece = this.#output.pieces[this.#runs.length]!
     // In a mirror topic, the first batch may start below the base offset of its run.
     const isAscending =
-      run.batchCount === 0 ? firstBatchEndOf(batches) > piece.baseOffset : baseOffset(batches, 0) >= run.nextOffset
+      run.batchCount === 0
+        ? batchHeader.nextOffset(batches, 0) > piece.baseOffset
+        : batchHeader.baseOffset(batches, 0) >= run.nextOffset
     assert(isAscending && summary.misplacedCount === 0, "batches are in the order of their offsets")
     run.nextOffset = summary.nextOffset
     // Timestamps are capped as in a commit, because log entries cannot hold a later time.
@@ -116,8 +118,6 @@ export class OutputBuilder {
     }
   }
 }
-
-const firstBatchEndOf = (batches: Buffer): number => baseOffset(batches, 0) + lastOffsetDelta(batches, 0) + 1
 
 const emptyRun = () => ({
   byteLength: 0,

@@ -36,7 +36,7 @@ const hasBatchesOf = (bytes: Buffer, { batches }: RunSummary): boolean => {
     const length = batchHeader.batchBytes(bytes, at)
     const isRecords = batchHeader.magic(bytes, at) === batchHeader.MAGIC_V2 && !batchHeader.isControl(bytes, at)
     if (!isRecords || length < batchHeader.BATCH_HEADER_BYTES) return false
-    if (batchHeader.lastOffsetDelta(bytes, at) + 1 !== offsetCount) return false
+    if (batchHeader.offsetCount(bytes, at) !== offsetCount) return false
     at += length
   }
   return at === bytes.length

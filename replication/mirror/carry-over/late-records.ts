@@ -93,7 +93,7 @@ const originOf = (
     producerId: sourceId,
     producerEpoch: batchHeader.producerEpoch(batches, at),
     baseSequence: batchHeader.baseSequence(batches, at),
-    offsetCount: batchHeader.lastOffsetDelta(batches, at) + 1,
+    offsetCount: batchHeader.offsetCount(batches, at),
     maxTimestampMs: -1
   }
   if (producer !== undefined && sequenceResult(producer, summary) === "duplicateWithoutOffset") return "retried"

@@ -34,7 +34,7 @@ const readForwarded = (batches: Buffer, at: number, producerId: number): Forward
     producerId,
     producerEpoch: batchHeader.producerEpoch(batches, at),
     baseSequence: batchHeader.baseSequence(batches, at),
-    offsetCount: batchHeader.lastOffsetDelta(batches, at) + 1,
+    offsetCount: batchHeader.offsetCount(batches, at),
     baseOffset: batchHeader.baseOffset(batches, at),
     appendTimeMs: isAppendTime
       ? Math.max(-1, Math.min(batchHeader.maxTimestamp(batches, at), limits.timestampMsMax))

@@ -68,7 +68,7 @@ export const committedIn = (
       if (skipped === feedLimits.jumpsPerRead) return
       const batch = chunk.subarray(at, at + length)
       const [baseOffset, count] = [batchHeader.baseOffset(batch, 0), batchHeader.recordCount(batch, 0)]
-      const endOffset = baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1
+      const endOffset = batchHeader.nextOffset(batch, 0)
       // Compaction may have cleaned the part of the first batch that was already fed.
       const hasGap = baseOffset > nextOffset || (baseOffset === nextOffset && baseOffset + count < endOffset)
       if (hasGap) gapOffset = Math.min(gapOffset, nextOffset)

@@ -23,7 +23,6 @@ export interface Outgoing extends Step {
   readonly bytes?: Buffer
 }
 
-
 interface Destination {
   readonly producerId: number
   /** Larger batches are split, down to single records. */
@@ -81,7 +80,7 @@ export const buildOutgoing = (
 
 /** Returns whether the batch is as its producer built it. Brokers reject a batch that compaction has changed. */
 const isPlain = (batch: Buffer): boolean =>
-  batchHeader.recordCount(batch, 0) === batchHeader.lastOffsetDelta(batch, 0) + 1 &&
+  batchHeader.recordCount(batch, 0) === batchHeader.offsetCount(batch, 0) &&
   (batchHeader.attributes(batch, 0) & batchHeader.DELETE_HORIZON_BIT) === 0
 
 const isSmall = (batch: Buffer): boolean =>

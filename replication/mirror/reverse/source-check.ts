@@ -222,9 +222,8 @@ const countRecords = Effect.fnUntraced(function* (
     }
     const read = yield* readCommitted(feeding, [{ state, offset }], feedLimits.partitionReadBytes, ([each]) => {
       for (const batch of each!.batches) {
-        const baseOffset = batchHeader.baseOffset(batch, 0)
-        const firstOffset = Math.max(baseOffset, walk.offset)
-        const records = Math.min(baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1 - firstOffset, left())
+        const firstOffset = Math.max(batchHeader.baseOffset(batch, 0), walk.offset)
+        const records = Math.min(batchHeader.nextOffset(batch, 0) - firstOffset, left())
         if (records > 0) walk.passRecords(firstOffset, records)
       }
       if (left() > 0) walk.skipTo(each!.nextOffset)

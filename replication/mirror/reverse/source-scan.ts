@@ -39,7 +39,7 @@ export const scanSource = (batches: Buffer, from: FeedPosition, producerId: numb
   let placeholderEnd = sourceOffset
   batchHeader.walkBatches(batches, (at) => {
     const baseOffset = batchHeader.baseOffset(batches, at)
-    const endOffset = baseOffset + batchHeader.lastOffsetDelta(batches, at) + 1
+    const endOffset = batchHeader.nextOffset(batches, at)
     if (isPlaceholder(batches, at)) {
       placeholderEnd = endOffset
       return true

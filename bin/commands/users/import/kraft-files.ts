@@ -46,7 +46,7 @@ export const recordsInFiles = function* (paths: ReadonlyArray<string>): Generato
       const baseOffset = batchHeader.baseOffset(batch, 0)
       if (baseOffset > offsetNext) throw recordsMissing(offsetNext, baseOffset)
       yield* recordsIn(batch, offsetNext)
-      offsetNext = Math.max(offsetNext, baseOffset + batchHeader.lastOffsetDelta(batch, 0) + 1)
+      offsetNext = Math.max(offsetNext, batchHeader.nextOffset(batch, 0))
     }
   }
 }
