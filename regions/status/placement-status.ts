@@ -3,7 +3,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { type RegionRisk } from "#core/log/state/segment-risks.ts"
 import { bucketSetOf, parsePlacement } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "../local-sets.ts"
-import { failureDomainOf, type Topology } from "../topology/topology.ts"
+import { countFailureDomains, type Topology } from "../topology/topology.ts"
 import { type Reporter } from "./agent-report.ts"
 import { type MoveStatus, type PlacementStatus, type RegionLoss, type StatusProblem } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"
@@ -71,7 +71,7 @@ const whyNoWrites = (known: Known, text: string): string | null => {
   const set = deriveLocalSets(topology.buckets, [...topology.bucketSets.values()]).get(bucketSetOf(placement))
   const canWrite = (reporter: Reporter): boolean => {
     const members = writable(reporter).filter(({ name }) => set!.buckets.includes(name))
-    return new Set(members.map((bucket) => failureDomainOf(bucket, set!.failureDomain))).size >= set!.writes
+    return countFailureDomains(members, set!.failureDomain) >= set!.writes
   }
   return set !== undefined && own.some(canWrite) ? null : `too few buckets of ${placement.region} accept writes`
 }

@@ -4,7 +4,7 @@
  * Every prediction is conservative. Only the number of missing copies in each bucket is known, not which segments they
  * belong to. The prediction assumes the worst case, in which all buckets lack the same segments.
  */
-import { type TopologyBucketSet, failureDomainOf } from "#regions/topology/topology.ts"
+import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type RegionLoss } from "./cluster-status.ts"
 import { type DatabaseLoss, databaseLossWithout, type StandingDatabase } from "./database-loss.ts"
 
@@ -112,7 +112,7 @@ const writesOf = (left: Left): Prospect["writes"] => {
 }
 
 const domainsOf = ({ standing }: Left, buckets: ReadonlyArray<StandingBucket>): number =>
-  new Set(buckets.map((bucket) => failureDomainOf(bucket, standing.bucketSet.failureDomain))).size
+  countFailureDomains(buckets, standing.bucketSet.failureDomain)
 
 const whyNoWrites = (left: Left): string | null => {
   const { standing, within, regions, lost, databaseLoss } = left

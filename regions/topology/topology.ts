@@ -139,6 +139,11 @@ export const failureDomainOf = (
   failureDomain: FailureDomain
 ): string => (failureDomain === "region" ? bucket.region : `${bucket.region}/${bucket.zone}`)
 
+export const countFailureDomains = (
+  buckets: ReadonlyArray<Pick<TopologyBucket, "region" | "zone">>,
+  failureDomain: FailureDomain
+): number => new Set(buckets.map((bucket) => failureDomainOf(bucket, failureDomain))).size
+
 interface AgentPlace {
   readonly region: string
   readonly zone: string
@@ -316,7 +321,7 @@ const checkedBucketSets = (
     checkUnique(names, (index) => `${path}.buckets[${index}]`, problems)
     const failureDomain = declaration.failureDomain ?? "region"
     const members = membersOf(names, buckets, `${path}.buckets`, problems)
-    const domains = new Set(members.map((bucket) => failureDomainOf(bucket, failureDomain))).size
+    const domains = countFailureDomains(members, failureDomain)
     const majority = Math.floor(domains / 2) + 1
     const writes = declaration.writes ?? majority
     if (declaration.buckets?.length === 0) {

@@ -5,7 +5,7 @@ import { isLoopback } from "#core/model/host.ts"
 import { agentRegions } from "./agent-regions.ts"
 import { principalOf } from "#core/security/principal.ts"
 import { openHttpPort } from "./security-warnings.ts"
-import { failureDomainOf, type Topology, type TopologyBucketSet } from "./topology.ts"
+import { countFailureDomains, type Topology, type TopologyBucketSet } from "./topology.ts"
 
 /** `httpHost` is the address of the HTTP port, if the caller is an agent. */
 export const topologyWarnings = (topology: Topology, httpHost?: string): ReadonlyArray<string> => [
@@ -104,8 +104,7 @@ const movesWarningOf = ({ name, buckets, moves }: TopologyBucketSet, topology: T
 const warningOf = (set: TopologyBucketSet, { buckets, regions }: Topology): string | undefined => {
   const { name, writes, failureDomain } = set
   const members = buckets.filter((bucket) => set.buckets.includes(bucket.name))
-  const domainsBy = (domain: typeof failureDomain): number =>
-    new Set(members.map((bucket) => failureDomainOf(bucket, domain))).size
+  const domainsBy = (domain: typeof failureDomain): number => countFailureDomains(members, domain)
   const domains = domainsBy(failureDomain)
   if (domains === 1) {
     if (failureDomain === "region" && domainsBy("zone") > 1) {

@@ -11,7 +11,7 @@ import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { summarizeSegment } from "#core/segment/segment-summary.ts"
-import { type BucketSets, failureDomainOf, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type BucketSets, countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { isMemberOf } from "../quorum/placement.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
@@ -97,7 +97,7 @@ export const readAgain = Effect.fnUntraced(function* (stored: StoredSegment): Lo
 const isDurable = (set: TopologyBucketSet, validBuckets: ReadonlyArray<Bucket>): boolean => {
   if (validBuckets.some(({ name }) => set.moves?.to.includes(name) === true)) return true
   const members = validBuckets.filter(({ name }) => set.buckets.includes(name))
-  return new Set(members.map((bucket) => failureDomainOf(bucket, set.failureDomain))).size >= set.writes
+  return countFailureDomains(members, set.failureDomain) >= set.writes
 }
 
 /**

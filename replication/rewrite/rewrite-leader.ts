@@ -18,7 +18,7 @@ import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { failureDomainOf } from "#regions/topology/topology.ts"
+import { countFailureDomains } from "#regions/topology/topology.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { type RewriteFailed, unfit } from "./rewrite-kind.ts"
@@ -125,7 +125,7 @@ const isWritten = (leader: Leader, { planId, plan, buckets }: OpenRewrite, nowMs
   const set = leader.bucketSets.get(plan.bucketSet)
   if (set === undefined || set.moves?.to.some((name) => !buckets.includes(name)) === true) return false
   const having = set.buckets.flatMap((name) => (buckets.includes(name) ? (leader.buckets.get(name) ?? []) : []))
-  if (new Set(having.map((bucket) => failureDomainOf(bucket, set.failureDomain))).size < set.writes) return false
+  if (countFailureDomains(having, set.failureDomain) < set.writes) return false
   const sinceMs = leader.quorumAtMs.get(planId) ?? nowMs
   leader.quorumAtMs.set(planId, sinceMs)
   const isAwaited = leader.quorum
