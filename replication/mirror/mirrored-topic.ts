@@ -1,5 +1,5 @@
 /** Reads the mirror state that is stored in the configs of a mirror topic (core/model/mirror-config.ts) [pure]. */
-import { type PartitionPlace } from "#core/client/list-offsets.ts"
+import { type PartitionOffset, type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import {
@@ -30,6 +30,10 @@ export const placesOf = (topic: string, partitions: number): ReadonlyArray<Parti
 
 export const placeText = ({ topic, partition }: PartitionPlace): string => `${topic}/${partition}`
 
+/** Indexes the offsets by `placeText`. */
+export const offsetsByPlace = (offsets: ReadonlyArray<PartitionOffset>): ReadonlyMap<string, number> =>
+  new Map(offsets.map((each) => [placeText(each), each.offset]))
+
 /** Returns the agents that copy the topic's partitions. A pinned topic has none while its region is down. */
 export const copiersOf = ({ configs }: Topic, members: ReadonlyArray<AgentRecord>): ReadonlyArray<AgentRecord> => {
   const pinnedRegion = pinnedRegionOf(configs)
@@ -49,12 +53,13 @@ export const divergedOf = ({ configs }: Topic): ReadonlyArray<number> => numbers
  */
 export const startOffsetsOf = ({ configs }: Topic): ReadonlyArray<number> => numbersIn(configs.get(MIRROR_START_CONFIG))
 
-/**
- * Returns whether the source topic was deleted and created again. `sourceId` is its current id. Old brokers have no
- * topic ids.
- */
+/** Returns whether a source topic no longer has the id that was recorded for it. Old brokers have no topic ids. */
+export const hasNewId = (recordedId: string | undefined, sourceId: string): boolean =>
+  sourceId !== UUID_ZERO && (recordedId ?? sourceId) !== sourceId
+
+/** Returns whether the source of a mirror topic was deleted and created again. `sourceId` is its current id. */
 export const isRecreated = ({ configs }: Topic, sourceId: string): boolean =>
-  sourceId !== UUID_ZERO && (configs.get(MIRROR_SOURCE_ID_CONFIG) ?? sourceId) !== sourceId
+  hasNewId(configs.get(MIRROR_SOURCE_ID_CONFIG), sourceId)
 
 /** Returns the message for a mirror topic that has diverged from its source. It lists the operator's two options. */
 export const divergedText = (mirror: string, topic: string): string =>

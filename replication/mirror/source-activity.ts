@@ -14,7 +14,7 @@ import { offsetsSince, type PartitionOffset } from "#core/client/list-offsets.ts
 import { sampleBatches, withProducers } from "./batch-sample.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { placeText } from "./mirrored-topic.ts"
+import { offsetsByPlace, placeText } from "./mirrored-topic.ts"
 import { type SourceGroups } from "./source-groups.ts"
 
 /** The state of the source at one time. Topics and groups have their source names. */
@@ -90,7 +90,7 @@ export const findRecentWrites = Effect.fnUntraced(function* (
   ends: ReadonlyArray<PartitionOffset>
 ): Effect.fn.Return<ReadonlyArray<RecentWrites>, ClusterError> {
   const sinceMs = Math.floor(log.databaseMs() - mirrorLimits.mirrorRecentWritesMs)
-  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
+  const endOffsets = offsetsByPlace(ends)
   const recent = (yield* offsetsSince(source, ends, sinceMs, mirrorLimits.mirrorQueryMs))
     .map((first) => ({ ...first, records: (endOffsets.get(placeText(first)) ?? 0) - first.offset }))
     .filter(({ records }) => records > 0)

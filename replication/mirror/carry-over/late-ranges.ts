@@ -11,11 +11,10 @@ import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { placeText } from "../mirrored-topic.ts"
+import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { promotedOf, type PromotedTopic } from "../promoted-topics.ts"
 import { listSourceTopics, type SourceTopic } from "../source-cluster.ts"
@@ -101,7 +100,7 @@ export const findLatePartitions = Effect.fnUntraced(function* (
     return states.map((state) => ({ promoted, state, topic: found.name, partition: state.partition }))
   })
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
-  const ends = new Map(found.map((end) => [placeText(end), end.offset]))
+  const ends = offsetsByPlace(found)
   const all = places.map((place) => ({ ...place, endOffset: ends.get(placeText(place))! }))
   const unchecked = () => all.filter(({ state, endOffset }) => !isChecked(log.state, state, endOffset))
   yield* Effect.timeoutOption(
@@ -135,7 +134,7 @@ const isChecked = (log: LogState, state: PartitionState, endOffset: number): boo
 }
 
 const topicProblemOf = (log: LogState, topic: TopicState, { topicId, partitions }: SourceTopic): string | undefined => {
-  if (topicId !== UUID_ZERO && (promotionOf(log, topic)?.sourceTopicId ?? topicId) !== topicId) {
+  if (hasNewId(promotionOf(log, topic)?.sourceTopicId, topicId)) {
     return "the source has recreated the topic, so its offsets do not show which records are late"
   }
   if (topic.partitions.some((state) => feedProgressOf(log, state)?.stop?.kind === "diverged")) {

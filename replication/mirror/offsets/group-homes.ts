@@ -10,7 +10,7 @@ import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { placeText } from "../mirrored-topic.ts"
+import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { type SourceGroups } from "../source-groups.ts"
 import { feedOffsets, isOwnedHere, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
 import { toLocalOffset } from "./translation.ts"
@@ -33,7 +33,7 @@ export const reconcileHomes = Effect.fnUntraced(function* (
   for (const { group, offsets } of localOffsetsOf(mirror, topics)) {
     const found = listed.get(group.groupId)?.offsets ?? []
     if ("_tag" in found || !areListed) continue
-    const there = new Map(found.map((each) => [placeText(each), each.offset]))
+    const there = offsetsByPlace(found)
     for (const local of offsets.filter(({ state }) => !hasDiverged(log.state, state))) {
       const { state, partition } = local
       const sourceOffset = there.get(placeText({ topic: sourceTopicOf(log.state, state.topic), partition }))

@@ -12,7 +12,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { placeText } from "../mirrored-topic.ts"
+import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { isForwardedBatch } from "../source-producer-ids.ts"
 
 export interface DirectWrites {
@@ -30,7 +30,7 @@ export const watchDirectWrites = Effect.fnUntraced(function* (
   const { mirrorQuietMs, mirrorQueryMs: timeoutMs, mirrorDirectSearchMs, mirrorDirectSearchBytes } = mirrorLimits
   yield* Effect.sleep(mirrorQuietMs)
   const ends = yield* listOffsetsAt(mirror.source, starts, "latest", timeoutMs)
-  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
+  const endOffsets = offsetsByPlace(ends)
   const producers = new Map<string, ReadonlyArray<number>>()
   const isUnread = (next: PartitionOffset): boolean =>
     next.offset < endOffsets.get(placeText(next))! && !producers.has(next.topic)

@@ -10,7 +10,7 @@ import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
+import { hasNewId } from "#replication/mirror/mirrored-topic.ts"
 import { followedSettings } from "../followed-settings.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
@@ -91,7 +91,7 @@ export const stoppedFeedsOf = ({ log, document }: OpenMirror, fed: ReadonlyArray
 const sourceProblem = ({ topic, promotion }: FedTopic, source: SourceTopic | undefined): string | undefined => {
   const excluding = "leave it out with --exclude-topic"
   if (source === undefined) return `the source has deleted the topic, or hides it from the mirror's user: ${excluding}`
-  if (source.topicId !== UUID_ZERO && source.topicId !== (promotion.sourceTopicId ?? source.topicId)) {
+  if (hasNewId(promotion.sourceTopicId, source.topicId)) {
     return `the source has recreated the topic since the promotion: ${excluding}`
   }
   return source.partitions < topic.partitions.length

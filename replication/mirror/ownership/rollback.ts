@@ -30,7 +30,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { placesOf, placeText } from "../mirrored-topic.ts"
+import { offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { offsetForecastOf } from "../offsets/forecast.ts"
 import { feedGroups } from "../offsets/group-feed.ts"
@@ -221,7 +221,7 @@ const findUnexpectedEnds = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Lines, Failure> {
   const places = fed.flatMap(({ topic, promotion }) => placesOf(promotion.sourceTopic, topic.partitions.length))
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
-  const actual = new Map(found.map((end) => [placeText(end), end.offset]))
+  const actual = offsetsByPlace(found)
   return fed
     .flatMap(({ topic, promotion }) =>
       topic.partitions.flatMap((state) => {

@@ -6,7 +6,7 @@ import { type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { placeText, sourcePlaceOf } from "../mirrored-topic.ts"
+import { offsetsByPlace, placeText, sourcePlaceOf } from "../mirrored-topic.ts"
 import { awaitCondition } from "./holds.ts"
 
 /** The number of records that each topic lacks. A topic has no entry if its lag is unknown. */
@@ -32,7 +32,7 @@ export const compareEnds = Effect.fnUntraced(function* (
     partitions.map((state) => ({ ...sourcePlaceOf(state), state, copiedOffset: state.highWatermark - shiftOf(state) }))
   )
   const ends = yield* listOffsetsAt(source, mirrored, "latest", mirrorLimits.mirrorQueryMs)
-  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
+  const endOffsets = offsetsByPlace(ends)
   const [behind, ahead] = [new Map<TopicState, number>(), new Set<TopicState>()]
   for (const { state, copiedOffset, ...place } of mirrored) {
     const records = endOffsets.get(placeText(place))! - copiedOffset
@@ -51,7 +51,7 @@ export const awaitCopied = Effect.fnUntraced(function* (
   { ends, behind }: Pick<ComparedEnds, "ends" | "behind">,
   timeoutMs: number
 ): Effect.fn.Return<Behind> {
-  const endOffsets = new Map(ends.map((end) => [placeText(end), end.offset]))
+  const endOffsets = offsetsByPlace(ends)
   const lackOf = ({ partitions }: TopicState): number =>
     partitions.reduce((sum, state) => {
       const endOffset = (endOffsets.get(placeText(sourcePlaceOf(state))) ?? 0) + shiftOf(state)

@@ -18,7 +18,7 @@ import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.t
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
-import { placeText } from "../mirrored-topic.ts"
+import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { readCommitted } from "./committed-reads.ts"
 import { type FedPartition, type Route } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
@@ -110,7 +110,7 @@ const destinationOf = (
     partition.doubt({ kind: "refused", detail: refusalText(errorCode, place.topic) }, nowMs())
   } else if (errorCode !== errorCodes.NONE) {
     partition.fail(`Metadata at the source: ${errorName(errorCode)}`, nowMs())
-  } else if (topicId !== UUID_ZERO && topicId !== (promotion.sourceTopicId ?? topicId)) {
+  } else if (hasNewId(promotion.sourceTopicId, topicId)) {
     partition.doubt({ kind: "diverged", detail: `the source has recreated the topic ${place.topic}` }, nowMs())
   } else if (place.partition >= leaders.length) {
     return place.topic
@@ -140,7 +140,7 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   const [startedMs, before] = [nowMs(), partitions.map(({ position }) => position.sourceOffset)]
   const places = partitions.map(({ place }) => place)
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs)
-  const ends = new Map(found.map((end) => [placeText(end), end.offset]))
+  const ends = offsetsByPlace(found)
   const compare = Effect.fnUntraced(function* (partition: FedPartition, index: number) {
     const { place, position, sent } = partition
     const end = ends.get(placeText(place)) ?? -1
