@@ -1,6 +1,7 @@
 /** Finds the topics whose placement is `local:REGION`, and the regions that they are pinned to [synchronous]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { firstItemsText } from "./status/words.ts"
 
 type State = Pick<LogState, "topics" | "usedLocalSets">
 
@@ -35,5 +36,4 @@ const TOPICS_NAMED = 5
 
 /** Lists the first few topics for a message. */
 export const topicsText = (names: ReadonlyArray<string>): string =>
-  names.slice(0, TOPICS_NAMED).join(", ") +
-  (names.length > TOPICS_NAMED ? ` and ${names.length - TOPICS_NAMED} more` : "")
+  firstItemsText(names.slice(0, TOPICS_NAMED), names.length)

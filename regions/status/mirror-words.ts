@@ -11,7 +11,7 @@ import {
   type SyncProgress,
   type TopicPlan
 } from "./mirror-plan.ts"
-import { agoText, countText, durationText, plural } from "./words.ts"
+import { agoText, countText, durationText, firstItemsText, plural } from "./words.ts"
 
 interface StepWords {
   /** A few words for a table cell. */
@@ -102,7 +102,7 @@ export const blockersHeading = ({ stage }: Pick<TopicPlan, "stage">): string =>
   `what blocks the ${isOwnedHere(stage) ? "rollback" : "promotion"}`
 
 export const listText = <Item>({ total, shown }: Shortened<Item>, textOf: (item: Item) => string): string =>
-  shown.map(textOf).join(", ") + (total > shown.length ? ` and ${total - shown.length} more` : "")
+  firstItemsText(shown.map(textOf), total)
 
 export const sourceProducerText = (
   { producerId, isTransactional, lastWriteAt }: SourceProducer,

@@ -18,6 +18,10 @@ export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [" B", 
 /** `1 topic`, `2 topics`. */
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`
 
+/** Lists the first items of a list that has `total` items: `a, b and 3 more`. */
+export const firstItemsText = (shown: ReadonlyArray<string>, total: number): string =>
+  shown.join(", ") + (total > shown.length ? ` and ${total - shown.length} more` : "")
+
 const scaled = (value: number, base: number, units: ReadonlyArray<string>): string => {
   let rest = value
   let index = 0

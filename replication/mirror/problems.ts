@@ -1,5 +1,5 @@
 /** Lists the problems of a mirror [pure]. An unknown lag or state is a problem too, and makes `status --check` fail. */
-import { durationText, isoSeconds, plural } from "#regions/status/words.ts"
+import { durationText, firstItemsText, isoSeconds, plural } from "#regions/status/words.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type MirrorStatus, type TopicStatus } from "./mirror-status.ts"
@@ -108,10 +108,8 @@ const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines
     : [`the offsets of ${plural(failed.length, "group")} cannot be ${action}: ${namesText(failed)}`]
 }
 
-export const namesText = (names: Lines): string => {
-  const hidden = names.length - mirrorLimits.mirrorNamesShown
-  return hidden <= 0 ? names.join(", ") : `${names.slice(0, -hidden).join(", ")} and ${hidden} more`
-}
+export const namesText = (names: Lines): string =>
+  firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), names.length)
 
 const lateText = (mirror: string, { topic, partition, records, producerIds }: LateWrite): string =>
   records === 0

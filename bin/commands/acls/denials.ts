@@ -9,7 +9,7 @@ import { agentLimits } from "#core/agent/limits.ts"
 import { type AgentDenials } from "#core/authorization/denial-report.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
-import { print, quietly } from "../shared/output.ts"
+import { jsonText, print, quietly } from "../shared/output.ts"
 import { denialsText, verdictOf } from "./denials-text.ts"
 
 interface DenialsFlags extends ClusterFlags {
@@ -33,7 +33,7 @@ export const run = Effect.fnUntraced(function* (
       ? report
       : { ...report, denials: report.denials.filter((denial) => denial.principal === principal) }
   )
-  yield* print(flags.json ? `${JSON.stringify(reports, undefined, 2)}\n` : denialsText(reports, flags))
+  yield* print(flags.json ? jsonText(reports) : denialsText(reports, flags))
   const verdict = verdictOf(reports)
   if (verdict !== undefined) return yield* failed(verdict)
 }, quietly)

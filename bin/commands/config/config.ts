@@ -14,7 +14,7 @@ import { type CommandFailed } from "../../process/command-failed.ts"
 import { readAgentOverrides, wrongSettings } from "../../process/setting-overrides.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { hasTopology, sourceName, type TopologySource } from "../../process/topology-source.ts"
-import { print, printable, textTable } from "../shared/output.ts"
+import { jsonText, print, printable, textTable } from "../shared/output.ts"
 
 interface ConfigFlags {
   /** The settings to show. An empty list means all settings. */
@@ -49,7 +49,7 @@ export const run = Effect.fnUntraced(function* (flags: ConfigFlags): Effect.fn.R
       meaning: setting.doc
     }
   })
-  if (flags.json) return yield* print(`${JSON.stringify({ topology, settings: rows }, undefined, 2)}\n`)
+  if (flags.json) return yield* print(jsonText({ topology, settings: rows }))
   const places = { default: "default", detected: "detected", topology: topology ?? "", flag: "--setting" }
   const cells = rows.map(({ name, value, source, variable }) => [
     name,

@@ -5,6 +5,7 @@ import { Effect } from "effect"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { makeDirectories } from "../../process/directories.ts"
 import { explainFileError } from "../../process/file-error.ts"
+import { jsonText } from "../shared/output.ts"
 import { type AbortedReport, type DrillReport } from "./report.ts"
 import { abortedPage, reportPage } from "./report-page.ts"
 
@@ -23,7 +24,7 @@ export const writeReports = (
   Effect.try({
     try: () => {
       const name = join(directory, fileNameOf(report))
-      writeFileSync(`${name}.json`, `${JSON.stringify(report, undefined, 2)}\n`)
+      writeFileSync(`${name}.json`, jsonText(report))
       writeFileSync(`${name}.html`, report.verdict === "broken off" ? abortedPage(report) : reportPage(report))
       return [`${name}.html`, `${name}.json`]
     },

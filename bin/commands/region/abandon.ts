@@ -7,7 +7,7 @@ import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
-import { print, quietly } from "../shared/output.ts"
+import { jsonText, print, quietly } from "../shared/output.ts"
 import { abandonText, isPending } from "./abandon-text.ts"
 
 export interface AbandonFlags extends ClusterFlags {
@@ -26,7 +26,7 @@ export const run = Effect.fnUntraced(function* (flags: AbandonFlags): Effect.fn.
     arguments: { action: accept ? "abandon" : "abandon-preview", region },
     timeoutMs: bucketLimits.abandonCommandMs
   })) as AbandonResponse
-  yield* print(flags.json ? `${JSON.stringify(response, undefined, 2)}\n` : abandonText(response))
+  yield* print(flags.json ? jsonText(response) : abandonText(response))
   if (!dryRun && response.losses.some(isPending)) {
     return yield* failed("nothing was changed. To give up these offsets for good, run the command again with --accept")
   }

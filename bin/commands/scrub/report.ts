@@ -5,7 +5,7 @@ import { type ScrubFinding } from "#replication/scrub/bucket-scrub.ts"
 import { type BucketReport, type ScrubReport, type SetReport } from "#replication/scrub/full-scrub.ts"
 import { type FoundBucket, skipReasonOf } from "#replication/scrub/verdict.ts"
 import { programLimits } from "../../limits.ts"
-import { textTable } from "../shared/output.ts"
+import { jsonText, textTable } from "../shared/output.ts"
 import { type ScrubFlags } from "./scrub.ts"
 
 export interface Scrubbed {
@@ -183,5 +183,5 @@ export const jsonOf = (scrubbed: Scrubbed): string => {
     findings: [...unresolved.named(), ...repaired.named()],
     findingsUnnamed: unresolved.unnamed + repaired.unnamed
   }
-  return `${JSON.stringify(body, undefined, 2)}\n`
+  return jsonText(body)
 }

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { formatReport, inspectSegment } from "#core/segment/segment-inspect.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainFileError } from "../../process/file-error.ts"
-import { print } from "../shared/output.ts"
+import { jsonText, print } from "../shared/output.ts"
 
 export const run = Effect.fnUntraced(function* (options: {
   readonly file: string
@@ -16,7 +16,7 @@ export const run = Effect.fnUntraced(function* (options: {
     catch: (error) => invalid(`cannot read ${options.file}: ${explainFileError(error)}`)
   })
   const report = inspectSegment(bytes, { records: options.records })
-  yield* print(options.json ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report))
+  yield* print(options.json ? jsonText(report) : formatReport(report))
   if (report.problems.length > 0) {
     return yield* failed(`${options.file}: ${report.problems.length} of its checks failed`)
   }

@@ -17,6 +17,9 @@ export const print = (text: string): Effect.Effect<void> =>
 /** Escapes text from stores, databases and other programs, so that it cannot control the terminal. */
 export const printable = (text: string): string => escapeInvisible(text.replace(/\p{Cc}+/gu, " "))
 
+/** Formats a value as the output of `--json`. */
+export const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`
+
 /** A longer cell does not widen its column. It is printed in full, and shifts only the rest of its own row. */
 const COLUMN_WIDTH_MAX = 64
 

@@ -6,7 +6,7 @@ import { type SnapshotRanges } from "#replication/snapshots/snapshot-report.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
 import { parseDurationIn } from "../shared/duration.ts"
-import { print, quietly } from "../shared/output.ts"
+import { jsonText, print, quietly } from "../shared/output.ts"
 import { createdText, listText, rangesText, sparkOptionsOf, timedOutText } from "./text.ts"
 
 interface ShowFlags extends ClusterFlags {
@@ -62,8 +62,6 @@ const parseDuration = (flag: string, text: string, maxMs: number): Effect.Effect
 /** Returns the output for `--json` or `--spark`, or undefined if neither is given. */
 const machineText = ({ json, spark }: ShowFlags, snapshot: SnapshotRanges): string | undefined =>
   json || spark ? jsonText(spark ? sparkOptionsOf(snapshot) : snapshot) : undefined
-
-const jsonText = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`
 
 const send = Effect.fnUntraced(function* <Action extends keyof SnapshotResponses>(
   flags: ClusterFlags,

@@ -1,5 +1,5 @@
 /** Formats the output of `meridian snapshot` [pure]. */
-import { isoSeconds, plural } from "#regions/status/words.ts"
+import { firstItemsText, isoSeconds, plural } from "#regions/status/words.ts"
 import { type WaitedFor } from "#replication/snapshots/create-snapshot.ts"
 import { type SnapshotRanges, type SnapshotSummary, type TopicRanges } from "#replication/snapshots/snapshot-report.ts"
 import { linesText, printable, textTable } from "../shared/output.ts"
@@ -20,8 +20,7 @@ export const listText = (snapshots: ReadonlyArray<SnapshotSummary>): string => {
   return linesText(textTable(["snapshot", "taken at", "expires at", "partitions", "topics"], rows))
 }
 
-const someOf = (listed: ReadonlyArray<string>, count: number): string =>
-  `${printable(listed.join(", "))}${count > listed.length ? ` and ${count - listed.length} more` : ""}`
+const someOf = (listed: ReadonlyArray<string>, count: number): string => printable(firstItemsText(listed, count))
 
 const headLines = ({ name, takenAt, expiresAt, topics }: SnapshotRanges): ReadonlyArray<string> => [
   `snapshot "${name}" was taken at ${timeText(takenAt)}, and expires at ${timeText(expiresAt)}`,

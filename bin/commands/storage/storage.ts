@@ -8,13 +8,13 @@ import { plural } from "#regions/status/words.ts"
 import { type StorageStatus, type Undeleted } from "#replication/garbage-collection/storage-command.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"
-import { print, printable, quietly } from "../shared/output.ts"
+import { jsonText, print, printable, quietly } from "../shared/output.ts"
 import { storageText } from "./text.ts"
 
 export const status = (flags: ClusterFlags & { readonly json: boolean }): Effect.Effect<void, CommandFailed> =>
   quietly(
     Effect.flatMap(send(flags, { action: "status" }), (response) =>
-      print(flags.json ? `${JSON.stringify(response, undefined, 2)}\n` : storageText(response as StorageStatus))
+      print(flags.json ? jsonText(response) : storageText(response as StorageStatus))
     )
   )
 
