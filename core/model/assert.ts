@@ -18,8 +18,9 @@ export const assertAbout = (value: number, condition: boolean, rule: string): vo
   if (!condition) throw new AssertionFailed(`${rule}, got ${value}`)
 }
 
-/** Asserts that the value is a non-negative safe integer, such as an offset, size or id. */
+/** Returns whether the value is a non-negative safe integer, such as an offset, size or id. */
+export const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
+
 export const assertCount = (value: number, name: string): void => {
-  if (!Number.isSafeInteger(value) || value < 0)
-    throw new AssertionFailed(`${name} must be a whole number >= 0, got ${value}`)
+  if (!isCount(value)) throw new AssertionFailed(`${name} must be a whole number >= 0, got ${value}`)
 }

@@ -11,6 +11,7 @@ import { Budget } from "#core/model/budget.ts"
 import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/blocks.ts"
 import { type Hold } from "#core/server/request.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
+import { isCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
@@ -127,5 +128,3 @@ const parseRequest = (request: Request): Wanted | undefined => {
   const segment = { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes }
   return { block: { segment, byteOffset, byteLength }, runs, isWholeBlock }
 }
-
-const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0

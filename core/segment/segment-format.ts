@@ -41,7 +41,7 @@
  */
 import { BATCH_HEADER_BYTES, readInt64, writeInt64 } from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { AssertionFailed, assert, assertCount } from "#core/model/assert.ts"
+import { assert, assertCount, AssertionFailed, isCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
 
@@ -318,8 +318,6 @@ const hasPreviousTopic = (footer: Buffer, at: number): boolean => {
 /** Computes the CRC-32C of the version's header, the footer, and the trailer up to the checksum field. */
 const tailChecksum = (version: number, tail: Buffer): number =>
   crc32c(tail.subarray(0, tail.length - SEGMENT_TRAILER_BYTES + TRAILER_CRC_AT), crc32c(headerOf(version)))
-
-const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
 const isZero = (bytes: Buffer, from: number, to: number): boolean => {
   for (let at = from; at < to; at++) if (bytes[at] !== 0) return false

@@ -98,7 +98,7 @@ export interface Issuer {
 }
 
 /** Returns whether this cluster has forwarded writes under this id, in any term. */
-export const isForwardedId = ({ clusterId = "", nextProducerId }: Issuer, sourceId: number): boolean => {
+const isForwardedId = ({ clusterId = "", nextProducerId }: Issuer, sourceId: number): boolean => {
   const distance = distanceIn(FORWARDED, { clusterId, term: 0 }, sourceId)
   return distance !== undefined && distance % IDS_PER_TERM < nextProducerId
 }

@@ -152,7 +152,7 @@ const OLDER = "the agent runs an older version, which cannot report progress: se
 const evacuatedText = (region: string): string =>
   `${region} is evacuated: the other regions have all records. It can be shut down and removed from the topology`
 
-export const restText = (rest: NonNullable<RegionResponse["rest"]>): string => {
+const restText = (rest: NonNullable<RegionResponse["rest"]>): string => {
   const copies = Math.max(...rest.map(({ copiesMissing }) => copiesMissing))
   const waitMs = Math.max(...rest.map((each) => each.waitMs))
   const unchecked = [...new Set(rest.flatMap((each) => each.unchecked))]

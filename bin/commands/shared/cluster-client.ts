@@ -24,7 +24,7 @@ import { inPropertyNames } from "./command-config/property-names.ts"
 import { PLAYGROUND_SERVERS } from "./common-flags.ts"
 
 /** Parses `HOST:PORT[,…]`. Returns an error message if it is invalid. */
-export const parseBootstrapServers = (written: string): OrProblem<ReadonlyArray<Address>> => {
+const parseBootstrapServers = (written: string): OrProblem<ReadonlyArray<Address>> => {
   const parts = written.split(",").map((part) => part.trim())
   if (parts.length > programLimits.bootstrapServersMax) {
     return `has more than ${programLimits.bootstrapServersMax} addresses`

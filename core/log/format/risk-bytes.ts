@@ -8,7 +8,7 @@
  *
  * `confirm-copies` has the fields of its effect. `abandon-region` starts with the seen seq and the seen count.
  */
-import { assert } from "#core/model/assert.ts"
+import { assert, isCount } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { type Field, flag, list, number, numberOrNone, record, text, uuid } from "./field.ts"
 import { type Abandonment, type LostOffsets, type LostRange, type RiskCommand, type SegmentAtRisk } from "./risk.ts"
@@ -87,8 +87,6 @@ export const assertRiskCommand = (command: RiskCommand): void => {
     assert(ranges.every(isValidRange), "a range of lost offsets is invalid")
   }
 }
-
-const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
 
 const isValidRange = ({ partition, baseOffset, nextOffset, offsetCount }: LostRange): boolean =>
   partition >>> 0 === partition &&

@@ -226,7 +226,7 @@ const areSame = (left: ReadonlyArray<WrittenOutput>, right: ReadonlyArray<Writte
  * Returns the rewrites after entry `seq` has applied a step whose standing is `due`. For a `swapped` step, this
  * function only removes the open plan, and `applyStep` makes the other changes.
  */
-export const withStep = (rewrites: RewritesImage, step: RewriteStep, seq: number): RewritesImage => {
+const withStep = (rewrites: RewritesImage, step: RewriteStep, seq: number): RewritesImage => {
   const { open, swapped, unlisted } = rewrites
   const { planId } = step
   const rewrite = open.find((each) => each.planId === planId)

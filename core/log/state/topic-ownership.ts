@@ -127,9 +127,7 @@ export const promotionIn = (
   state: Pick<LogState, "configsOf">,
   resource: ConfigResource
 ): PromotionRecord | undefined =>
-  resource.type === "broker" && resource.name.startsWith(PREFIX)
-    ? decodePromotion(state.configsOf(resource))
-    : undefined
+  isPromotionResource(resource) ? decodePromotion(state.configsOf(resource)) : undefined
 
 /** Returns `lastPromotionOf` for all topics of the mirror that have a record. */
 export const lastPromotionsOf = (

@@ -6,22 +6,14 @@
  * (core/log/sequencer/held-commands.ts). This is an API of its own and not a flag, so that a receiver which does not
  * know it cannot commit the segment by mistake.
  */
-import { api, bytes, int16, int32, int64, string } from "#core/protocol/schema.ts"
+import { api } from "#core/protocol/schema.ts"
+import { PeerSubmit } from "./10001-peer-submit.ts"
 
 export const PeerSubmitEarly = api({
   key: 10_014,
   name: "PeerSubmitEarly",
   versions: "0",
   flexible: "0+",
-  request: {
-    shard: int32(),
-    epoch: int64(),
-    command: bytes()
-  },
-  response: {
-    errorCode: int16(),
-    errorMessage: string({ nullable: true }),
-    seq: int64(),
-    answer: bytes()
-  }
+  request: PeerSubmit.request.fields,
+  response: PeerSubmit.response.fields
 })

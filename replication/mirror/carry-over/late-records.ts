@@ -17,8 +17,8 @@ import { RecordCursor } from "#core/records/record-cursor.ts"
 import { mirrorLimits } from "../limits.ts"
 import { clientProducerIdOf, feedNumberOf, isForwardedBatch } from "../source-producer-ids.ts"
 
-export const MIRROR_HEADER = "meridian.mirror"
-export const SOURCE_OFFSET_HEADER = "meridian.source.offset"
+const MIRROR_HEADER = "meridian.mirror"
+const SOURCE_OFFSET_HEADER = "meridian.source.offset"
 
 export interface LateCounts {
   /** The records that are carried over. */

@@ -29,7 +29,7 @@ import { buildBatch } from "../../build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 
 export const TOPIC_ID = "a".repeat(32)
-export const FETCH_VERSION = 17
+const FETCH_VERSION = 17
 const NOW_MS = 1_790_000_000_000
 
 const batch = buildBatch({ records: [{ key: null, value: Buffer.alloc(1_024, 7) }], timestampMs: NOW_MS })

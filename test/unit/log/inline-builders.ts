@@ -102,7 +102,7 @@ export interface InlineBatch {
   readonly sequence?: number
 }
 
-export const segmentBatchOf = ({ value, partition = 0, timestampType = "create", sequence }: InlineBatch) => {
+const segmentBatchOf = ({ value, partition = 0, timestampType = "create", sequence }: InlineBatch) => {
   const producer = sequence === undefined ? {} : { producerId: 7, producerEpoch: 0, baseSequence: sequence }
   const batch = buildBatch({
     records: [{ key: null, value: Buffer.from(value) }],

@@ -3,7 +3,7 @@
  * Method: commands against a log state with the topic "orders", which has two partitions.
  */
 import { assert, describe, it } from "vitest"
-import { type CommitSegment, type CommitSegmentResult, type Configs } from "#core/log/format/command.ts"
+import { type CommitSegmentResult, type Configs } from "#core/log/format/command.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -52,10 +52,7 @@ const send = (state: MutableLogState, batch: Parameters<typeof batchOf>[0] = {})
 const write = (producer: ProducerDriver, partition = 0, topicId = TOPIC): string => {
   const added = producer.protocol === 1 ? producer.add({ partitions: [{ topicId, partition }], groupIds: [] }) : "done"
   if (!added.startsWith("done")) return added
-  const { producerId, producerEpoch } = producer.identity
-  const sequence = producer.state.topicById(topicId)!.partitions[partition]!.expectedSequence(producerId, producerEpoch)
-  const command = producer.commands.produce(sequence ?? 0, {}, partition) as CommitSegment
-  return producer.send({ ...command, runs: command.runs.map((run) => ({ ...run, topicId })) })
+  return producer.produceNext(partition, topicId)
 }
 
 describe("the hold of a rollback", () => {

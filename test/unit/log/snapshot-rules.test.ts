@@ -55,10 +55,7 @@ const DELETE_TOPIC: Command = { kind: "delete-topic", topicId: TOPIC, mayBeDone:
 /** Writes a transaction's next batch to a partition, as a client of either protocol does. */
 const write = (producer: ProducerDriver, partition = 0, topicId = TOPIC): string => {
   if (producer.protocol === 1) producer.add({ partitions: [{ topicId, partition }], groupIds: [] })
-  const { producerId, producerEpoch } = producer.identity
-  const sequence = producer.state.topicById(topicId)!.partitions[partition]!.expectedSequence(producerId, producerEpoch)
-  const command = producer.commands.produce(sequence ?? 0, {}, partition) as CommitSegment
-  return producer.send({ ...command, runs: command.runs.map((run) => ({ ...run, topicId })) })
+  return producer.produceNext(partition, topicId)
 }
 
 describe("a snapshot", () => {

@@ -1,5 +1,10 @@
 /** Drives the transactions of a log state with short calls. Every call is one entry, unless it is built with `commands`. */
-import { type BatchSummary, type Command, type CommitSegmentResult } from "#core/log/format/command.ts"
+import {
+  type BatchSummary,
+  type Command,
+  type CommitSegment,
+  type CommitSegmentResult
+} from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import {
   type OffsetToCommit,
@@ -136,6 +141,14 @@ export class ProducerDriver {
     this.send(this.commands.end(outcome, changes))
   readonly produce = (...given: Parameters<ProducerDriver["commands"]["produce"]>): string =>
     this.send(this.commands.produce(...given))
+
+  /** Writes a batch with the sequence that the partition expects next. */
+  produceNext(partition: number, topicId: string): string {
+    const { producerId, producerEpoch } = this.identity
+    const sequence = this.state.topicById(topicId)!.partitions[partition]!.expectedSequence(producerId, producerEpoch)
+    const command = this.commands.produce(sequence ?? 0, {}, partition) as CommitSegment
+    return this.send({ ...command, runs: command.runs.map((run) => ({ ...run, topicId })) })
+  }
 
   /** Returns the group's committed offset for partition 0. */
   committed(): number | undefined {

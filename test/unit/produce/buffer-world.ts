@@ -16,7 +16,7 @@ import { QuorumNotReached, SegmentStore, type SegmentWritten } from "#core/ports
 import { buildBatch } from "../../build-batch.ts"
 import { unpublishedMetrics } from "../../stand-in-layers.ts"
 
-export const LOG_TIME_MS = 1_750_000_000_000
+const LOG_TIME_MS = 1_750_000_000_000
 export const TOPIC = "a".repeat(32)
 export const BATCH = buildBatch({ records: [{ key: null, value: Buffer.alloc(1_000), timestampMs: 1 }] })
 
