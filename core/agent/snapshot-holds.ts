@@ -11,7 +11,7 @@ import { type AgentServices } from "./handler.ts"
  * Delays a Produce request whose transaction the pending snapshot holds back.
  *
  * Only the sequencer can enforce the hold, and it does so with a retriable error. The delay spares the client that
- * error and its backoff, and spares the agent a segment write for nothing. It may therefore end early, and does so when
+ * error and its backoff, and spares the agent a useless segment write. It may therefore end early, and does so when
  * other requests need the memory of this one.
  */
 export const delayWhileHeldBack = (

@@ -1,4 +1,4 @@
-/** Tells from a group's records in the log whether it has members, on an agent that is not its coordinator [pure]. */
+/** Determines from a group's records in the log whether it has members, on an agent that is not its coordinator [pure]. */
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "./group-record.ts"
 import { memberKey } from "./consumer/consumer-group.ts"
 

@@ -1,7 +1,7 @@
 /**
  * Handles `meridian region abandon`, which gives up the records that were lost with a region (docs/decisions/0040).
  *
- * 1. The buckets are asked which of the region's segments at risk, and of its local segments, still exist
+ * 1. The buckets are queried for the region's segments at risk and local segments that still exist
  *    (remaining-copies.ts).
  * 2. The offsets of the other segments are listed from the index (lost-offsets.ts).
  * 3. One log entry records the segments and the list. From that entry on, readers serve those runs as gaps.
@@ -153,7 +153,7 @@ const draftCommand = Effect.fnUntraced(function* (
   yield* list
   // The region may have come back during the search, or an empty bucket may have received its first segments.
   const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
-  // Silent buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.
+  // Unresponsive buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.
   const { seenSeq, topics, isJoined, newestLocalMs } = yield* list
   // A rewrite may have moved runs into a lost segment after the search had passed them.
   if (segmentsOfRewrites(state.rewrites).some((segment) => segment.seq > settledSeq && isLost(segment)))

@@ -1,8 +1,8 @@
 /**
- * Asks the buckets what is left of the data that only one region had.
+ * Queries the buckets for remaining copies of the data that only one region had.
  *
  * Invariant: a segment counts as lost only if every bucket of another region that may have it has confirmed that it has
- * no valid copy, and the region's own buckets have either confirmed the same or are all silent.
+ * no valid copy, and the region's own buckets have either confirmed the same or are all unresponsive.
  */
 import { Effect, Result } from "effect"
 import { type SegmentAtRisk } from "#core/log/format/risk.ts"
@@ -61,7 +61,7 @@ const readOldestLocalMs = ({ getTimeoutMs }: BucketAccess, bucket: Bucket): Effe
   )
 }
 
-/** Returns the segments of which no bucket has a valid copy. Fails with a message if a bucket cannot be asked. */
+/** Returns the segments of which no bucket has a valid copy. Fails with a message if a bucket cannot be checked. */
 export const findWithoutCopy = Effect.fnUntraced(function* (
   access: BucketAccess,
   segments: ReadonlyArray<SegmentAtRisk>,
@@ -78,7 +78,7 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
       duration: access.getTimeoutMs,
       orElse: () => Effect.succeed(false)
     })
-    if (!isOurs) return yield* cannotAsk(bucket, "it does not respond with this cluster's identity")
+    if (!isOurs) return yield* cannotCheck(bucket, "it does not respond with this cluster's identity")
   }
   const isLost = Effect.fnUntraced(function* (address: SegmentAtRisk) {
     const expected = { address, objectKey: segmentKey(address), segmentBytes: address.segmentBytes }
@@ -87,12 +87,12 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
       // The network may have damaged the first read.
       const copy = first.kind === "damaged" ? yield* verifyCopy(bucket, expected) : first
       if (copy.kind === "valid") return false
-      if (copy.kind === "unknown") return yield* cannotAsk(bucket, copy.error.message)
+      if (copy.kind === "unknown") return yield* cannotCheck(bucket, copy.error.message)
     }
     return true
   })
   return yield* Effect.filter(segments, isLost, { concurrency: limits.repairsPerBucket })
 })
 
-const cannotAsk = ({ name }: Bucket, why: string): Effect.Effect<never, string> =>
+const cannotCheck = ({ name }: Bucket, why: string): Effect.Effect<never, string> =>
   Effect.fail(`bucket ${name} may have a copy, and cannot be checked (${why}): try again when it responds`)

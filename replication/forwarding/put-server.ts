@@ -1,5 +1,5 @@
 /**
- * Writes copies for agents in other regions, and tells the sequencer on this agent which segments have a quorum.
+ * Writes copies for agents in other regions, and reports to this agent's sequencer which segments have a quorum.
  *
  * Invariants:
  * - A segment is written only if its bytes match the author's CRC, and only to a quorum member in this region.

@@ -21,7 +21,7 @@ import { FIRST_GENERATION, type WaitingRange } from "../merge/merge-backlog.ts"
 
 export interface MoveStep extends WaitingRange {
   readonly generation: number
-  /** The plan's parameters, which hand the progress of compaction on to the new generation. */
+  /** The plan's parameters, which pass the progress of compaction to the new generation. */
   readonly parameters: ReadonlyArray<number>
 }
 
@@ -29,7 +29,7 @@ export interface MoveStep extends WaitingRange {
  * `planned` is the span of the partition's last open plan. Returns undefined if the partition has to wait for that
  * plan, or for an index flush.
  *
- * The records that were never rewritten go first. They are the newest, and share their segments with all other topics.
+ * The records that were never rewritten are moved first. They are the newest, and share their segments with all other topics.
  */
 export const nextStepOf = (
   partition: PartitionState,

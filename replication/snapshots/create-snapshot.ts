@@ -108,7 +108,7 @@ const findTopics = (state: LogState, names: unknown): OrProblem<ReadonlyArray<To
 
 /**
  * A snapshot leaves out the records that exist only because an earlier snapshot keeps them. Otherwise snapshots whose
- * lifetimes overlap would hand those records on, and retention would never delete anything.
+ * lifetimes overlap would keep those records indefinitely, and retention would never delete anything.
  */
 const requestedTopicOf = (
   { log, store }: SnapshotCluster,

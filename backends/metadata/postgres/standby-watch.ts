@@ -1,6 +1,6 @@
 /**
  * Watches whether PostgreSQL's commits wait for a synchronous standby. While `synchronous_standby_names` is set, no
- * commit completes without one. The answer is unknown after a failed query, because a failover may have changed it.
+ * commit completes without one. The result is unknown after a failed query, because a failover may have changed it.
  */
 import { Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
@@ -18,7 +18,7 @@ export const watchStandby = Effect.fnUntraced(function* (
   })
   const refresh = Effect.map(
     Effect.orElseSucceed(query, () => undefined),
-    (answer) => (hasStandby = answer)
+    (result) => (hasStandby = result)
   )
   yield* refresh
   yield* Effect.forkScoped(Effect.forever(Effect.delay(refresh, metadataStoreLimits.postgresStandbyReadMs)))

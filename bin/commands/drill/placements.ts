@@ -2,7 +2,7 @@
  * The drill's test of the other placements (docs/placement.md). Each gets a topic with the same clients and checks as
  * the drill's main topic, which has the placement `quorum`.
  *
- * The region comes back, so no placement may lose a record. The placements differ in how long their clients pause.
+ * The region is restored afterwards, so no placement may lose a record. The placements differ in how long their clients pause.
  */
 import { Effect, Exit, Scope } from "effect"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -76,7 +76,7 @@ const start = Effect.fnUntraced(function* (
   topic: string
 ): Effect.fn.Return<Started, CommandFailed, Scope.Scope | Connector> {
   yield* options.createTopic(topic, configs)
-  // The timeline tells the story of the main topic. The report has the pauses and problems of these clients.
+  // The timeline covers only the main topic. The report has the pauses and problems of these clients.
   const screen = { now: () => options.screen.now(), report: () => {} }
   const load = yield* startLoad({ ...options, topic, screen })
   options.screen.report("drill", `runs the same clients on a topic with the placement ${placement}`)

@@ -12,7 +12,7 @@ import { obstaclesOf, waitLeftMs } from "#core/log/state/snapshots.ts"
 import { type DecideContext } from "./decide-context.ts"
 
 /**
- * Takes the pending snapshot if nothing is in its way, or abandons it if its wait is over. It must run before the
+ * Takes the pending snapshot if nothing blocks it, or abandons it if its wait is over. It must run before the
  * entry's commands, because it judges the log state without them.
  *
  * A batch that was held back is retried, which causes an entry. Producers are therefore released on time even if the

@@ -49,7 +49,7 @@ export interface Acknowledged extends SourceAck {
 
 /**
  * Returns whether the mirror copies an acknowledged batch. `late` means that the batch reached the source after the
- * promotion. With `pending` a later log state or lease will tell, and with `unknown` nothing will.
+ * promotion. `pending` means that a later log state or lease will decide, and `unknown` that it cannot be determined.
  */
 export const fateOf = (
   state: Pick<LogState, "configsOf">,

@@ -1,4 +1,4 @@
-/** Tells a dry run whether a topic has the same offsets in both clusters, or whether they are translated [pure]. */
+/** Predicts for a dry run whether a topic has the same offsets in both clusters, or whether they are translated [pure]. */
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { residentJumpsOf } from "#core/log/state/offset-maps.ts"

@@ -33,7 +33,7 @@ export const readersByTopic = (state: Pick<LogState, "groups">): ReadonlyMap<str
   return readers
 }
 
-/** A group's last commit at the source is history if the group has since gained members or committed offsets here. */
+/** A group's last commit at the source is obsolete if the group has since gained members or committed offsets here. */
 export const sourceGroupsOf = (
   readers: ReadonlyArray<Reader>,
   active: ReadonlyMap<string, ActiveGroup>,

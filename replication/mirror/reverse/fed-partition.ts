@@ -125,7 +125,7 @@ export class FedPartition {
 
   /**
    * Returns the batch to send now, if any. A source that does not know the producer accepts any sequence number. The
-   * first batch after a check therefore travels alone, and an agent that was frozen sends nothing before a new check.
+   * first batch after a check is therefore sent alone, and an agent that was frozen sends nothing before a new check.
    */
   nextBatch(nowMs: number): Buffer | undefined {
     const maySend = this.sent < this.#window && nowMs - this.#confirmedAtMs < feedLimits.confirmedMs

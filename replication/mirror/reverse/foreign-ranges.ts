@@ -1,4 +1,4 @@
-/** Computes with the ranges of source offsets that a feed did not write (core/log/format/feed.ts) [pure]. */
+/** Operations on the ranges of source offsets that a feed did not write (core/log/format/feed.ts) [pure]. */
 import { type ForeignRange } from "#core/log/format/feed.ts"
 
 type Ranges = ReadonlyArray<ForeignRange>

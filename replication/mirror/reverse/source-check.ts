@@ -2,8 +2,8 @@
  * Compares partitions with the source's end offsets. This is how a feed starts, recovers from a failure, and finds late
  * writers while it has nothing to send.
  *
- * If the source ends beyond the position, the check reads the batches in between. Those of the feed were written by an
- * earlier attempt or another agent, and the position passes as many records in this cluster. All others are foreign.
+ * If the source ends beyond the position, the check reads the batches in between. The feed's own batches were written by
+ * an earlier attempt or another agent, so the position advances by their records. All other batches are foreign.
  */
 import { Effect, Semaphore } from "effect"
 import { type View } from "#core/client/cluster.ts"
