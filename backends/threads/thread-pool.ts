@@ -59,7 +59,11 @@ export class ThreadPool {
    * starting, which takes about 0.1 s. Such callers start several threads at once, because their work stays for long.
    * Background work can wait by default, because no client waits for it.
    */
-  pick(service: string, priority: WorkPriority, { canWait = priority === "background" } = {}): WorkerThread | undefined {
+  pick(
+    service: string,
+    priority: WorkPriority,
+    { canWait = priority === "background" } = {}
+  ): WorkerThread | undefined {
     const { threads } = this.#groups[priority]
     let best: WorkerThread | undefined
     for (const thread of threads) {

@@ -82,7 +82,6 @@ export const withMarkerHorizon = (marker: Buffer, deleteHorizonMs: number | unde
   return seal(rewritten, { ...kept, attributes: batchHeader.attributes(marker, 0) & ~batchHeader.DELETE_HORIZON_BIT })
 }
 
-
 /**
  * Returns the part of a batch from `offset` onwards. The offset must be within the batch. Throws RecordError if the
  * batch cannot be decoded.

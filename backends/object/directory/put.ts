@@ -140,8 +140,6 @@ const writeSome = async (
   }
 }
 
-
-
 /**
  * Gives the temporary file its final name. Missing directories are created, and created again if another call, such as
  * deleteMany, removes them in the meantime.

@@ -221,7 +221,6 @@ export class Exchange implements RunningExchange {
   }
 }
 
-
 const contentLengthOf = (headers: http.IncomingHttpHeaders): number | undefined => {
   const text = headers["content-length"]
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined

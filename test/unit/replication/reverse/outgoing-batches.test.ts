@@ -144,7 +144,9 @@ describe("the batches of the reverse feed", () => {
 
   it("continue in the middle of a batch that another agent has split, and wrap their sequence numbers around", () => {
     const input = [stored(10, 4), stored(14, 2)]
-    const { batches, to } = convert(input, { from: { offset: 11, sourceOffset: 7, records: batchHeader.SEQUENCES - 2 } })
+    const { batches, to } = convert(input, {
+      from: { offset: 11, sourceOffset: 7, records: batchHeader.SEQUENCES - 2 }
+    })
     assert.deepEqual(contentsOf(batches), contentsOf(input).slice(1))
     assert.deepEqual([batchHeader.baseSequence(batches[1]!, 0), to?.records], [1, batchHeader.SEQUENCES + 3])
   })
