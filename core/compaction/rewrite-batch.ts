@@ -13,6 +13,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
+import { writeVarlong } from "#core/records/varlong.ts"
 
 export interface KeptRecords {
   /** The batch's records, uncompressed. */
@@ -117,7 +118,7 @@ const withOffsetDelta = (record: Buffer, offsetDelta: number): Buffer => {
 
 const encodeVarint = (value: number): Buffer => {
   const bytes = Buffer.allocUnsafe(10)
-  return bytes.subarray(0, writeVarint(bytes, BigInt(value), 0))
+  return bytes.subarray(0, writeVarlong(bytes, BigInt(value), 0))
 }
 
 const seal = (
@@ -160,8 +161,8 @@ const shiftTimestamps = (records: Buffer, count: number, shiftMs: bigint): Buffe
     const attributesAt = varintEnd(records, at)
     const restAt = varintEnd(records, attributesAt + 1)
     const end = attributesAt + Number(readVarint(records, at, 32))
-    const deltaBytes = writeVarint(delta, readVarint(records, attributesAt + 1, 64) + shiftMs, 0)
-    out = writeVarint(bytes, BigInt(1 + deltaBytes + end - restAt), out)
+    const deltaBytes = writeVarlong(delta, readVarint(records, attributesAt + 1, 64) + shiftMs, 0)
+    out = writeVarlong(bytes, BigInt(1 + deltaBytes + end - restAt), out)
     bytes[out++] = records[attributesAt]!
     out += delta.copy(bytes, out, 0, deltaBytes)
     out += records.copy(bytes, out, restAt, end)
@@ -182,13 +183,4 @@ const readVarint = (bytes: Buffer, start: number, bits: 32 | 64): bigint => {
   for (let at = varintEnd(bytes, start) - 1; at >= start; at--) raw = (raw << 7n) | BigInt(bytes[at]! & 0x7f)
   raw = BigInt.asUintN(bits, raw)
   return (raw >> 1n) ^ -(raw & 1n)
-}
-
-const writeVarint = (bytes: Buffer, value: bigint, start: number): number => {
-  const signed = BigInt.asIntN(64, value)
-  let at = start
-  let rest = (signed << 1n) ^ (signed >> 63n)
-  for (; rest >= 0x80n; rest >>= 7n) bytes[at++] = Number(rest & 0x7fn) | 0x80
-  bytes[at] = Number(rest)
-  return at + 1
 }

@@ -8,6 +8,7 @@ import * as batchHeader from "./batch-header.ts"
 import { compress } from "./compression.ts"
 import { type RecordCursor } from "./record-cursor.ts"
 import { type ProducerFields } from "./stamp-batch.ts"
+import { writeVarlong } from "./varlong.ts"
 
 /** The maximum size of a record's length, attributes, timestamp delta and offset delta. */
 const PREFIX_BYTES_MAX = 5 + 1 + 10 + 5
@@ -90,14 +91,10 @@ const writeVarint = (bytes: Buffer, from: number, value: number): number => {
   return at + 1
 }
 
-/** Writes the difference of two timestamps as a zigzag varlong. It wraps around, as in Kafka. */
+/** Writes the difference of two timestamps as a zigzag varlong. */
 const writeDifference = (bytes: Buffer, from: number, timestamp: Int64, base: Int64): number => {
   if (typeof timestamp === "number" && typeof base === "number" && Math.abs(timestamp - base) < SMALL) {
     return writeVarint(bytes, from, timestamp - base)
   }
-  const difference = BigInt.asIntN(64, BigInt(timestamp) - BigInt(base))
-  let [at, rest] = [from, BigInt.asUintN(64, (difference << 1n) ^ (difference >> 63n))]
-  for (; rest >= 0x80n; rest >>= 7n) bytes[at++] = Number(rest & 0x7fn) | 0x80
-  bytes[at] = Number(rest)
-  return at + 1
+  return writeVarlong(bytes, BigInt(timestamp) - BigInt(base), from)
 }

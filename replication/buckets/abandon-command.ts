@@ -18,11 +18,12 @@ import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { segmentsOfRewrites } from "#core/log/state/rewrites.ts"
 import { coversLostOffsets } from "#core/log/state/segment-risks.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
-import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { localSetOf } from "#core/model/topic-placement.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { pinnedTopicsOf } from "#regions/pinned-topics.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { bucketLimits } from "./limits.ts"
 import { listLostOffsets } from "./lost-offsets.ts"
@@ -182,8 +183,7 @@ const fitIntoEntry = (command: AbandonRegion): Effect.Effect<AbandonRegion, Comm
 const responseOf = (state: LogState, region: string, { command, keptSegments }: Finding): AbandonResponse => {
   const recorded = state.abandoned.all.filter((each) => each.region === region).map((each) => lossOf(state, each))
   const pending = command === undefined ? [] : [{ ...lossOf(state, command.abandonment), abandonedAtMs: null }]
-  const pinned = state.topics().filter(({ configs }) => pinnedRegionOf(configs) === region)
-  return { region, losses: [...recorded, ...pending], keptSegments, pinnedTopics: pinned.map(({ name }) => name) }
+  return { region, losses: [...recorded, ...pending], keptSegments, pinnedTopics: pinnedTopicsOf(state, region).live }
 }
 
 const lossOf = (state: LogState, { abandonedAtMs, isJoined, topics }: Abandonment): ReportedLoss => ({

@@ -2,6 +2,7 @@
 import { topicConfigLevelProblem } from "#core/config/topic-config.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { PLACEMENT_CONFIG, pinnedRegionOf, placementOf } from "#core/model/topic-placement.ts"
+import { isClusterSpecific } from "./followed-settings.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 
@@ -10,7 +11,7 @@ export const documentPlacementProblem = (
   { log, checkPlacement }: Pick<MirrorServices, "log" | "checkPlacement">,
   document: Pick<MirrorDocument, "settings">
 ): string | undefined => {
-  const settings = new Map(pinnedSettings(document).filter(([name]) => name.startsWith("meridian.")))
+  const settings = new Map(pinnedSettings(document).filter(([name]) => isClusterSpecific(name)))
   const levelProblem = topicConfigLevelProblem(settings, log.state.formatLevel)
   if (levelProblem !== undefined) return `settings: ${levelProblem}`
   const problem = checkPlacement(placementOf(settings))

@@ -15,7 +15,7 @@
  * - A log start offset never passes the start of a taken snapshot's range.
  */
 import { type SnapshotEffect, type SnapshotRequested } from "#core/log/format/snapshot.ts"
-import { spansOf } from "#core/log/format/rewrite.ts"
+import { topicIdsOf } from "#core/log/format/rewrite.ts"
 import { assert } from "#core/model/assert.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -156,7 +156,7 @@ const findObstacles = (state: LogState): Obstacles | undefined => {
   }
   const compacted = rewrites.open
     .filter(({ plan, sealedSeq }) => plan.kind === "compact" && sealedSeq > 0)
-    .flatMap(({ plan }) => Array.from(spansOf(plan).values(), ({ topicId }) => topicId))
+    .flatMap(({ plan }) => topicIdsOf(plan))
   const compactedTopicIds = new Set(compacted.filter((topicId) => snapshots.isPendingFor(topicId)))
   return producerIds.size + compactedTopicIds.size === 0 ? undefined : { producerIds, compactedTopicIds }
 }

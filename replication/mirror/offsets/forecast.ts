@@ -2,6 +2,7 @@
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { residentJumpsOf } from "#core/log/state/offset-maps.ts"
+import { hasOpenTransactions } from "../open-transactions.ts"
 import { isTransactional } from "../mirrored-topic.ts"
 
 export interface OffsetForecast {
@@ -36,6 +37,5 @@ export const offsetForecastOf = (state: LogState, topic: TopicState): OffsetFore
   const hasForeign = partitions.some((each) => (feedProgressOf(state, each)?.foreign.length ?? 0) > 0)
   if (hasForeign || maps.some(({ detours }) => detours.length > 0)) return forecastOf(name, "late")
   if (maps.some((map) => map.nextPage > 0 || residentJumpsOf(map) > 1)) return forecastOf(name, "skipped")
-  const isOpen = partitions.some(({ transactions }) => transactions?.firstOpenOffset !== undefined)
-  return newTopicForecastOf(name, isOpen || isTransactional(topic))
+  return newTopicForecastOf(name, hasOpenTransactions(topic) || isTransactional(topic))
 }
