@@ -10,6 +10,7 @@ import { type BatchSummary } from "#core/log/format/command.ts"
 import { type TransactionRole } from "#core/log/format/transaction.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type RequestValidator } from "#core/produce/request-validator.ts"
@@ -192,6 +193,11 @@ const admissionRefusal = (
   if (!served.has(topic)) {
     buffer.refuse(batch)
     return [errorCodes.NOT_LEADER_OR_FOLLOWER, isPinnedElsewhere(cluster, topic) ? PINNED : FENCED]
+  }
+  const unconfirmed = unconfirmedProblem(topic)
+  if (unconfirmed !== undefined) {
+    buffer.refuse(batch)
+    return [errorCodes.NOT_ENOUGH_REPLICAS, unconfirmed]
   }
   const isForwarded = buffer.isForwarded(topic)
   if (isMirrored(topic) && (!isForwarded || transaction !== undefined)) {

@@ -51,8 +51,8 @@ export const MIRROR_SEALED_CONFIG = "meridian.mirror.sealed"
 export const SEALED_DRAINED = "drained"
 
 /**
- * Set while a promotion or a rollback holds the topic's writes (core/log/state/topic-ownership.ts). It is the only one
- * of these configs that a promoted topic can have.
+ * Set while a promotion, a rollback or a recovery holds the topic's writes (core/log/state/topic-ownership.ts). It is
+ * the only one of these configs that a promoted topic can have.
  */
 export const MIRROR_HOLD_CONFIG = "meridian.mirror.hold"
 

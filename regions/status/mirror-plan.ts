@@ -29,6 +29,7 @@ export interface MirrorPlan {
  * - `mirrored`, `forwarded`: the source owns the topic, and this cluster rejects or forwards writes.
  * - `promoted`, `fed-back`: this cluster owns the topic. Only a topic that is fed back can be rolled back.
  * - `rolled-back`: the source owns the topic again.
+ * - `unconfirmed`: a recovery could not determine the owner, so this cluster rejects writes.
  */
 export const STAGES = [
   "syncing",
@@ -38,7 +39,8 @@ export const STAGES = [
   "fed-back",
   "promoted",
   "rolling-back",
-  "rolled-back"
+  "rolled-back",
+  "unconfirmed"
 ] as const
 export type Stage = (typeof STAGES)[number]
 
@@ -96,6 +98,7 @@ export interface MovedProducer {
 /** The next steps, with the most urgent first. mirror-words.ts explains each. */
 export const STEPS = [
   "resume",
+  "confirm-owner",
   "inspect",
   "restart",
   "verify",

@@ -32,6 +32,11 @@ const forTopics = (title: string, subcommand: string, advice: string): StepWords
 
 export const STEP_WORDS: Readonly<Record<Step, StepWords>> = {
   resume: { title: "resume", subcommand: "resume", advice: "resume the mirror" },
+  "confirm-owner": forTopics(
+    "confirm the owner",
+    "confirm-owner",
+    "find out whether the last change was a promotion or a rollback, and add `--owner meridian` or `--owner source`"
+  ),
   inspect: { title: "see the status", subcommand: "status", advice: "find the cause in the status" },
   restart: forTopics("restart", "restart", "discard the mirror topic, and copy it again"),
   verify: forTopics("verify", "verify", "check whether deleted keys still have a value here"),

@@ -10,6 +10,7 @@ const SURVEYS: ReadonlySet<unknown> = new Set([
   "promote",
   "rollback",
   "end-feed",
+  "confirm-owner",
   "late-partitions",
   "uncopied"
 ])

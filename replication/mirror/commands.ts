@@ -18,7 +18,14 @@ import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
-import { fedBackTopicsOf, holdOf, lastPromotionsOf, promotionResourceOf } from "#core/log/state/topic-ownership.ts"
+import {
+  fedBackTopicsOf,
+  holdOf,
+  lastPromotionsOf,
+  promotionResourceOf,
+  termOf,
+  unconfirmedProblem
+} from "#core/log/state/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { collectReports } from "./collected-reports.ts"
 import { type RangeKeys, readKeys } from "./deleted-keys.ts"
@@ -30,7 +37,7 @@ import { documentPlacementProblem, foreignReadProblem } from "./mirror-placement
 import { type TopicProblem } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 import { type MirrorStatus, buildStatus } from "./mirror-status.ts"
-import { isSealed } from "./mirrored-topic.ts"
+import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
 import {
   type Mirror,
   mirrorConfigs,
@@ -46,6 +53,7 @@ import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombston
 import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { type Carried, carryOver } from "./carry-over/carry-over.ts"
 import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
+import { confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
@@ -81,6 +89,8 @@ export interface MirrorResponses {
   readonly "carry-over": Carried
   /** The selected topics that were fed back until now. */
   readonly "end-feed": ReadonlyArray<string>
+  /** The selected topics whose owner was unconfirmed until now. */
+  readonly "confirm-owner": ReadonlyArray<string>
   readonly topics: ReadonlyArray<{
     readonly name: string
     readonly topicId: string
@@ -250,6 +260,19 @@ const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (c
   return chosen.map((topic) => topic.name).toSorted()
 })
 
+const confirmOwners: Act<MirrorResponses["confirm-owner"]> = Effect.fnUntraced(function* (cluster, args) {
+  const { name } = (yield* findMirror(cluster, args)).document
+  const names = [
+    ...topicNamesOf(cluster, name),
+    ...unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
+  ]
+  return yield* confirmOwner(cluster.log, {
+    mirror: name,
+    owner: args["owner"],
+    patterns: yield* patternsOf(args, names)
+  })
+})
+
 const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
   const all = yield* (args["includesFedBack"] === true ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
   const patterns = yield* patternsOf(
@@ -362,7 +385,10 @@ const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
   const { name } = (yield* findMirror(cluster, args)).document
   // The notes of several topics share a resource, so they are changed one at a time.
-  for (const topic of chosen) yield* forgetPromotions(log, name, topic)
+  for (const topic of chosen.filter((each) => termOf(each) > 0)) {
+    const { topicId } = topic
+    yield* forgetPromotions(log, isMirrorTopic(topicId), { mirror: name, topicId, sourceTopic: sourceNameOf(topic) })
+  }
   const results = yield* Effect.forEach(
     chosen,
     ({ topicId }) => submitWhile(log, isMirrorTopic(topicId), { kind: "delete-topic", topicId, mayBeDone: true }),
@@ -415,6 +441,8 @@ const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, nam
   if (fedBackTopicsOf(log.state, name).some(({ topic }) => holdOf(topic) !== undefined)) {
     return yield* invalid(`a rollback of mirror ${name} is in progress: run the command again when it has ended`)
   }
+  const [unconfirmed] = unconfirmedTopicsOf(log.state, name)
+  if (unconfirmed !== undefined) return yield* invalid(unconfirmedProblem(unconfirmed)!)
   const following = topicsOfMirror(log.state, name).length
   if (following > 0) {
     return yield* invalid(
@@ -433,6 +461,7 @@ const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses
   promote: promoteTopics,
   rollback: rollBackTopics,
   "end-feed": endFeed,
+  "confirm-owner": confirmOwners,
   "late-partitions": latePartitions,
   "carry-over": carryOverPartition,
   topics,

@@ -2,12 +2,15 @@
  * Builds the status of a mirror from the log state and the agents' reports. `meridian mirror status --json` prints it.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
+import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { isSwitching } from "#core/model/mirror-config.ts"
+import { mirrorLimits } from "./limits.ts"
 import { aclsOfMirror } from "./mirror-acls.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
 import { isTransactional, placeText, sourceNameOf } from "./mirrored-topic.ts"
 import { type Mirror, missedOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { type MissedRange, type MissedSums } from "./missed-offsets.ts"
+import { unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { secondsLeftOf, sumOfLags } from "./partition-lag.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { buildFeedStatus, type FedTopicStatus } from "./reverse/feed-status.ts"
@@ -96,6 +99,9 @@ export const buildStatus = (
     skipped: control?.skipped ?? [],
     warnings: control?.warnings ?? [],
     troubles: [
+      ...unconfirmedTopicsOf(state, name)
+        .slice(0, mirrorLimits.mirrorProblemsShown)
+        .map((topic) => unconfirmedProblem(topic)!),
       ...[...reports].flatMap(([agent, { problem, forwarded }]) =>
         [problem, forwarded?.problem].flatMap((why) => (why === undefined ? [] : [`agent ${agent}: ${why}`]))
       ),

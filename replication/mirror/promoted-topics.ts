@@ -9,17 +9,16 @@ import { Effect } from "effect"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
-import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { lastPromotionsOf, promotionResourceOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionsOf, type PromotionRecord, promotionResourceOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { numbersIn, numbersText } from "#core/model/number-list.ts"
 import { MirrorError, requireDone } from "./mirror-error.ts"
-import { sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorResource } from "./mirrors-in-log.ts"
-import { changeConfigsWhile, isAnyMirrored, isMirrorTopic, type Precondition } from "./precondition.ts"
+import { changeConfigsWhile, isAnyMirrored, type Precondition } from "./precondition.ts"
 
 export interface PromotedTopic {
   readonly topic: string
@@ -105,19 +104,17 @@ export const recordPromoted = (
   )
 
 /**
- * Deletes the note and the record of a topic that was rolled back and is about to be deleted. Otherwise the mirror
+ * Deletes the note and the record of a topic that the source owns again, before its deletion. Otherwise the mirror
  * would take it for a promoted topic that a client has deleted, and would not copy it again.
  */
 export const forgetPromotions = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
-  mirror: string,
-  topic: TopicState
+  isDue: Precondition,
+  { mirror, topicId, sourceTopic }: Pick<PromotionRecord, "mirror" | "topicId" | "sourceTopic">
 ): Effect.fn.Return<void, MirrorError> {
-  if (termOf(topic) === 0) return
-  const [isDue, sourceTopic] = [isMirrorTopic(topic.topicId), sourceNameOf(topic)]
   const withoutNote = (notes: ReadonlyMap<string, string>) => new Map([...notes].filter(([key]) => key !== sourceTopic))
   yield* requireDone(yield* changeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), withoutNote))
-  yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topic.topicId), () => new Map()))
+  yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topicId), () => new Map()))
 })
 
 /**

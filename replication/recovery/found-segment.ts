@@ -7,7 +7,13 @@
  * batch has base offset 0, has records, and is not a control batch. A copied batch has the offset and the leader epoch of
  * its source. Only the first copied batch of a partition can look like a producer's batch.
  */
-import { batchCountOf, type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
+import {
+  batchCountOf,
+  type BatchSummary,
+  type CommitBatches,
+  type ForwardedBatch,
+  type RunSummary
+} from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -15,6 +21,8 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { decodeFooter, encodeSegmentTail, type SegmentIndex } from "#core/segment/segment-format.ts"
 import { assert } from "#core/model/assert.ts"
 import { buildCopy, isPromotionMarker } from "../mirror/copied-batches.ts"
+import { findForwarded } from "../mirror/forward/copied-sequences.ts"
+import { isInForwardedRange } from "../mirror/source-producer-ids.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
 
@@ -28,6 +36,8 @@ export type FoundSegment = CommitBatches & {
   readonly author: "producers" | "mirror" | "either"
   /** In a mirror's segment, the runs that consist of the abort markers of a promotion. */
   readonly promotionRuns?: ReadonlyArray<RunSummary>
+  /** For each run of a segment that a mirror may have written, the last forwarded batches, with their ids at the source. */
+  readonly forwarded: ReadonlyArray<ReadonlyArray<ForwardedBatch>>
   /** For each run, the CRC in the header of its first batch. */
   readonly firstCrcs: ReadonlyArray<number>
   /**
@@ -57,7 +67,10 @@ export const foundSegmentOf = (command: CommitBatches, stored: StoredSegment, by
     })
   })
   const firstCrcs = command.runs.map(({ byteOffset }) => batchHeader.crc(bytes, byteOffset))
-  const found = { ...command, stored, firstCrcs, recordCrcs }
+  const sourceIdOf = (id: number) => (isInForwardedRange(id) ? id : undefined)
+  const forwarded =
+    isCopy || !isProduced ? command.runs.map((run) => findForwarded(bytesOfRun(bytes, run), sourceIdOf)) : []
+  const found = { ...command, stored, firstCrcs, recordCrcs, forwarded }
   if (!isCopy)
     return { ...found, author: isProduced ? "producers" : "either", runs: withRoles(command.runs, transactional) }
   const index = indexOf(bytes)

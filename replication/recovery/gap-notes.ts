@@ -7,7 +7,7 @@
  * a copy with a new id and time. If such a segment needs no further attempt to restore it, for example because it has
  * only duplicates, it is marked as settled.
  *
- * Each loss of log entries has a number (core/log/tail/log-history.ts) and one time range. The ends of the range are
+ * Each loss of log entries has a number (core/log/tail/log-history.ts) and one time range of each kind. Its ends are
  * progress values, which can only grow. That is sufficient, because a recovery finds its gaps in chronological order.
  */
 import { Effect } from "effect"
@@ -29,30 +29,45 @@ import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segm
 
 type Store = MetadataStore["Service"]
 
-const endName = (shard: number, loss: number, end: keyof TimeRange): string => `recovery/gap/${shard}/${loss}/${end}`
+/**
+ * In an `unsearched` range, a bucket was unavailable that matters only if a placement changed after the backup
+ * (witnesses.ts). A later invocation searches it only on request. Without such a change it would find only failed
+ * writes, and would append them after their retries.
+ */
+export type GapKind = "gap" | "unsearched"
+
+export const ALL_GAP_KINDS: ReadonlyArray<GapKind> = ["gap", "unsearched"]
+
+const endName = (kind: GapKind, shard: number, loss: number, end: keyof TimeRange): string =>
+  `recovery/${kind}/${shard}/${loss}/${end}`
 const settledName = (segmentId: Uuid): string => `recovery/settled/${segmentId}`
 
 /** Extends the recorded time range of the current loss of log entries. */
 export const noteGap = Effect.fnUntraced(function* (
   store: Store,
   shard: number,
-  { fromMs, untilMs }: TimeRange
+  { fromMs, untilMs }: TimeRange,
+  kind: GapKind = "gap"
 ): Effect.fn.Return<void, MetadataError> {
   const { found } = yield* readLosses(store, shard)
-  yield* noteProgress(store, endName(shard, found, "untilMs"), untilMs)
-  const fromName = endName(shard, found, "fromMs")
+  yield* noteProgress(store, endName(kind, shard, found, "untilMs"), untilMs)
+  const fromName = endName(kind, shard, found, "fromMs")
   if ((yield* readProgress(store, fromName)) === 0) yield* noteProgress(store, fromName, Math.max(1, fromMs))
 })
 
 export const readGaps = Effect.fnUntraced(function* (
   store: Store,
-  shard: number
+  shard: number,
+  kinds: ReadonlyArray<GapKind>
 ): Effect.fn.Return<ReadonlyArray<TimeRange>, MetadataError> {
   const ranges: Array<TimeRange> = []
   const { found } = yield* readLosses(store, shard)
   for (let loss = 1; loss <= found; loss += 1) {
-    const fromMs = yield* readProgress(store, endName(shard, loss, "fromMs"))
-    if (fromMs > 0) ranges.push({ fromMs, untilMs: yield* readProgress(store, endName(shard, loss, "untilMs")) })
+    for (const kind of kinds) {
+      const fromMs = yield* readProgress(store, endName(kind, shard, loss, "fromMs"))
+      if (fromMs > 0)
+        ranges.push({ fromMs, untilMs: yield* readProgress(store, endName(kind, shard, loss, "untilMs")) })
+    }
   }
   return ranges
 })
@@ -72,11 +87,13 @@ export const lateAddressOf = ({ segmentId, bucketSet }: SegmentAddress, createdA
   return { segmentId: segmentId.slice(0, -1) + lastDigit.toString(16), createdAtMs, bucketSet }
 }
 
-interface LeftOutParts {
+export interface LeftOutParts {
   readonly store: Store
   readonly state: LogState & { readonly shard: number }
   readonly bucketSets: BucketSets
   readonly buckets: ReadonlyArray<Bucket>
+  /** The recorded time ranges that this invocation searches again. */
+  readonly notedGaps: ReadonlyArray<TimeRange>
 }
 
 /**
@@ -86,8 +103,7 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
   parts: LeftOutParts,
   take: (segments: ReadonlyArray<StoredSegment>) => Effect.Effect<void, E>
 ) {
-  const { store, state, buckets } = parts
-  const gaps = yield* readGaps(store, state.shard)
+  const { store, state, buckets, notedGaps: gaps } = parts
   const fromMs = Math.min(...gaps.map((gap) => gap.fromMs))
   const untilMs = Math.min(Math.max(...gaps.map((gap) => gap.untilMs)), state.segments.forgottenMs)
   if (fromMs > untilMs) return

@@ -7,11 +7,13 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { isMisplaced } from "#core/log/state/topic-moves.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { weightOf, type FoundSegment } from "./found-segment.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { recoveryLimits } from "./limits.ts"
 import { mayHaveCopies } from "./mirror-copies.ts"
 import { noteAccepted, type SequenceParts } from "./sequence-check.ts"
@@ -53,11 +55,14 @@ const nextGroupOf = ({ state, order }: GroupParts, addedBeforeMs: number): Reado
 }
 
 /** Returns whether producers wrote the segment outside of transactions, and the log knows its partitions and the next sequence of each of its producers. */
-const isOrdinary = (state: MutableLogState, { author, runs }: FoundSegment): boolean =>
+const isOrdinary = (state: MutableLogState, { author, runs, stored }: FoundSegment): boolean =>
   author !== "mirror" &&
   runs.every(({ topicId, partition: index, batches }) => {
     const partition = state.topicById(topicId)?.partitions[index]
     if (partition === undefined || partition.topic.configs.has(MIRROR_CONFIG)) return false
+    // The topic may have to be pinned first.
+    const { bucketSet } = stored.address
+    if (bucketSet !== QUORUM_SET && isMisplaced(bucketSet, partition.topic.configs)) return false
     if (author === "either" && mayHaveCopies(state, partition)) return false
     return batches.every(
       ({ producerId, producerEpoch, transaction }) =>

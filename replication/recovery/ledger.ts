@@ -7,6 +7,7 @@ import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction } from "./ended-transactions.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 
 /** The reasons why a recovery refuses a batch although the batch is not a duplicate. */
@@ -23,6 +24,9 @@ const NOT_CHECKED =
 /** An `omitted` batch is a retry in a transaction, or a late batch of a transaction that had ended. */
 export type Verdict = "restored" | "duplicate" | "omitted" | keyof typeof REFUSALS
 
+const WAS_MIRRORED =
+  "was a mirror topic, and is restored as an ordinary one. If its source still owns it, delete it before producers use it, and mirror it again"
+
 const REPROCESSING =
   "committed offsets are as in the backup, so transactional applications may process input twice and repeat their output"
 
@@ -31,6 +35,8 @@ export class RecoveryLedger {
   readonly #segments = { restored: 0, duplicate: 0, refused: 0, leftOut: 0 }
   readonly #batches = new Map<Verdict, number>()
   readonly #topics = new Map<string, (isDryRun: boolean) => string>()
+  /** The topics that this invocation has created or undeleted. */
+  readonly #restored = new Set<Uuid>()
   readonly #unchecked = new Set<PartitionState>()
   /**
    * The numbers of transactions. The lost log had committed the `incomplete` ones, and had aborted the `aborted` ones.
@@ -110,6 +116,7 @@ export class RecoveryLedger {
 
   topicRestored(topicId: Uuid, found: { readonly formerName: string | undefined; readonly key: string }): void {
     const { formerName, key } = found
+    this.#restored.add(topicId)
     const change = formerName === undefined ? "created" : `undeleted (it was ${formerName})`
     this.#topics.set(topicId, (isDryRun) => {
       const { name, partitions } = this.#state.topicById(topicId)!
@@ -136,15 +143,19 @@ export class RecoveryLedger {
 
   feedEnded(topicId: Uuid, mirror: string): void {
     this.#topics.set(`${topicId} feed`, (isDryRun) => {
-      const fate = `${isDryRun ? "will be" : "is"} ended, so the topic cannot be rolled back`
+      const fate = `${isDryRun ? "will be" : "is"} ended, so the topic cannot be rolled back. If this cluster owns it, move its consumers here from the source`
       return `the reverse feed of topic ${this.#state.topicById(topicId)!.name} to the source of mirror ${mirror} ${fate}`
     })
   }
 
-  topicPinned(topicId: Uuid, region: string): void {
-    this.#topics.set(`${topicId} pinned`, (isDryRun) =>
-      pinnedText(this.#state.topicById(topicId)!.name, region, isDryRun)
-    )
+  topicPinned(topicId: Uuid, pinned: Pinned): void {
+    this.#topics.set(`${topicId} pinned`, (isDryRun) => pinnedText(pinned, isDryRun))
+  }
+
+  /** Records that a mirror has written to a topic that is not a mirror topic in the recovered log. */
+  topicCopied(topicId: Uuid): void {
+    if (!this.#restored.has(topicId)) return
+    this.#topics.set(`${topicId} copied`, () => `topic ${this.#state.topicById(topicId)!.name} ${WAS_MIRRORED}`)
   }
 
   summary(isDryRun: boolean): string {
@@ -152,6 +163,7 @@ export class RecoveryLedger {
     const duplicates = this.#batches.get("duplicate") ?? 0
     return [
       ...Array.from(this.#topics.values(), (text) => text(isDryRun)),
+      ...this.#state.topics().flatMap((topic) => unconfirmedProblem(topic) ?? []),
       ...Array.from(this.#unchecked, ({ topic, partition }) => `${topic.name}/${partition}: ${NOT_CHECKED}`),
       `segments: ${restored} ${isDryRun ? "to restore" : "restored"}, ${duplicate} with duplicates only, ${refused} refused, ${leftOut} left out`,
       ...(duplicates === 0 ? [] : [`${duplicates} batches are duplicates of batches in the log`]),
@@ -195,5 +207,18 @@ const refusalsIn = (counts: ReadonlyMap<Verdict, number>): ReadonlyArray<string>
       : [`${count} batches are ${REFUSALS[verdict]}`]
   )
 
-export const pinnedText = (topic: string, region: string, isDryRun: boolean): string =>
-  `topic ${topic} has records that are stored only in ${region}, and ${isDryRun ? "will be" : "is"} pinned to it. Check its placement`
+export interface Pinned {
+  readonly topic: string
+  readonly region: string
+  /** The topic's mirror, if it is paused because its document sets another placement. */
+  readonly pausedMirror: string | undefined
+}
+
+export const pinnedText = ({ topic, region, pausedMirror }: Pinned, isDryRun: boolean): string => {
+  const is = isDryRun ? "will be" : "is"
+  const next =
+    pausedMirror === undefined
+      ? "Check its placement"
+      : `Mirror ${pausedMirror} ${is} paused, because it sets another placement: apply its current file, and resume it`
+  return `topic ${topic} has records that are stored only in ${region}, and ${is} pinned to it. ${next}`
+}

@@ -33,6 +33,8 @@ export const recoveryLimits = {
    * segment, so that the segments that are committed early still share log entries.
    */
   recoveryBatchesWaiting: 250_000,
+  /** The number of a topic's rollbacks after the backup up to which its forwarded producers are recognized. */
+  recoveryRollbacksMax: 8,
   /** The number of transaction markers that are read ahead of the segments with their records. */
   recoveryMarkersAhead: 250_000,
   /** The assumed maximum difference between the creation times of segments and the timestamps of markers. */

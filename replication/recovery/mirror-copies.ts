@@ -6,10 +6,11 @@
  * different run boundaries. So the recovery trims each run to the part that starts at its partition's end offset.
  */
 import { Effect } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+import { type ForwardedBatch, type RunSummary } from "#core/log/format/command.ts"
+import { LEVEL_OF_SOURCE_WRITES, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { promotionOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -20,6 +21,8 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { abortMarkers, buildCopy } from "../mirror/copied-batches.ts"
 import { type CommitOrder } from "./commit-order.ts"
+import { clientProducerIdOf } from "../mirror/source-producer-ids.ts"
+import { recoveryLimits } from "./limits.ts"
 import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./found-segment.ts"
 import { type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
@@ -160,8 +163,35 @@ export const fitCopies = Effect.fnUntraced(function* (
     if (isAfterHole || overlaps) runs.push(copiedRunFrom((bytes ??= yield* readAgain(segment.stored)), run, endOffset))
     else runs.push(run)
   }
-  return { fitted: { ...segment, runs }, holes }
+  const sequenced = runs.map((run, index) => withForwardedSequences(state, run, segment.forwarded[index]!))
+  return { fitted: { ...segment, runs: sequenced }, holes }
 })
+
+/**
+ * Lists the run's forwarded batches under their clients' ids, as the mirror did, so that the log recognizes a retry
+ * after a promotion. The ids depend on the topic's term, which rollbacks after the backup may have raised.
+ */
+const withForwardedSequences = (
+  state: MutableLogState,
+  run: RunSummary,
+  batches: ReadonlyArray<ForwardedBatch>
+): RunSummary => {
+  const topic = state.topicById(run.topicId)
+  if (topic === undefined || batches.length === 0 || state.formatLevel < LEVEL_OF_SOURCE_WRITES) return run
+  const firstTerm = promotionOf(state, topic)?.term ?? termOf(topic)
+  const scopes = Array.from({ length: 1 + recoveryLimits.recoveryRollbacksMax }, (_, rollbacks) => ({
+    clusterId: state.clusterId!,
+    term: firstTerm + rollbacks
+  }))
+  const forwarded = batches
+    .filter(({ baseOffset }) => baseOffset >= run.copied!.expectedOffset)
+    .flatMap((batch) =>
+      scopes
+        .flatMap((scope) => clientProducerIdOf(scope, batch.producerId) ?? [])
+        .map((producerId) => ({ ...batch, producerId }))
+    )
+  return forwarded.length === 0 ? run : { ...run, copied: { ...run.copied!, forwarded } }
+}
 
 /**
  * Aborts the open transactions of all topics that are not mirror topics. No mirror will end them, so `read_committed`

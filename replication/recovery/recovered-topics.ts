@@ -7,7 +7,7 @@
  *     | of an unknown topic             | The topic was created   | Creates it with the same id and a new name |
  *     | of a restorable deleted topic   | The topic was undeleted | Undeletes it                               |
  *     | of an unknown partition         | Partitions were added   | Adds them                                  |
- *     | of producers, in a mirror topic | The topic was promoted  | Promotes it                                |
+ *     | of producers, in a mirror topic | The topic was promoted  | Promotes it (recovered-owners.ts)          |
  *     | of a promotion's abort markers  | The topic was promoted  | Promotes it                                |
  *     | in the local set of a region    | The topic was pinned    | Pins it                                    |
  *
@@ -18,19 +18,22 @@ import { type RunSummary } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { lastPromotionOf, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { isMirrorConfig, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
-import { INLINE_CONFIG, pinnedRegionOf, PLACEMENT_CONFIG, placementText } from "#core/model/topic-placement.ts"
+import {
+  INLINE_CONFIG,
+  pinnedRegionOf,
+  PLACEMENT_CONFIG,
+  placementText,
+  regionOfLocalSet
+} from "#core/model/topic-placement.ts"
 import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { sourceNameOf } from "../mirror/mirrored-topic.ts"
-import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
-import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
-import { buildPromotionNote } from "../mirror/promoted-topics.ts"
-import { type RecoveryLedger } from "./ledger.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
+import { type Pinned, type RecoveryLedger } from "./ledger.ts"
 
 export type TopicNames = ReadonlyMap<Uuid, string>
 
@@ -120,61 +123,50 @@ export const ensurePartition = Effect.fnUntraced(function* (
 })
 
 /**
- * Pins a topic that has records in the region's local set. Otherwise the agents would move those records to all
- * regions. The recovery never unpins a topic, because a segment of another set may be older than the topic's placement.
- * Returns whether the placement has changed.
+ * Pins a topic that has records in this segment of a local set. Otherwise the agents would move those records out of
+ * their region. The recovery never unpins a topic, because a segment of another set may be older than the topic's
+ * placement. Returns undefined if the placement stays.
  */
 export const ensurePinned = Effect.fnUntraced(function* (
-  { state, recovery }: Pick<TopicParts, "state" | "recovery">,
+  parts: Pick<TopicParts, "state" | "recovery">,
   topicId: Uuid,
-  region: string
-): Effect.fn.Return<boolean, RecoveryFailed> {
-  const configs = state.topicById(topicId)?.configs
-  if (configs === undefined || pinnedRegionOf(configs) === region) return false
-  const pinned = new Map(configs).set(PLACEMENT_CONFIG, placementText({ kind: "local", region }))
+  { bucketSet, createdAtMs }: SegmentAddress
+): Effect.fn.Return<Pinned | undefined, RecoveryFailed> {
+  const { state, recovery } = parts
+  const [topic, region] = [state.topicById(topicId), regionOfLocalSet(bucketSet)]
+  if (topic === undefined || region === undefined || pinnedRegionOf(topic.configs) === region) return undefined
+  // The topic has left that region since. Pinning it again would move its newer records there.
+  const move = state.moves.get(topicId)
+  if (move !== undefined && move.startedAtMs > createdAtMs && move.sources.includes(bucketSet)) return undefined
+  const placement = placementText({ kind: "local", region })
+  const pinned = new Map(topic.configs).set(PLACEMENT_CONFIG, placement)
   pinned.delete(INLINE_CONFIG)
-  const [before, after] = [sortedConfigs(configs), sortedConfigs(pinned)]
   yield* recovery.submit({ kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
-  yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
-  return true
+  const pausedMirror = yield* pauseOpposingMirror(parts, topic, placement)
+  yield* replaceTopicConfigs(parts, topic, pinned)
+  return { topic: topic.name, region, pausedMirror }
 })
 
-/** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */
-export const promoteTopic = Effect.fnUntraced(function* (
-  { state, recovery, ledger }: TopicParts,
-  topic: TopicState
-): Effect.fn.Return<void, RecoveryFailed> {
-  const mirror = topic.configs.get(MIRROR_CONFIG)!
-  const promoted = {
-    topic: topic.name,
-    sourceTopic: sourceNameOf(topic),
-    copiedOffsets: topic.partitions.map(({ highWatermark }) => highWatermark),
-    aborted: topic.partitions.map(() => 0)
-  }
-  yield* recovery.submit(buildPromotionNote(state, mirror, promoted))
-  // The record of an earlier term would apply again. Nothing shows how far the lost log had fed the source.
-  if (lastPromotionOf(state, topic.topicId) !== undefined) {
-    yield* recovery.submit(buildPromotionRecord(state, topic, { isFedBack: false }))
-  }
-  const before = sortedConfigs(topic.configs)
-  const after = before.filter(([name]) => !isMirrorConfig(name))
-  yield* recovery.submit({ kind: "configure", resource: { type: "topic", name: topic.topicId }, before, after })
-  ledger.topicPromoted(topic.topicId, mirror)
+/** Pauses the topic's mirror if its document sets another placement, which it would restore. Returns the mirror's name then. */
+const pauseOpposingMirror = Effect.fnUntraced(function* (
+  { state, recovery }: Pick<TopicParts, "state" | "recovery">,
+  { topicId, configs }: TopicState,
+  placement: string
+): Effect.fn.Return<string | undefined, RecoveryFailed> {
+  const resource = mirrorResource(configs.get(MIRROR_CONFIG) ?? "")
+  const before = state.configsOf(resource)
+  const document = mirrorIn(before)?.document
+  if (document === undefined || (document.settings?.[PLACEMENT_CONFIG] ?? placement) === placement) return undefined
+  const after = mirrorConfigs(document, pauseIn(before) ?? `${topicId}/${state.seq}`)
+  yield* recovery.submit({ kind: "configure", resource, before: sortedConfigs(before), after: sortedConfigs(after) })
+  return document.name
 })
 
-/**
- * Ends all reverse feeds. A feed counts records to find its place at the source, and the recovered records can differ
- * from those of the lost log in their number and order.
- */
-export const endReverseFeeds = Effect.fnUntraced(function* ({
-  state,
-  recovery,
-  ledger
-}: TopicParts): Effect.fn.Return<void, RecoveryFailed> {
-  for (const topic of state.topics()) {
-    const promotion = promotionOf(state, topic)
-    if (promotion?.isFedBack !== true) continue
-    yield* recovery.submit(buildFeedEnd(state, promotion))
-    ledger.feedEnded(topic.topicId, promotion.mirror)
-  }
-})
+export const replaceTopicConfigs = (
+  { recovery }: Pick<TopicParts, "recovery">,
+  { topicId, configs }: TopicState,
+  changed: ReadonlyMap<string, string>
+): Effect.Effect<unknown, RecoveryFailed> => {
+  const [before, after] = [sortedConfigs(configs), sortedConfigs(changed)]
+  return recovery.submit({ kind: "configure", resource: { type: "topic", name: topicId }, before, after })
+}

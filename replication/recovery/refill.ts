@@ -19,7 +19,7 @@ import { type MutableLogState, type PartitionState } from "#core/log/state/log-s
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -282,9 +282,8 @@ const restorePin = Effect.fnUntraced(function* (
   parts: RefillParts,
   { partition: { topic }, later: [newest] }: PartitionLoss
 ): Refilling {
-  const region = regionOfLocalSet(newest?.segment.bucketSet ?? QUORUM_SET)
-  if (region === undefined || !(yield* ensurePinned(parts, topic.topicId, region))) return
-  yield* parts.report(`${pinnedText(topic.name, region, false)}\n`)
+  const pinned = newest && (yield* ensurePinned(parts, topic.topicId, newest.segment))
+  if (pinned !== undefined) yield* parts.report(`${pinnedText(pinned, false)}\n`)
 })
 
 /**

@@ -23,14 +23,13 @@ import { type CommitLogError } from "#core/log/commit-log.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
-import { isInGap, lateAddressOf, listLeftOut, noteGap, noteSettled, readGaps } from "./gap-notes.ts"
+import { isInGap, lateAddressOf, type LeftOutParts, listLeftOut, noteGap, noteSettled } from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
 import { makeIndexWalker, type PartsAt } from "./index-walk.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
@@ -45,7 +44,8 @@ import {
   resolveAuthor
 } from "./mirror-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
-import { endReverseFeeds, ensurePartition, ensurePinned, promoteTopic, type TopicParts } from "./recovered-topics.ts"
+import { endWaysBack, promoteTopic } from "./recovered-owners.ts"
+import { ensurePartition, ensurePinned, type TopicParts } from "./recovered-topics.ts"
 import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
@@ -64,11 +64,16 @@ import { committableRange, openListing, type StoredSegment, type TimeRange } fro
 import { type BlindSpot } from "./witnesses.ts"
 
 export interface ReplayParts
-  extends Omit<CopyParts, "firstCrcs" | "copiedTopics" | "order" | "partsAt">, Omit<TopicParts, "ledger"> {
+  extends
+    Omit<CopyParts, "firstCrcs" | "copiedTopics" | "order" | "partsAt">,
+    Omit<TopicParts, "ledger">,
+    Pick<LeftOutParts, "notedGaps"> {
   readonly store: MetadataStore["Service"]
   readonly acceptsGaps: boolean
   readonly firstLostProducerId: number
   readonly blindSpots: ReadonlyArray<BlindSpot>
+  /** The time range that a later recovery searches again if the operator asks for it (gap-notes.ts). */
+  readonly unsearched?: TimeRange | undefined
   /** The number of segments that the log lacks, for the progress lines. */
   readonly total: number
   readonly report: (text: string) => Effect.Effect<void>
@@ -96,8 +101,7 @@ interface Replay extends ReplayParts, CopyParts, TopicParts, Omit<TransactionPar
 type Replaying<A = void> = Effect.fn.Return<A, ReplayError>
 
 export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): Replaying<RecoveryLedger> {
-  const { store, state, recovery, buckets } = parts
-  const noted = yield* readGaps(store, state.shard)
+  const { store, state, recovery, buckets, notedGaps, unsearched } = parts
   const range = committableRange(state)
   const retries = new Retries()
   const ledger = new RecoveryLedger(state)
@@ -116,10 +120,11 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     partsAt: makeReportingWalker(parts, ledger),
     firstCrcs: new Map(),
     copiedTopics: new Set(),
-    gapFromMs: recovery.hasGaps() ? 0 : Infinity,
+    gapFromMs: recovery.hasGaps() || unsearched !== undefined ? 0 : Infinity,
     segmentsRead: 0,
-    passedGaps: noted.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: Math.min(untilMs, state.timeMs) }))
+    passedGaps: notedGaps.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: Math.min(untilMs, state.timeMs) }))
   }
+  if (unsearched !== undefined && !parts.isDryRun) yield* noteGap(store, state.shard, unsearched, "unsearched")
   yield* readMarkers(replay)
   yield* abortEmptyTransactions(replay)
   // Segments that an earlier recovery could not restore come first. They are copied with the log's current time as
@@ -127,9 +132,9 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   yield* listLeftOut(parts, (some) => Effect.forEach(some, (stored) => restoreLate(replay, stored), { discard: true }))
   for (const { untilMs } of parts.blindSpots) yield* passGap(replay, { fromMs: range.fromMs, untilMs })
   yield* restoreAll(replay)
+  yield* endWaysBack(replay)
   yield* fenceProducers(replay)
   yield* abortOpenTransactions(replay)
-  yield* endReverseFeeds(replay)
   return ledger
 })
 
@@ -257,17 +262,18 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
   for (const run of found.runs.toReversed()) {
     if (partitionOf(replay, run) === undefined) yield* ensurePartition(replay, run, found.stored.key)
   }
-  const region = regionOfLocalSet(found.stored.address.bucketSet)
-  for (const { topicId } of found.runs) {
-    if (region !== undefined && (yield* ensurePinned(replay, topicId, region)))
-      replay.ledger.topicPinned(topicId, region)
-  }
   const segment = yield* resolveAuthor(replay, found)
   // These runs are not in the source, so a mirror that continued after them would diverge from it.
   const ownRuns = segment.author === "producers" ? segment.runs : (segment.promotionRuns ?? [])
   for (const { topicId } of ownRuns) {
     const topic = state.topicById(topicId)
     if (topic?.configs.has(MIRROR_CONFIG) === true) yield* promoteTopic(replay, topic)
+  }
+  for (const { topicId } of segment.runs) {
+    const pinned = yield* ensurePinned(replay, topicId, found.stored.address)
+    if (pinned !== undefined) replay.ledger.topicPinned(topicId, pinned)
+    const isUnmirrored = segment.author === "mirror" && state.topicById(topicId)?.configs.has(MIRROR_CONFIG) === false
+    if (isUnmirrored) replay.ledger.topicCopied(topicId)
   }
   if (segment.author === "producers") return { segment, displaced: new Set() }
   const displaced = yield* findDisplaced(replay, segment)

@@ -4,14 +4,14 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type FoundSegment } from "./found-segment.ts"
-import { listLeftOut } from "./gap-notes.ts"
+import { type LeftOutParts, listLeftOut } from "./gap-notes.ts"
 import { isPurged, type TopicNames } from "./recovered-topics.ts"
 import { type LoaderParts, loadSegment } from "./segment-loader.ts"
 import { openInlineCommits } from "./inline-commits.ts"
 import { makeSegmentQueue } from "./segment-queue.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 
-interface SearchParts extends Omit<LoaderParts, "isDryRun"> {
+interface SearchParts extends Omit<LoaderParts, "isDryRun">, Pick<LeftOutParts, "notedGaps"> {
   readonly store: MetadataStore["Service"]
   readonly state: MutableLogState
   readonly topicNames: TopicNames

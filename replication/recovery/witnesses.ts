@@ -8,6 +8,9 @@
  * The buckets of a local set are all in one region, which may be the region that was lost together with the database.
  * If too few of them are available, that is a blind spot, and does not prevent the recovery of the other sets. A segment
  * of an async topic may be in a single bucket, so every unavailable bucket of its set is a blind spot too.
+ *
+ * Nothing shows that a topic got such a placement after the backup. That possibility causes a warning instead of a
+ * blind spot, because every recovery from the loss of a region would otherwise need `--accept-gaps`.
  */
 import { Effect } from "effect"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -62,13 +65,18 @@ export const localBlindSpotOf = (
 ): BlindSpot | undefined =>
   blindSpotOf("pinned", unavailableText(witnessGroupsOf(set, nowMs - fromMs), available), nowMs)
 
-/** Returns the blind spot of async topics if any bucket of their set is unavailable. */
+/** A segment of an async topic may be in any single bucket of its set, so all of them are needed. */
+export const asyncGroupOf = ({ name, buckets }: TopologyBucketSet): WitnessGroup => ({
+  name: `set ${name}`,
+  buckets,
+  needed: buckets.length
+})
+
 export const asyncBlindSpotOf = (
-  { name, buckets }: TopologyBucketSet,
+  set: TopologyBucketSet,
   available: ReadonlyArray<Bucket>,
   nowMs: number
-): BlindSpot | undefined =>
-  blindSpotOf("async", unavailableText([{ name: `set ${name}`, buckets, needed: buckets.length }], available), nowMs)
+): BlindSpot | undefined => blindSpotOf("async", unavailableText([asyncGroupOf(set)], available), nowMs)
 
 const blindSpotOf = (topics: "pinned" | "async", why: string | undefined, untilMs: number): BlindSpot | undefined =>
   why === undefined
@@ -78,11 +86,17 @@ const blindSpotOf = (topics: "pinned" | "async", why: string | undefined, untilM
         text: `segments of ${topics} topics may be missing: ${why}. Run the recovery again when they are available`
       }
 
-export const findBlindSpots = Effect.fnUntraced(function* (
-  groups: ReadonlyArray<WitnessGroup>,
+/** The buckets that cannot show which segments they had. */
+export interface Absences {
+  readonly available: ReadonlyArray<Bucket>
+  /** The available buckets that were recreated empty after the backup. */
+  readonly recreated: ReadonlyArray<{ readonly name: string; readonly atMs: number }>
+}
+
+export const findAbsences = Effect.fnUntraced(function* (
   available: ReadonlyArray<Bucket>,
   fromMs: number
-): Effect.fn.Return<ReadonlyArray<BlindSpot>> {
+): Effect.fn.Return<Absences> {
   const inspections = yield* Effect.forEach(available, ({ store }) => inspectBucket(store), {
     concurrency: "unbounded"
   })
@@ -92,16 +106,51 @@ export const findBlindSpots = Effect.fnUntraced(function* (
       ? [{ name, atMs: inspection.emptySinceMs }]
       : []
   })
-  return groups.flatMap(({ name, buckets, needed }) => {
-    const empty = recreated.filter((bucket) => buckets.includes(bucket.name))
-    const missing = buckets.filter((bucket) => !available.some((each) => each.name === bucket))
-    if (buckets.length - empty.length - missing.length >= needed) return []
-    const untilMs = Math.max(...empty.map(({ atMs }) => atMs))
-    const reasons = [
-      ...empty.map((bucket) => `${bucket.name} was recreated empty`),
-      ...missing.map((bucket) => `${bucket} is not available`)
-    ]
-    const until = utcText(untilMs)
-    return [{ untilMs, text: `segments from before ${until} may be missing in ${name}: ${reasons.join(", ")}` }]
-  })
+  return { available, recreated }
 })
+
+/** Returns undefined if enough buckets of the group have all their segments. */
+const shortageOf = ({ buckets, needed }: WitnessGroup, { available, recreated }: Absences) => {
+  const empty = recreated.filter((bucket) => buckets.includes(bucket.name))
+  const missing = buckets.filter((bucket) => !available.some((each) => each.name === bucket))
+  if (buckets.length - empty.length - missing.length >= needed) return undefined
+  const reasons = [
+    ...empty.map((bucket) => `${bucket.name} was recreated empty`),
+    ...missing.map((bucket) => `${bucket} is not available`)
+  ]
+  return { empty, missing, reasons }
+}
+
+/** Returns the blind spots that recreated buckets cause. */
+export const recreatedBlindSpotsOf = (
+  groups: ReadonlyArray<WitnessGroup>,
+  absences: Absences
+): ReadonlyArray<BlindSpot> =>
+  groups.flatMap((group) => {
+    const { empty = [], reasons = [] } = shortageOf(group, absences) ?? {}
+    if (empty.length === 0) return []
+    const untilMs = Math.max(...empty.map(({ atMs }) => atMs))
+    const text = `segments from before ${utcText(untilMs)} may be missing in ${group.name}: ${reasons.join(", ")}`
+    return [{ untilMs, text }]
+  })
+
+/**
+ * Returns a warning if a group lacks buckets that only a placement needs which the backup does not have. `canReturn`
+ * means that a later recovery may be able to search those buckets.
+ */
+export const newPlacementWarningOf = (
+  groups: ReadonlyArray<WitnessGroup>,
+  absences: Absences
+): { readonly text: string; readonly canReturn: boolean } | undefined => {
+  const shortages = groups.flatMap((group) => shortageOf(group, absences) ?? [])
+  if (shortages.length === 0) return undefined
+  const why = [...new Set(shortages.flatMap(({ reasons }) => reasons))].join(", ")
+  const canReturn = shortages.some(({ missing }) => missing.length > 0)
+  const fix = canReturn
+    ? ". In that case, run the recovery again with --search-again when all buckets are available"
+    : ""
+  return {
+    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}`,
+    canReturn
+  }
+}

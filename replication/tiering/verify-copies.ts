@@ -24,7 +24,7 @@ import { logOnce } from "../copies/copy-engine.ts"
 import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { isInGap, readGaps } from "../recovery/gap-notes.ts"
+import { ALL_GAP_KINDS, isInGap, readGaps } from "../recovery/gap-notes.ts"
 import { withoutEvacuated } from "../quorum/placement.ts"
 import { recordMissing } from "../scrub/bucket-scrub.ts"
 import { readLists } from "../scrub/expectations.ts"
@@ -150,7 +150,8 @@ export const verifyLeftovers = Effect.fnUntraced(function* (
   const isAllKnown =
     staying.length === doubtful.length || (yield* isNewestLog(tiering.engine.store, withoutEvacuated(tiering)))
   const remaining = new Set(isAllKnown ? staying : doubtful)
-  const gaps = remaining.size === doubtful.length ? [] : yield* readGaps(tiering.engine.store, tiering.shard)
+  const gaps =
+    remaining.size === doubtful.length ? [] : yield* readGaps(tiering.engine.store, tiering.shard, ALL_GAP_KINDS)
   for (const leftover of doubtful) if (isInGap(gaps, leftover.address)) remaining.add(leftover)
   // A segment that became garbage before it was copied to the targets stays in the source bucket until
   // `storage.free.delay.ms` has passed.

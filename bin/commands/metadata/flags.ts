@@ -36,6 +36,10 @@ const metadataRecover = command(
     config,
     accept: toggle("accept", "Restores the records that the buckets still have, and allows agents to start again"),
     acceptGaps: toggle("accept-gaps", "With --accept: continues although the records that it lists cannot be restored"),
+    searchAgain: toggle(
+      "search-again",
+      "Also searches the buckets that an earlier recovery could not reach, for topics that became async or pinned after its backup"
+    ),
     topicName: repeated(
       "topic-name",
       "ID=NAME",

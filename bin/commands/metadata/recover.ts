@@ -8,7 +8,9 @@
  * command discards records only if `--accept-gaps` is given too. It can be stopped at any moment and run again.
  */
 import { Effect } from "effect"
+import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import { cutAfter, type LogRecovery, RecoveryFailed, makeLogRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
@@ -17,7 +19,7 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { isoTime } from "#regions/status/words.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { readGaps } from "#replication/recovery/gap-notes.ts"
+import { ALL_GAP_KINDS, readGaps } from "#replication/recovery/gap-notes.ts"
 import { countInlineCommits } from "#replication/recovery/inline-commits.ts"
 import { relistLiveGarbage } from "#replication/recovery/live-garbage.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
@@ -32,7 +34,10 @@ import { committableRange, countSegments, type SegmentCounts } from "#replicatio
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import {
   asyncBlindSpotOf,
-  findBlindSpots,
+  asyncGroupOf,
+  findAbsences,
+  newPlacementWarningOf,
+  recreatedBlindSpotsOf,
   localBlindSpotOf,
   unavailableText,
   witnessGroupsOf
@@ -46,6 +51,8 @@ export interface RecoverFlags {
   readonly config: TopologySource
   readonly accept: boolean
   readonly acceptGaps?: boolean
+  /** Also searches the time ranges about which earlier recoveries have only warned. */
+  readonly searchAgain?: boolean
   /** The values of `--topic-name`, in the form `ID=NAME`. */
   readonly topicName?: ReadonlyArray<string>
 }
@@ -98,9 +105,9 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (hole !== undefined)
     yield* report(`${hole}; the rows after the hole cannot be applied, and the recovery deletes them\n`)
   const nowMs = yield* store.now
-  const { fromMs } = committableRange(state)
-  const { groups, visibleSets, placementBlindSpots } = witnessesOf(parts, { fromMs, nowMs })
-  const unavailable = unavailableText(groups, buckets)
+  const times = { fromMs: committableRange(state).fromMs, nowMs }
+  const witnesses = witnessesOf(parts, times)
+  const unavailable = unavailableText(witnesses.groups, buckets)
   if (unavailable !== undefined) return yield* failed(unavailable)
   const { later } = yield* readRestoreGuards(store, buckets)
   if (later !== undefined) {
@@ -111,7 +118,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   }
   const counts = yield* countLacking(buckets, state, report)
   const collectedUntilMs = nowMs - parts.freeDelayMs
-  const surveyed = yield* survey({ ...parts, bucketSets: visibleSets, state, collectedUntilMs, report })
+  const surveyed = yield* survey({ ...parts, bucketSets: witnesses.visibleSets, state, collectedUntilMs, report })
   yield* report(lossesText(surveyed, state))
   // The lost rows may have done nothing but end transactions.
   const mayLackMarkers = counts.lastPackMs > state.timeMs && state.transactions.openValues().length > 0
@@ -121,19 +128,18 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     mayLackMarkers ||
     counts.mayLackRecords ||
     counts.unknown + surveyed.known.length + surveyed.added.length > 0
-  if (!isBehind && (yield* readGaps(store, SHARD)).length === 0) {
-    return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
-  }
-  const blindSpots = isBehind ? [...(yield* findBlindSpots(groups, buckets, fromMs)), ...placementBlindSpots] : []
-  for (const text of new Set(blindSpots.map((spot) => spot.text))) yield* report(`${text}\n`)
+  const notedGaps = yield* readGaps(store, SHARD, flags.searchAgain === true ? ALL_GAP_KINDS : ["gap"])
+  if (!isBehind && notedGaps.length === 0) return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
+  const unseen = isBehind ? yield* reportBlindSpots({ buckets, report }, witnesses, times) : { blindSpots: [] }
   const acceptsGaps = flags.acceptGaps === true
-  const hasGaps = isLossy(surveyed) || blindSpots.length > 0
+  const hasGaps = isLossy(surveyed) || unseen.blindSpots.length > 0
   const replay = {
     ...parts,
     state,
     topicNames,
     acceptsGaps,
-    blindSpots,
+    ...unseen,
+    notedGaps,
     collectedUntilMs,
     total: counts.unknown + counts.inlineCommits,
     hasPacks: counts.pack > 0,
@@ -151,29 +157,53 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     return yield* failed("acknowledged rows are lost. Agents cannot start until you run this command with --accept")
 })
 
-/** A local set that the restored log has never used needs no witnesses, although the lost log may have used it. */
+/** `newPlacementGroups` are needed only if a topic got a placement after the backup that no topic had before. */
 const witnessesOf = (
   { log, buckets, bucketSets, grownSets = [] }: RecoverParts,
   times: { readonly fromMs: number; readonly nowMs: number }
 ) => {
+  const { state } = log.tail
   const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
-  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || log.tail.state.usedLocalSets.has(set.name)
+  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || state.usedLocalSets.has(set.name)
+  const groupsOf = (set: TopologyBucketSet) => witnessGroupsOf(set, times.nowMs - times.fromMs)
   const sets = [...bucketSets.values()].map((set) => ({
     set,
     blindSpot: isLocal(set) ? localBlindSpotOf(set, buckets, times) : undefined
   }))
-  const hasAsync = log.tail.state.topics().some(({ configs }) => placementOf(configs).kind === "async")
-  const ofAsync = hasAsync ? asyncBlindSpotOf(bucketSets.get(QUORUM_SET)!, buckets, times.nowMs) : undefined
+  const quorum = bucketSets.get(QUORUM_SET)!
+  const ofNewTopics = withDefaultPlacement(new Map(), state.configsOf(ALL_BROKERS))
+  const hasAsync = [ofNewTopics, ...state.storedTopics().map(({ configs }) => configs)].some(
+    (configs) => placementOf(configs).kind === "async"
+  )
+  const ofAsync = hasAsync ? asyncBlindSpotOf(quorum, buckets, times.nowMs) : undefined
   const ofLocal = sets.filter(({ set }) => isUsed(set)).map(({ blindSpot }) => blindSpot)
   const visible = sets.flatMap(({ set, blindSpot }) => (blindSpot === undefined ? [set] : []))
+  const asyncGroups = quorum.failureDomain === "region" ? [asyncGroupOf(quorum)] : []
   return {
-    groups: [...visible.filter(isUsed), ...grownSets].flatMap((set) =>
-      witnessGroupsOf(set, times.nowMs - times.fromMs)
-    ),
+    groups: [...visible.filter(isUsed), ...grownSets].flatMap(groupsOf),
+    asyncGroups: hasAsync ? asyncGroups : [],
+    newPlacementGroups: [
+      ...(hasAsync ? [] : asyncGroups),
+      ...sets.flatMap(({ set }) => (isUsed(set) ? [] : groupsOf(set)))
+    ],
     visibleSets: new Map(visible.map((set) => [set.name, set])),
     placementBlindSpots: [...ofLocal, ofAsync].filter((blindSpot) => blindSpot !== undefined)
   }
 }
+
+/** Reports where acknowledged segments may be missing, because buckets are unavailable or were recreated. */
+const reportBlindSpots = Effect.fnUntraced(function* (
+  { buckets, report }: Pick<Replay, "buckets" | "report">,
+  { groups, asyncGroups, newPlacementGroups, placementBlindSpots }: ReturnType<typeof witnessesOf>,
+  { fromMs, nowMs }: { readonly fromMs: number; readonly nowMs: number }
+): Effect.fn.Return<Pick<Replay, "blindSpots" | "unsearched">> {
+  const absences = yield* findAbsences(buckets, fromMs)
+  const blindSpots = [...recreatedBlindSpotsOf([...groups, ...asyncGroups], absences), ...placementBlindSpots]
+  const warning = newPlacementWarningOf(newPlacementGroups, absences)
+  for (const text of new Set(blindSpots.map((spot) => spot.text))) yield* report(`${text}\n`)
+  if (warning !== undefined) yield* report(`${warning.text}\n`)
+  return { blindSpots, unsearched: warning?.canReturn === true ? { fromMs, untilMs: nowMs } : undefined }
+})
 
 /** Counts and reports the segments and the inline commits that the log lacks. */
 const countLacking = Effect.fnUntraced(function* (buckets: ReadonlyArray<Bucket>, state: LogState, report: Report) {
@@ -257,11 +287,12 @@ const explain = (error: CommandFailed | ReplayError): CommandFailed => {
   return error._tag === "CommandFailed" ? error : explainLog(error)
 }
 
-const commandText = ({ config, topicName = [] }: RecoverFlags, needsConsent: boolean): string =>
+const commandText = ({ config, searchAgain, topicName = [] }: RecoverFlags, needsConsent: boolean): string =>
   [
     "meridian metadata recover",
     ...(config === undefined ? [] : [`--config ${config}`]),
     ...topicName.map((value) => `--topic-name ${value}`),
+    ...(searchAgain === true ? ["--search-again"] : []),
     needsConsent ? "--accept --accept-gaps" : "--accept"
   ].join(" ")
 

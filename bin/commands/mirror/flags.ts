@@ -107,6 +107,21 @@ const endFeed = command(
   (flags) => lazily(async () => (await load()).endFeed(flags))
 )
 
+const confirmOwner = command(
+  "confirm-owner",
+  "States which cluster owns the topics that a recovery of the database holds, and ends the hold",
+  {
+    name,
+    owner: Flag.Literals("owner", ["meridian", "source"]).pipe(
+      Flag.withDescription("meridian: the topics accept writes again; source: they are deleted, and mirrored again")
+    ),
+    topics: requiredTopics,
+    excludedTopics,
+    ...clusterFlags
+  },
+  (flags) => lazily(async () => (await load()).confirmOwner(flags))
+)
+
 const carryOver = command(
   "carry-over",
   "Appends the records that reached the source after the promotion to the promoted topics, exactly once",
@@ -170,6 +185,7 @@ export const mirror = Command.make("mirror").pipe(
     rollback,
     carryOver,
     endFeed,
+    confirmOwner,
     remove
   ])
 )

@@ -176,6 +176,19 @@ export const endFeed = ({ name, ...flags }: TopicFlags) =>
         )
       )
 
+const CONFIRMED = { meridian: "accepts writes again", source: "is deleted, and will be copied from the source again" }
+
+export const confirmOwner = ({ name, owner, ...flags }: TopicFlags & { readonly owner: keyof typeof CONFIRMED }) =>
+  withCluster(flags, (send) =>
+    Effect.flatMap(send("confirm-owner", { name, owner, topics: patternsOf(flags) }), (topics) =>
+      print(
+        topics.length === 0
+          ? "the owner of all selected topics is already known\n"
+          : linesText(topics.map((topic) => `topic ${topic} ${CONFIRMED[owner]}`))
+      )
+    )
+  )
+
 /** Lists the selected mirror topics, and fails if one of them is in a snapshot. */
 const deletableTopics = (send: Send, name: string, topics: ReadonlyArray<string>) =>
   send("topics", { name, topics, isForDeletion: true })

@@ -70,6 +70,25 @@ export const holdOf = ({ configs }: Topic): Hold | undefined => {
   return id === undefined ? undefined : { id, untilMs: Number(untilMs) }
 }
 
+const UNCONFIRMED = "recovered/"
+
+/** Returns the hold of a promoted topic that may have been rolled back in lost log entries. It never expires. */
+export const unconfirmedHoldText = (mirror: string): string => holdText({ id: UNCONFIRMED + mirror, untilMs: Infinity })
+
+/** Returns the topic's mirror if the topic is held until an operator confirms its owner. */
+export const unconfirmedMirrorOf = (topic: Topic): string | undefined => {
+  const id = holdOf(topic)?.id
+  return id?.startsWith(UNCONFIRMED) === true ? id.slice(UNCONFIRMED.length) : undefined
+}
+
+/** Returns why the topic accepts no writes and no config changes, or undefined if its owner is known. */
+export const unconfirmedProblem = (topic: Pick<TopicState, "name" | "configs">): string | undefined => {
+  const mirror = unconfirmedMirrorOf(topic)
+  return mirror === undefined
+    ? undefined
+    : `topic ${topic.name}: writes are refused, because it may have been rolled back to the source after the database's backup: run \`meridian mirror confirm-owner ${mirror} --topic ${topic.name}\` with \`--owner meridian\` or \`--owner source\``
+}
+
 /** Returns whether a promotion forbids forwarding writes to the source. A sealed topic stays held until its release. */
 export const isHeldForPromotion = ({ configs }: Topic): boolean =>
   configs.has(MIRROR_CONFIG) && (configs.has(MIRROR_HOLD_CONFIG) || configs.has(MIRROR_SEALED_CONFIG))

@@ -13,14 +13,18 @@ import { clientProducerIdOf, type IdScope } from "../source-producer-ids.ts"
 /** Adds the forwarded batches to the copy's summary. */
 export const withForwardedBatches = (copy: Copy, scope: IdScope): Copy => {
   const { batch } = copy
-  const forwarded = findForwarded(batch.batch, scope)
+  const forwarded = findForwarded(batch.batch, (sourceId) => clientProducerIdOf(scope, sourceId))
   return forwarded.length === 0 ? copy : { ...copy, batch: { ...batch, copied: { ...batch.copied!, forwarded } } }
 }
 
-const findForwarded = (batches: Buffer, scope: IdScope): ReadonlyArray<ForwardedBatch> => {
+/** Returns the last batches of each producer for which `idOf` returns an id, under that id. */
+export const findForwarded = (
+  batches: Buffer,
+  idOf: (sourceId: number) => number | undefined
+): ReadonlyArray<ForwardedBatch> => {
   const byProducer = new Map<number, Array<ForwardedBatch>>()
   batchHeader.walkBatches(batches, (at) => {
-    const producerId = clientProducerIdOf(scope, batchHeader.producerId(batches, at))
+    const producerId = idOf(batchHeader.producerId(batches, at))
     const found = producerId === undefined ? undefined : readForwarded(batches, at, producerId)
     if (found !== undefined) byProducer.set(found.producerId, appended(byProducer.get(found.producerId) ?? [], found))
   })

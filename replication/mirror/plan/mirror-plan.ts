@@ -3,7 +3,7 @@
  * (mirror-status.ts), so it needs no request to the source.
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { holdOf, isHeldForPromotion, termOf } from "#core/log/state/topic-ownership.ts"
+import { holdOf, isHeldForPromotion, termOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import {
   type MirrorPlan,
   type MovedProducer,
@@ -186,10 +186,11 @@ const planPromoted = (facts: Facts, { topic, sourceTopic }: PromotedTopic, isMir
   const producerIds = new Set(
     late?.flatMap<number | null>((each) => (each.producerIds.length === 0 ? [null] : each.producerIds))
   )
+  const state = facts.state.topicByName(topic)!
   return planTopic(facts, {
-    topic: facts.state.topicByName(topic)!,
+    topic: state,
     sourceTopic,
-    stage: "promoted",
+    stage: unconfirmedMirrorOf(state) === undefined ? "promoted" : "unconfirmed",
     sourceProducers: late === undefined ? null : Array.from(producerIds, lateProducer),
     movedProducers: [],
     findingsOf: (situation) => promotedFindings(situation, isMirrorDone)
@@ -213,7 +214,9 @@ const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
   )
   // The controller no longer reads the source's groups for a topic that is neither mirrored nor fed back.
   const sourceGroups =
-    activeGroups === undefined || stage === "promoted" ? null : sourceGroupsOf(readers, activeGroups, groupsWithMembers)
+    activeGroups === undefined || stage === "promoted" || stage === "unconfirmed"
+      ? null
+      : sourceGroupsOf(readers, activeGroups, groupsWithMembers)
   const movedGroups = groupsWithMembers === undefined ? null : movedGroupsOf(topic, readers, groupsWithMembers)
   const situation = { document, atMs, stage, sourceProducers, sourceGroups }
   const { blockers, step } = conclude(facts.isPaused ? [PAUSED] : given.findingsOf(situation))

@@ -107,7 +107,11 @@ export const rollbackFindings = (
 ]
 
 /** Returns the findings for a promoted topic that is not fed back. */
-export const promotedFindings = ({ sourceProducers }: Situation, isMirrorDone: boolean): ReadonlyArray<Finding> => {
+export const promotedFindings = (
+  { stage, sourceProducers }: Situation,
+  isMirrorDone: boolean
+): ReadonlyArray<Finding> => {
+  if (stage === "unconfirmed") return [{ step: "confirm-owner" }]
   if (sourceProducers === null) return [{ step: "inspect" }]
   if (sourceProducers.length > 0) return [{ step: "carry-over" }]
   return isMirrorDone ? [{ step: "delete" }] : []

@@ -7,7 +7,6 @@ import { Effect } from "effect"
 import { uuidToBase64 } from "#core/model/uuid.ts"
 import { outputIdOf } from "#core/log/format/rewrite.ts"
 import { decodeSegmentList, encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
-import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { deleteLists, garbageSetOf, readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
@@ -18,7 +17,6 @@ import { scanStoredSegments } from "#replication/recovery/stored-segments.ts"
 import { withLimits } from "../../limits.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
-import { promotionCommandOf } from "../log/feed-builders.ts"
 
 const ACCEPT = { accept: true }
 const ACCEPT_GAPS = { accept: true, acceptGaps: true }
@@ -329,18 +327,6 @@ describe("a recovery and mirrors", () => {
       assert.isFalse(after.topicById(TOPIC)!.configs.has(MIRROR_CONFIG))
       assert.deepEqual(promotedOf(after, "old").get("orders")?.copiedOffsets, [2, 0])
       assert.lengthOf(after.topicById(TOPIC)!.partitions[0]!.transactions!.aborted, 1)
-    })
-  )
-
-  it.live("ends the reverse feed of a promoted topic", () =>
-    Effect.gen(function* () {
-      const { backup, put, recover, state } = yield* makeRecoveryWorld()
-      yield* backup.settle([promotionCommandOf(backup.state)])
-      yield* put(1, [produced("own")])
-      assert.include(yield* recover({}), "the reverse feed of topic orders to the source of mirror old will be ended")
-      assert.lengthOf(fedBackTopicsOf(yield* state, "old"), 1)
-      yield* recover(ACCEPT)
-      assert.isEmpty(fedBackTopicsOf(yield* state, "old"))
     })
   )
 

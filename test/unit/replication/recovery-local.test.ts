@@ -1,10 +1,15 @@
 /** Goal: a recovery restores the records of local topics without storing any of them in another region. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { outputIdOf } from "#core/log/format/rewrite.ts"
+import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
+import { mirrorConfigs, mirrorResource, mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
-import { makeRecoveryWorld, produced } from "./recovery-world.ts"
+import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
 
 const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
 
@@ -122,3 +127,106 @@ it.live("a recovery does not report the records that were given up before the ba
     assert.include(yield* world.recover({ accept: true, freeDelayMs: 1 }), "agents can start now")
   })
 )
+
+const placementIn = (world: Effect.Success<typeof worldWithPinnedTopic>) =>
+  Effect.map(world.state, (state) => state.topicById(TOPIC).configs.get(PLACEMENT_CONFIG))
+
+for (const before of ["quorum", "local:b1"]) {
+  it.live(`a ${before} topic is pinned even if its local segments need no other special treatment`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithPlacement(before)
+      yield* world.put(1, [produced("pinned")], IN_B2)
+      yield* world.recover({ accept: true })
+      assert.strictEqual(yield* placementIn(world), "local:b2")
+    })
+  )
+}
+
+it.live("a segment from before a topic left its region does not pin the topic there again", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPinnedTopic
+    yield* world.backup.lay({ bucketSet: "local=b2", missing: ["b1", "b3"] })
+    const resource = { type: "topic", name: TOPIC } as const
+    yield* world.backup.append([{ kind: "configured", resource, configs: [[PLACEMENT_CONFIG, "local:b1"]] }])
+    yield* world.put(-1, [produced("failed write")], IN_B2)
+    assert.include(yield* world.recover({ accept: true }), "1 records are back")
+    assert.strictEqual(yield* placementIn(world), "local:b1")
+  })
+)
+
+for (const [placement, isPaused] of [
+  ["quorum", true],
+  ["local:b2", false],
+  [undefined, false]
+] as const) {
+  it.live(
+    `a mirror that sets the placement ${placement} ${isPaused ? "is" : "is not"} paused when its topic is pinned`,
+    () =>
+      Effect.gen(function* () {
+        const world = yield* worldWithPlacement("quorum")
+        const settings = placement === undefined ? {} : { [PLACEMENT_CONFIG]: placement }
+        const document = { name: "old", source: { bootstrap: "old:9092" }, topics: { include: ["*"] }, settings }
+        yield* world.backup.append([
+          { kind: "configured", resource: mirrorResource("old"), configs: [...mirrorConfigs(document, undefined)] },
+          { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[MIRROR_CONFIG, "old"]] }
+        ])
+        yield* world.put(1, [copied(0, 1)], IN_B2)
+        assert.strictEqual((yield* world.recover({ accept: true })).includes("Mirror old is paused"), isPaused)
+        assert.strictEqual(mirrorsOf(yield* world.state)[0].isPaused, isPaused)
+        assert.strictEqual(yield* placementIn(world), "local:b2")
+      })
+  )
+}
+
+for (const [change, place] of [
+  ["became async", { holders: ["b2"] }],
+  ["was pinned", IN_B2]
+] as const) {
+  it.live(`a recovery warns about an unavailable bucket, and can search it later for a topic that ${change}`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeRecoveryWorld()
+      yield* world.put(1, [produced("only in b2")], place)
+      yield* world.put(2, [sequenced("seen", 0)])
+      yield* world.put(3, [sequenced("seen", 0)])
+      yield* world.put(5_000, [produced("much later")])
+      assert.match(
+        yield* world.recover({ accept: true, unavailable: ["b2"] }),
+        /^warning: if a topic became async or pinned .* b2 is not available.* --search-again[^]*agents can start now/m
+      )
+      yield* world.recover({ accept: true })
+      assert.deepStrictEqual(yield* world.read(), ["0 seen", "1 much later"])
+      assert.match(
+        yield* world.recover({ searchAgain: true }),
+        /1 to restore, 0 with duplicates[^]*--search-again --accept/
+      )
+      assert.notInclude(yield* world.recover({ accept: true, searchAgain: true }), "warning")
+      assert.deepStrictEqual(yield* world.read(), ["0 seen", "1 much later", "2 only in b2"])
+    })
+  )
+}
+
+it.live("a recovery asks for consent if new topics are async by default and a bucket is unavailable", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithPlacement("quorum")
+    yield* world.backup.append([
+      { kind: "configured", resource: ALL_BROKERS, configs: [[DEFAULT_PLACEMENT_CONFIG, "async"]] }
+    ])
+    yield* world.put(1, [produced("other")])
+    assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /async topics may be missing[^]*FAILED/)
+  })
+)
+
+for (const [placement, expected] of [
+  ["async", /^segments from before .* may be missing in set quorum: b1 was recreated empty[^]*FAILED/m],
+  ["quorum", /^warning: if a topic became async or pinned .*: b1 was recreated empty$[^]*agents can start now/m]
+] as const) {
+  it.live(`a recovery reports a bucket that was recreated after a backup with a ${placement} topic`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithPlacement(placement)
+      const identity = { clusterId: world.backup.clusterId, id: "0c".repeat(16), emptySinceMs: world.backupMs + 5_000 }
+      yield* world.storeOf("b1").put(CLUSTER_KEY, [encodeIdentity(identity)])
+      yield* world.put(1, [produced("other")], { holders: ["b2", "b3"] })
+      assert.match(yield* world.recover({ accept: true }), expected)
+    })
+  )
+}

@@ -1,0 +1,79 @@
+/**
+ * Ends the hold that a recovery has placed on a topic whose owner it cannot know (recovery/recovered-owners.ts).
+ *
+ * If the source is the owner, the topic is deleted, and the mirror copies it again. It cannot become a mirror topic in
+ * place, because the recovered records can differ from the source's in their number and order. A rollback has left
+ * every record at the source.
+ */
+import { Effect } from "effect"
+import { invalid } from "#core/agent/cluster-commands.ts"
+import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { MIRROR_HOLD_CONFIG } from "#core/model/mirror-config.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type Precondition, submitWhile } from "../precondition.ts"
+import { forgetPromotions, promotedOf } from "../promoted-topics.ts"
+import { changeTopics } from "../topic-changes.ts"
+import { isSelected } from "../topic-patterns.ts"
+
+interface Confirmation {
+  readonly mirror: string
+  readonly owner: unknown
+  readonly patterns: ReadonlyArray<string>
+}
+
+const isUnconfirmed = (topic: TopicState | undefined): boolean =>
+  topic !== undefined && unconfirmedMirrorOf(topic) !== undefined
+
+export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: string): ReadonlyArray<TopicState> =>
+  state.topics().filter((topic) => unconfirmedMirrorOf(topic) === mirror)
+
+/** Returns the names of the selected topics whose owner was unconfirmed. */
+export const confirmOwner = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  { mirror, owner, patterns }: Confirmation
+): Effect.fn.Return<ReadonlyArray<string>, Failure> {
+  const { state } = log
+  if (owner !== "meridian" && owner !== "source") return yield* invalid("owner: must be meridian or source")
+  const topics = unconfirmedTopicsOf(state, mirror).filter(({ name }) => isSelected(patterns, name))
+  if (owner === "meridian") {
+    yield* changeTopics(log, topics, (configs) => configs.delete(MIRROR_HOLD_CONFIG), isUnconfirmed)
+  } else yield* discardTopics(log, mirror, topics)
+  const failed = topics.find(({ topicId }) => (state.topicById(topicId) === undefined) !== (owner === "source"))
+  if (failed === undefined) return topics.map(({ name }) => name).toSorted()
+  return yield* new MirrorError({
+    message: `another command has changed topic ${failed.name} meanwhile: see \`meridian mirror status ${mirror}\``
+  })
+})
+
+/** The topics are deleted last, so that an interrupted command can select them again. */
+const discardTopics = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  mirror: string,
+  topics: ReadonlyArray<TopicState>
+): Effect.fn.Return<void, Failure> {
+  const inSnapshot = topics.find(({ topicId }) => log.state.snapshots.includes(topicId))
+  if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
+  const sourceNames = new Map(
+    promotedOf(log.state, mirror)
+      .values()
+      .map((each) => [each.topic, each.sourceTopic])
+  )
+  const isDue =
+    ({ topicId }: TopicState): Precondition =>
+    (state) =>
+      isUnconfirmed(state.topicById(topicId)) ? [{ type: "topic", name: topicId }] : undefined
+  // The notes of several topics share a resource, so they are changed one at a time.
+  for (const topic of topics) {
+    const sourceTopic = sourceNames.get(topic.name) ?? topic.name
+    yield* forgetPromotions(log, isDue(topic), { mirror, topicId: topic.topicId, sourceTopic })
+  }
+  yield* Effect.forEach(
+    topics,
+    (topic) => submitWhile(log, isDue(topic), { kind: "delete-topic", topicId: topic.topicId, mayBeDone: true }),
+    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+  )
+})

@@ -1,0 +1,83 @@
+/**
+ * Keeps a recovery from giving a topic of a mirror two owners (docs/decisions/0046-promotion-and-rollback.md).
+ *
+ * A promotion and a rollback are only log entries. The buckets can prove that this cluster owned a topic at some time
+ * after the backup, but never that it still did at the failure, because a rollback leaves no trace there.
+ *
+ *     | The topic in the backup | Segments of producers | After the recovery                      |
+ *     |-------------------------|-----------------------|-----------------------------------------|
+ *     | mirrored                | none                  | It is mirrored, so the source owns it   |
+ *     | mirrored                | some                  | It is promoted, and held                |
+ *     | sealed, or fed back     | none or some          | It is promoted without a feed, and held |
+ *     | promoted without a feed | none or some          | It is unchanged: it had no way back     |
+ *
+ * Only an operator ends the hold (mirror/ownership/confirm-owner.ts). The mirror's document does not matter, because
+ * `reverse` may have been added after the backup.
+ *
+ * Invariant: a topic gets its hold no later than the entry that promotes it or ends its feed. A recovery that is
+ * stopped and run again could not tell otherwise that the topic needs one.
+ */
+import { Effect } from "effect"
+import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { lastPromotionOf, promotionOf, unconfirmedHoldText } from "#core/log/state/topic-ownership.ts"
+import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { isMirrorConfig, MIRROR_CONFIG, MIRROR_HOLD_CONFIG } from "#core/model/mirror-config.ts"
+import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
+import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
+import { buildPromotionNote } from "../mirror/promoted-topics.ts"
+import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
+import { replaceTopicConfigs, type TopicParts } from "./recovered-topics.ts"
+
+interface OwnerParts extends TopicParts {
+  /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
+  readonly hasPacks: boolean
+}
+
+type Changing = Effect.fn.Return<void, RecoveryFailed>
+
+const allowsRollbacks = ({ state, hasPacks }: OwnerParts): boolean =>
+  state.formatLevel >= LEVEL_OF_SOURCE_WRITES || hasPacks
+
+/** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */
+export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topic: TopicState): Changing {
+  const { state, recovery, ledger } = parts
+  const mirror = topic.configs.get(MIRROR_CONFIG)!
+  const promoted = {
+    topic: topic.name,
+    sourceTopic: sourceNameOf(topic),
+    copiedOffsets: topic.partitions.map(({ highWatermark }) => highWatermark),
+    aborted: topic.partitions.map(() => 0)
+  }
+  yield* recovery.submit(buildPromotionNote(state, mirror, promoted))
+  // The record of an earlier term would apply again. Nothing shows how far the lost log had fed the source.
+  if (lastPromotionOf(state, topic.topicId) !== undefined) {
+    yield* recovery.submit(buildPromotionRecord(state, topic, { isFedBack: false }))
+  }
+  const configs = new Map([...topic.configs].filter(([name]) => !isMirrorConfig(name)))
+  if (allowsRollbacks(parts)) {
+    yield* recovery.submit({ kind: "raise-format", level: LEVEL_OF_SOURCE_WRITES })
+    configs.set(MIRROR_HOLD_CONFIG, unconfirmedHoldText(mirror))
+  }
+  yield* replaceTopicConfigs(parts, topic, configs)
+  ledger.topicPromoted(topic.topicId, mirror)
+})
+
+/**
+ * Holds the topics that could have been rolled back without any segment of producers, and ends their reverse feeds. A
+ * feed counts records to find its place at the source, and the recovered records can differ from those of the lost log
+ * in their number and order.
+ */
+export const endWaysBack = Effect.fnUntraced(function* (parts: OwnerParts): Changing {
+  const { state, recovery, ledger } = parts
+  for (const topic of state.topics()) {
+    // The agents would complete the promotion of a sealed topic.
+    if (isSealed(topic) && allowsRollbacks(parts)) yield* promoteTopic(parts, topic)
+    const promotion = promotionOf(state, topic)
+    if (promotion?.isFedBack !== true) continue
+    const held = new Map(topic.configs).set(MIRROR_HOLD_CONFIG, unconfirmedHoldText(promotion.mirror))
+    yield* replaceTopicConfigs(parts, topic, held)
+    yield* recovery.submit(buildFeedEnd(state, promotion))
+    ledger.feedEnded(topic.topicId, promotion.mirror)
+  }
+})
