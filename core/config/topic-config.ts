@@ -202,7 +202,7 @@ const withoutEffect =
   })
 
 const noFileDeletion = withoutEffect("Garbage collection decides when segments are deleted from object storage.")
-const noFlush = withoutEffect("Acknowledged records are always durable.")
+const noFlush = withoutEffect("Records are in a bucket or in the database before they are acknowledged.")
 const noFollowers = withoutEffect("There are no followers.")
 const noIndexFiles = withoutEffect("There are no index files.")
 const noLocalTier = withoutEffect("There is no local storage tier.")
