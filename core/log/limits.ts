@@ -386,8 +386,8 @@ export const logLimits = {
    * limit by the segments that agents have in flight.
    */
   segmentsAtRiskMax: 10_000,
-  /** How long a `confirm-copies` command waits for other commands, before it gets an entry of its own. */
-  confirmationWaitMs: 1_000,
+  /** How long a command that is not urgent waits for other commands, before it gets an entry of its own. */
+  upkeepWaitMs: 1_000,
   /** The segment ids and offset ranges of all abandonments together. Each takes about 100 bytes of memory. */
   abandonedItemsMax: 500_000,
   /**

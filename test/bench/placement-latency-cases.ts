@@ -14,6 +14,8 @@ export interface LatencyCase {
   readonly configsIn: (region: RegionName) => Readonly<Record<string, string>>
   /** If true, another client writes to a `quorum` topic through the same agent. */
   readonly isBusy?: true
+  /** If true, all regions write at once and at random times, so that the sequencer always has an INSERT in flight. */
+  readonly isContinuous?: true
   /** If true, the case also measures how long only one region has a segment, with a busy producer in each region. */
   readonly measuresCopyLag?: true
   /** The highest acceptable median in each region. */
@@ -31,6 +33,7 @@ const SLOW_PUTS: Setup = { settings: BATCHED, putMs: 100 }
 
 const QUORUM = { configsIn: () => ({}) }
 const INLINE = {
+  setup: SLOW_PUTS,
   configsIn: () => ({ "meridian.inline": "true" }),
   targetMs: { home: 85, west: 155, eu: 175 },
   p99OverTarget: 1.3
@@ -52,15 +55,9 @@ export const CASES: ReadonlyArray<LatencyCase> = [
     setup: IDLE,
     configsIn: (region) => ({ "meridian.placement": `local:${region}` })
   },
-  { name: "inline-idle", doc: "inline on an idle agent", setup: IDLE, ...INLINE },
-  { name: "inline-slow-puts", doc: "inline with buckets that take 100 ms for a PUT", setup: SLOW_PUTS, ...INLINE },
-  {
-    name: "inline-busy",
-    doc: "the same, on an agent that also writes 4 segments per second",
-    setup: SLOW_PUTS,
-    isBusy: true,
-    ...INLINE
-  }
+  { name: "inline-quiet", doc: "inline, with buckets that take 100 ms for a PUT", ...INLINE },
+  { name: "inline-busy", doc: "the same, while the agent writes 4 segments per second", isBusy: true, ...INLINE },
+  { name: "inline-continuous", doc: "inline writes from all regions at once", isContinuous: true, ...INLINE }
 ]
 
 export const selectCases = (prefixes: ReadonlyArray<string> | undefined): ReadonlyArray<LatencyCase> =>

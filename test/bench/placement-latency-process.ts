@@ -1,14 +1,17 @@
 /**
  * Measures the cases of placement-latency.bench.ts, which runs this program in its own network.
  *
- * One connection sends one record of 1 KiB at a time. The regions take turns, because the sequencer has only one INSERT
- * in flight, and concurrent producers would measure their waits for each other. The last two columns show how many of
- * the records took the faster paths.
+ * One connection in each region sends records of 1 KiB. The sequencer has only one INSERT in flight, so the latency
+ * depends on what else is committed. Most cases measure a quiet log: the regions take turns, and a record is sent when
+ * the previous one is acknowledged. A continuous case measures the waits of producers for each other. The benchmark
+ * lists the log entries of each case, and its last two columns show how many of the records took the faster paths.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
+import { decodeEntry } from "#core/log/format/entry.ts"
 import { COPY_LAG as COPY_LAG_HISTOGRAM } from "#core/telemetry/risk-metrics.ts"
 import { delay } from "../peers/child-process.ts"
+import { sql } from "../peers/postgres/postgres.ts"
 import {
   DISTANT_REGIONS,
   type DistantRegions,
@@ -22,7 +25,9 @@ import { type LatencyCase, selectCases } from "./placement-latency-cases.ts"
 import { checkProduced, produceFrame, RawConnection } from "./raw-connection.ts"
 
 /** A run of all cases takes fewer samples, so that it ends within three minutes. */
-const SAMPLES = { quick: 10, all: 30, selected: 100 }
+const SAMPLES = { quick: 10, all: 30, selected: 300 }
+/** The mean time between two records of a region in a continuous case. */
+const CONTINUOUS_PAUSE_MS = 50
 const WARM_UPS = 2
 /** A new cluster first runs under load, so that its code is compiled and its connections are open. */
 const WARM_UP_MS = 3_000
@@ -31,6 +36,9 @@ const BULK = { topic: "bulk", records: 20, pauseMs: 20 }
 
 /** The p99 is known only up to a boundary of the histogram. */
 const COPY_LAG = { metric: "meridian_async_copy_lag_ms", loadMs: 8_000, targetMs: 2_000 }
+
+/** In this benchmark, these effects only advance the log's time. */
+const TIME_EFFECTS = new Set(["time-passed", "offsets-committed"])
 
 const topicOf = ({ name }: LatencyCase, region: RegionName): string => `${name}-${region}`
 
@@ -68,16 +76,44 @@ async function measure(regions: DistantRegions, each: LatencyCase, region: Regio
   }
   for (let index = 0; index < WARM_UPS; index++) await produce()
   const before = await readPathCounters(regions, region)
-  const timesMs: Array<number> = []
-  for (let index = 0; index < samples; index++) timesMs.push(await produce())
+  const writes: Array<Promise<number>> = []
+  for (let index = 0; index < samples; index++) {
+    writes.push(produce())
+    await (each.isContinuous === true ? delay(-Math.log(1 - Math.random()) * CONTINUOUS_PAUSE_MS) : writes.at(-1))
+  }
+  const timesMs = await Promise.all(writes)
   const after = await readPathCounters(regions, region)
   connection.close()
   await stopLoad?.()
   return {
     p50Ms: rounded(quantile(timesMs, 0.5), 0),
     p99Ms: rounded(quantile(timesMs, 0.99), 0),
+    maxMs: rounded(Math.max(...timesMs), 0),
     forwardedPuts: after.forwarded - before.forwarded,
     inlineBatches: rounded((after.inlineBytes - before.inlineBytes) / batch.length, 0)
+  }
+}
+
+/** Returns the figures in the order of `DISTANT_REGIONS`. */
+async function measureRegions(regions: DistantRegions, each: LatencyCase, samples: number) {
+  const measureIn = (region: RegionName) => measure(regions, each, region, samples)
+  if (each.isContinuous === true) return await Promise.all(DISTANT_REGIONS.map(measureIn))
+  const measured = []
+  for (const region of DISTANT_REGIONS) measured.push(await measureIn(region))
+  return measured
+}
+
+/** Returns a function that counts the log entries since this call, by the kinds of their effects. */
+async function startEntryCount({ database }: DistantRegions): Promise<() => Promise<string>> {
+  const url = database.urlOf(database.leader)
+  const [end] = await sql(url, "SELECT max(seq) AS seq FROM commit_log")
+  return async () => {
+    const rows = await sql(url, `SELECT entry FROM commit_log WHERE seq > ${Number(end!["seq"])}`)
+    const byKinds = Map.groupBy(rows, ({ entry }) => {
+      const kinds = new Set(decodeEntry(entry as Buffer).map(({ kind }) => kind))
+      return [...kinds.difference(TIME_EFFECTS)].sort().join(" + ") || "without an effect"
+    })
+    return Array.from(byKinds, ([kinds, own]) => `${own.length} ${kinds}`).join(", ")
   }
 }
 
@@ -127,21 +163,23 @@ async function startCluster(cases: ReadonlyArray<LatencyCase>, options: ProgramO
 
 async function main(options: ProgramOptions): Promise<Figures> {
   const samples = options.quick ? SAMPLES.quick : options.cases === undefined ? SAMPLES.all : SAMPLES.selected
-  const rows = [["case", "region", "p50 ms", "p99 ms", "target", "p50 met", "p99 met", "forwarded", "inline"]]
+  const rows = [["case", "region", "p50 ms", "p99 ms", "max ms", "target", "p50 met", "p99 met", "forwarded", "inline"]]
   const figures: Record<string, Figures> = {}
   for (const cases of Map.groupBy(selectCases(options.cases), ({ setup }) => setup).values()) {
     const regions = await startCluster(cases, options)
     for (const each of cases) {
-      for (const region of DISTANT_REGIONS) {
-        const measured = await measure(regions, each, region, samples)
-        const { p50Ms, p99Ms, forwardedPuts, inlineBatches } = measured
+      const countEntries = await startEntryCount(regions)
+      for (const [index, measured] of (await measureRegions(regions, each, samples)).entries()) {
+        const region = DISTANT_REGIONS[index]!
+        const { p50Ms, p99Ms, maxMs, forwardedPuts, inlineBatches } = measured
         const targetMs = each.targetMs?.[region]
         const met = (ms: number, ratio: number | undefined): string =>
           targetMs === undefined || ratio === undefined ? "" : isMet(ms, targetMs * ratio)
         const verdicts = [targetMs ?? "", met(p50Ms, 1), met(p99Ms, each.p99OverTarget)]
-        rows.push([each.name, region, p50Ms, p99Ms, ...verdicts, forwardedPuts, inlineBatches].map(String))
+        rows.push([each.name, region, p50Ms, p99Ms, maxMs, ...verdicts, forwardedPuts, inlineBatches].map(String))
         figures[topicOf(each, region)] = measured
       }
+      console.log(`  entries of ${each.name}: ${await countEntries()}`)
       if (each.measuresCopyLag === true) figures["copy-lag"] = await measureCopyLag(regions, each)
     }
     await regions.stop()

@@ -72,6 +72,7 @@ export class CommandQueue {
   /** The segment commits that are held back by back-pressure. They arrived before any segment commit in `queued`. */
   private held: Array<Submission> = []
   private postponedAtMs: number | undefined
+  private inlineCommitAtMs = Number.NEGATIVE_INFINITY
 
   constructor(backPressure: Pick<SegmentBackPressure, "isClosed" | "admits">) {
     this.backPressure = backPressure
@@ -92,14 +93,24 @@ export class CommandQueue {
   }
 
   /**
-   * Returns how long the next entry may be postponed. Confirmations of copies are not urgent, so they wait for a command
-   * that is. An entry of their own would delay the commits that arrive during its INSERT.
+   * Returns how long the next entry may be postponed. Commands that are not urgent wait for a command that is, because
+   * an entry of their own would delay the commits that arrive during its INSERT. Call this before each `take`.
    */
   postponeMs(nowMs: number): number {
     this.applyBackPressure()
-    if (this.queued.length === 0 || this.queued.some(({ command }) => command.kind !== "confirm-copies")) return 0
+    if (this.queued.some(({ command }) => command.kind === "commit-inline")) this.inlineCommitAtMs = nowMs
+    if (this.queued.length === 0 || !this.queued.every(({ command }) => this.mayWait(command, nowMs))) return 0
     this.postponedAtMs ??= nowMs
-    return this.postponedAtMs + logLimits.confirmationWaitMs - nowMs
+    return this.postponedAtMs + logLimits.upkeepWaitMs - nowMs
+  }
+
+  /**
+   * A pack waits only while inline commits are arriving. It never waits under back-pressure, because the index flush
+   * that ends the back-pressure may need the pack.
+   */
+  private mayWait({ kind }: Command, nowMs: number): boolean {
+    if (kind !== "pack-runs") return kind === "confirm-copies"
+    return nowMs - this.inlineCommitAtMs < logLimits.upkeepWaitMs && !this.backPressure.isClosed
   }
 
   /** Removes and returns the commands for the next entry. It returns at least one, unless the queue is empty. */

@@ -7,6 +7,7 @@ import { Effect, Fiber, Latch, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { isPackId } from "#core/log/format/inline.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { limits } from "#core/model/limits.ts"
@@ -255,6 +256,50 @@ describe("the packer", () => {
         results.map(({ runs }) => runs[0]![0]!.baseOffset),
         [3, 4, 5]
       )
+    })
+  )
+})
+
+describe("the commit of a pack", () => {
+  /** Commits one inline record, which the packer then writes to the buckets at once. */
+  const start = Effect.gen(function* () {
+    const { buckets, first } = yield* startCluster()
+    const { log } = first
+    yield* inTime(log.submit(setInlineOf(log.state, "true")))
+    const produce = (number: number) =>
+      log.submit(inlineCommitOf(number, [{ value: "v" }], { createdAtMs: log.nowMs() }))
+    yield* produce(1)
+    yield* wait(INTERVAL_MS)
+    assert.lengthOf(buckets.puts, 1)
+    return { first, produce }
+  })
+
+  it.effect("shares the entry of the next inline commit, and does not delay it", () =>
+    Effect.gen(function* () {
+      const { first, produce } = yield* start
+      const { seq, unpacked } = first.log.state
+      assert.equal(unpacked.firstSeq, seq)
+      yield* produce(2)
+      assert.equal(first.log.state.seq, seq + 1)
+      assert.equal(first.log.state.unpacked.firstSeq, seq + 1)
+    })
+  )
+
+  it.effect("gets an entry of its own if no command arrives", () =>
+    Effect.gen(function* () {
+      const { first } = yield* start
+      yield* wait(logLimits.upkeepWaitMs)
+      assert.isTrue(isPacked(first))
+    })
+  )
+
+  it.effect("does not wait if the last inline commit is old", () =>
+    Effect.gen(function* () {
+      const { first } = yield* start
+      yield* wait(logLimits.upkeepWaitMs)
+      yield* transact(first)
+      yield* wait(20)
+      assert.isTrue(isPacked(first))
     })
   )
 })

@@ -14,6 +14,7 @@ import { SegmentBackPressure } from "#core/log/sequencer/segment-back-pressure.t
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { LogCollector } from "../../log-collector.ts"
+import { addMarkers, inlineCommitOf, nextPack, stateWithProducer } from "./inline-builders.ts"
 import { batchOf, commitOf, createTopicOf, stateWithTopic, idOf, runOf, settle } from "./log-builders.ts"
 import { agentOf, inTime, type LogAgent, makeWorld, nowMs, setClock, type Store } from "./log-harness.ts"
 
@@ -210,6 +211,19 @@ describe("the queue under back-pressure", () => {
       takenFrom(queue),
       [2, 3, 4].map((n) => idOf("segment", n))
     )
+  })
+
+  it("does not postpone a pack, because the index flush that releases the segments may need it", () => {
+    const { queue, offer, open } = closed()
+    offer("inline", inlineCommitOf(1, [{ value: "v" }]))
+    assert.equal(queue.postponeMs(0), 0)
+    assert.deepEqual(takenFrom(queue), ["commit-inline"])
+    const withMarkers = stateWithProducer()
+    addMarkers(withMarkers)
+    offer("pack", { kind: "pack-runs", pack: nextPack(withMarkers).pack })
+    assert.equal(queue.postponeMs(1), 0)
+    open()
+    assert.isAbove(queue.postponeMs(2), 0)
   })
 
   it("refuses segments when as many wait as may, and nothing else; and fails all at the end", () => {

@@ -209,7 +209,7 @@ describe("a confirmation", () => {
         { concurrency: 2 }
       )
     )
-    yield* TestClock.adjust(logLimits.confirmationWaitMs - 10)
+    yield* TestClock.adjust(logLimits.upkeepWaitMs - 10)
     assert.strictEqual(log.state.seq, seq)
     return { log, seq, waiting }
   })
