@@ -24,6 +24,8 @@ import { sharedSettings } from "#regions/status/setting-problems.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { LimitUsage } from "#core/telemetry/limit-usage.ts"
+import { followPinnedRegions } from "#regions/pinned-topics.ts"
+import { guestListenerNotes } from "#regions/status/guest-listeners.ts"
 
 export interface OwnReportParts {
   readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
@@ -57,7 +59,8 @@ export const makeOwnReport = Effect.fnUntraced(function* (
 ): Effect.fn.Return<() => AgentReport, never, Needs | Scope.Scope> {
   const clock = yield* Clock.Clock
   const agent = yield* Agent
-  const { isFenced } = yield* PeerDirectory
+  const directory = yield* PeerDirectory
+  const pinnedRegions = followPinnedRegions((yield* CommitLog).state)
   const nowMs = (): number => monotonicMsOf(clock)
   const topicRates = new RateWindow(statusLimits.statusSamplesMax)
   const bucketRates = new RateWindow(statusLimits.statusSamplesMax)
@@ -89,9 +92,9 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       clientPort: parts.clientPort,
       upForMs: Math.round(parts.uptimeMs()),
       notReady: parts.notReady(),
-      notes: parts.notes(),
+      notes: [...parts.notes(), ...guestListenerNotes(directory, pinnedRegions())],
       ...parts.peers(),
-      isFenced: isFenced(),
+      isFenced: directory.isFenced(),
       connections: agent.connectionCount(),
       ...trafficOf(sumOf(topicRates.rates())),
       topics: topics.filter((topic) => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond > 0),
