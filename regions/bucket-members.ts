@@ -6,79 +6,45 @@
  * when all agents have it in their topology. To remove a bucket, it first leaves the quorum. The bucket is then still
  * needed until the other buckets have all its segments.
  *
- * The members are stored in the same config resource as the drained regions (drained-regions.ts), in this form:
- *
- *     bucket/NAME   STATE SINCE_MS REGION/ZONE SET,SET
- *
- * Until the log lists any members, the buckets in the topology file are the members.
+ * core/log/state/quorum-members.ts has the stored form. Until the log lists any members, the buckets in the topology file are the members.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { REGIONS_RESOURCE } from "./drained-regions.ts"
 import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"
+import {
+  type BucketMember,
+  type BucketMembers,
+  bucketMembersIn,
+  encodeMember,
+  MEMBER_PREFIX,
+  REGIONS_RESOURCE
+} from "#core/log/state/quorum-members.ts"
 
-export interface BucketMember {
-  /**
-   * `counts`: the bucket is a member of the quorum. `leaving`: it gets no new segments, but may have some that other
-   * buckets lack. `left`: it is no longer needed.
-   */
-  readonly state: "counts" | "leaving" | "left"
-  /** The time at which the bucket entered this state, by the log's clock. */
-  readonly sinceMs: number
-  readonly region: string
-  readonly zone: string
-  readonly sets: ReadonlyArray<string>
-}
+export { type BucketMember, type BucketMembers, bucketMembersIn }
 
-export type BucketMembers = ReadonlyMap<string, BucketMember>
 type Declared = Pick<Topology, "buckets" | "bucketSets">
 type Configs = ReadonlyMap<string, string>
 
-const PREFIX = "bucket/"
 /**
  * During an evacuation, this config key is rewritten to advance the log's clock
  * (replication/buckets/quorum-membership.ts). The key cannot collide with the key of a drained region, because it is
  * not a valid region name.
  */
 const NOTED = "time/noted"
-const STATES: ReadonlySet<string> = new Set<BucketMember["state"]>(["counts", "leaving", "left"])
-
-/** Decodes the quorum members. It skips values that it cannot decode, which a later version may have written. */
-export const bucketMembersIn = (configs: Configs): BucketMembers =>
-  new Map(
-    [...configs].flatMap(([key, value]) => {
-      const member = key.startsWith(PREFIX) ? decodeMember(value) : undefined
-      return member === undefined ? [] : [[key.slice(PREFIX.length), member]]
-    })
-  )
-
 export const bucketMembersOf = (state: Pick<LogState, "configsOf">): BucketMembers =>
   bucketMembersIn(state.configsOf(REGIONS_RESOURCE))
 
 /** Returns the configs with their members replaced by `members`. */
 export const withBucketMembers = (configs: Configs, members: BucketMembers): Configs =>
   new Map([
-    ...[...configs].filter(([key]) => !key.startsWith(PREFIX) && (key !== NOTED || hasLeaving(members))),
-    ...[...members].map(([name, member]): [string, string] => [`${PREFIX}${name}`, encodeMember(member)])
+    ...[...configs].filter(([key]) => !key.startsWith(MEMBER_PREFIX) && (key !== NOTED || hasLeaving(members))),
+    ...[...members].map(([name, member]): [string, string] => [`${MEMBER_PREFIX}${name}`, encodeMember(member)])
   ])
 
 export const hasLeaving = (members: BucketMembers): boolean =>
   [...members.values()].some(({ state }) => state === "leaving")
 
 export const withTimeNoted = (configs: Configs, nowMs: number): Configs => new Map(configs).set(NOTED, String(nowMs))
-
-const encodeMember = ({ state, sinceMs, region, zone, sets }: BucketMember): string =>
-  `${state} ${sinceMs} ${region}/${zone} ${sets.join(",")}`
-
-const decodeMember = (text: string): BucketMember | undefined => {
-  const [state = "", since = "", place = "", sets = ""] = text.split(" ")
-  const [region = "", zone = ""] = place.split("/")
-  const sinceMs = Number(since)
-  if (!STATES.has(state) || !Number.isSafeInteger(sinceMs) || region === "" || zone === "" || sets === "") {
-    return undefined
-  }
-  return { state: state as BucketMember["state"], sinceMs, region, zone, sets: sets.split(",") }
-}
 
 /** Returns the members according to the topology file. They apply until the log lists members. */
 export const declaredMembers = ({ buckets, bucketSets }: Declared): BucketMembers =>

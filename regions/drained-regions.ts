@@ -5,11 +5,11 @@
  * Broker configs are used because agents of every version preserve them. One config resource holds all drained regions
  * and the quorum members (bucket-members.ts), so the second of two concurrent changes sees the first.
  */
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
 
-export const REGIONS_RESOURCE: ConfigResource = { type: "broker", name: "regions" }
+export { REGIONS_RESOURCE }
 const DRAINED = "drained"
 
 type Configs = ReadonlyMap<string, string>

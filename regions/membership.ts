@@ -111,6 +111,7 @@ export const make = Effect.fnUntraced(function* (
     agents: [self],
     canServePinned: () => false,
     pinnedOnly: [],
+    leased: [],
     members: [self],
     askedAtMs: Number.NEGATIVE_INFINITY,
     listed: [],
@@ -161,6 +162,8 @@ interface State {
   canServePinned: () => boolean
   /** The other agents of this agent's agent group that have a pinned lease instead of a membership. */
   pinnedOnly: ReadonlyArray<AgentRecord>
+  /** The agents of all agent groups that have a pinned lease. */
+  leased: ReadonlyArray<AgentRecord>
   /** The part of `agents` that is in the same agent group as this agent. */
   members: ReadonlyArray<AgentRecord>
   /** The time at which the current list of agents was requested from the database. */
@@ -197,6 +200,9 @@ const fencedOf = ({ fenced, stage }: State): Fenced => {
   return stage === "leaving" && fenced === "agent" ? fenced : stage
 }
 
+const withoutMembers = (leased: ReadonlyArray<AgentRecord>, members: ReadonlyArray<AgentRecord>): Array<AgentRecord> =>
+  leased.filter(({ nodeId }) => !members.some((agent) => agent.nodeId === nodeId))
+
 const directoryOf = (
   store: Store,
   state: State,
@@ -206,6 +212,7 @@ const directoryOf = (
     self: state.self,
     addresses,
     pinnedOnly: () => state.pinnedOnly,
+    allPinnedOnly: () => withoutMembers(state.leased, state.agents),
     isPinnedOnly: () => isPinnedOnly(state),
     members: () => state.members,
     allMembers: () => state.agents,
@@ -338,9 +345,8 @@ const refreshAsked = (
       // An unchanged list keeps its objects, so that values derived from it are not recomputed every second.
       if (!isEqualList(state.agents, agents)) state.agents = agents
       const isInOwnGroup = (agent: AgentRecord): boolean => agentGroupOf(agent)?.name === agentGroupOf(state.self)?.name
-      const pinnedOnly = leased
-        .filter(isInOwnGroup)
-        .filter(({ nodeId }) => !agents.some((agent) => agent.nodeId === nodeId))
+      const pinnedOnly = withoutMembers(leased, agents).filter(isInOwnGroup)
+      state.leased = leased
       if (!isEqualList(state.pinnedOnly, pinnedOnly)) state.pinnedOnly = pinnedOnly
       const ownGroup = state.agents.filter(isInOwnGroup)
       if (!isEqualList(state.members, ownGroup)) state.members = ownGroup

@@ -8,6 +8,7 @@ import { Effect, Layer } from "effect"
 import * as Agent from "#core/agent/agent.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
+import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -88,7 +89,7 @@ export const layer = (given: AgentParts) => {
   const pageCache = Layer.succeed(IndexPageCacheBytes, indexPageCacheBytesOf(settings.memoryBytes))
   return Layer.provideMerge(Quorum.layer({ ...stores, settings }), limitUsage).pipe(
     andThen(FollowedLog.layer({ shard: SHARD, pollIntervalMs: settings.logPollIntervalMs })),
-    andThen(checkBuckets(parts)),
+    andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
     andThen(membership(parts)),
     andThen(
       RegionBlocks.layer({ shard: SHARD, cacheBytes: settings.cacheBytes, scope: RegionBlocks.scopeOf(settings) })

@@ -305,6 +305,11 @@ export const logLimits = {
   checkpointListsMax: 5,
   /** How many of the newest log rows are never trimmed, so that lagging agents can catch up. */
   logRowsKept: 10_000,
+  /**
+   * Rows with inline records are trimmed after one to two times this long, even if they are among the newest rows. Their
+   * commits must have passed the orphan horizon by then.
+   */
+  inlineRowsKeptMs: 900_000,
 
   // --- Credentials and ACLs ---
   /** The most rows in each table. A user has one credential per SASL mechanism. */
@@ -362,8 +367,8 @@ export const logLimits = {
   /** The maximum memory for all transactional ids. Each counts 300 bytes plus its length. */
   transactionalIdBytesMax: 256 * MiB,
   /**
-   * While this many bytes of inline runs are not packed yet, no transaction with partitions can end. This many are
-   * about 200,000 markers, and accumulate only if no pack can be written.
+   * While this many bytes of inline runs are not in the buckets yet, no transaction with partitions can end. This many
+   * are about 200,000 markers, and accumulate only if no pack can be written.
    */
   unpackedBytesMax: 16 * MiB,
   /** Inline commits are declined beyond this many unpacked bytes, so that transactions can still end. */
@@ -398,6 +403,8 @@ export const logLimits = {
   recordPackIntervalMs: 10_000,
   /** Inline runs of this total size are packed without waiting. A pack ends with the entry that reaches this size. */
   packBytes: 2 * MiB,
+  /** A deferred pack ends with the entry that reaches this size, so that it fits into an entry itself. */
+  deferredPackBytes: 256 * KiB,
   /** The pause after a pack could not be written or committed. */
   packRetryMs: 1_000,
 

@@ -270,6 +270,7 @@ const upkeep = (
     store,
     state: () => tail.state,
     submit: (command) => submitHere(sequencer, command),
+    noteTime: submitHere(sequencer, { kind: "note-time" }),
     shard: tail.state.shard,
     options: { homeRegion: peers.homeRegion, ...options.indexFlusher },
     runsMax: () => parts.residentLimits().flushAt,
@@ -325,7 +326,8 @@ const submit = <C extends SubmittableCommand>(
     if (defect !== undefined) return resume(Effect.die(defect))
     const take = (outcome: SubmitOutcome): void => resume(effectOf(outcome))
     const submittable: SubmittableCommand = command
-    if (submittable.kind === "pack-runs") return resume(submitHere(sequencer, command))
+    if (submittable.kind === "pack-runs" || submittable.kind === "confirm-pack")
+      return resume(submitHere(sequencer, command))
     const withdraw = isGroupCommand(submittable)
       ? submitter.submitGroupCommand(submittable, take)
       : (submittable.kind === "commit-inline" ? inlineSubmitter : submitter).submit(submittable, take)

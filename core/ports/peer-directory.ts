@@ -42,6 +42,8 @@ export class PeerDirectory extends Context.Service<
      * (regions/pinned-lease.ts). The array is replaced, never modified.
      */
     readonly pinnedOnly: () => ReadonlyArray<AgentRecord>
+    /** Works like `pinnedOnly`, but returns such agents of production and of all agent groups. */
+    readonly allPinnedOnly: () => ReadonlyArray<AgentRecord>
     /** Returns whether this agent is fenced, but serves the topics that are pinned to its region. */
     readonly isPinnedOnly: () => boolean
     /**

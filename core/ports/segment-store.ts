@@ -42,6 +42,8 @@ export interface WriteOptions {
   /** If true, the write may return before its quorum, as soon as the writer's region has the segment. */
   readonly isAsync?: boolean
   readonly forwarded?: ForwardedCopy
+  /** If true, an earlier write of the same bytes has an unknown outcome, so a bucket may have the segment already. */
+  readonly mayExist?: boolean
 }
 
 export interface SegmentWritten {

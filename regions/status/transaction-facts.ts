@@ -39,14 +39,14 @@ export const transactionFacts = (state: TransactionSource, databaseMs: number): 
       timeoutMs,
       partitions: open.partitionCount
     }))
-  const [unpacked] = state.unpacked.entries
+  const { waitingSinceMs } = state.unpacked
   return {
     isEnabled: state.formatLevel >= LEVEL_OF_TRANSACTIONS,
     transactionalIds: state.transactions.count,
     openCount: producers.length,
     oldest,
     stableOffsetLag: largestStableOffsetLag(state),
-    unpackedForMs: unpacked && ageOf(unpacked.appendTimeMs)
+    unpackedForMs: waitingSinceMs === undefined ? undefined : ageOf(waitingSinceMs)
   }
 }
 

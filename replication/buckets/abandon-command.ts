@@ -33,7 +33,7 @@ export interface AbandonParts extends BucketAccess {
   readonly topology: Pick<Topology, "regions">
   readonly log: Pick<CommitLog["Service"], "state" | "submit" | "barrier" | "nowMs" | "databaseMs">
   readonly store: Pick<MetadataStore["Service"], "readIndexPages">
-  readonly directory: Pick<PeerDirectory["Service"], "self" | "allMembers" | "pinnedOnly">
+  readonly directory: Pick<PeerDirectory["Service"], "self" | "allMembers" | "allPinnedOnly">
 }
 
 export interface ReportedLoss {
@@ -74,7 +74,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
   { region, isDryRun }: { readonly region: string; readonly isDryRun: boolean }
 ): Effect.fn.Return<AbandonResponse, CommandRefused> {
   const { log } = parts
-  // An agent group does not know the production agents that serve only pinned topics (see `refuseWithLiveAgents`).
+  // The search reads the whole index, and an agent group does no work for the cluster.
   if (!isProduction(parts.directory.self)) {
     return yield* invalid("an agent group cannot abandon a region: send the command to a production agent")
   }
@@ -124,7 +124,7 @@ const findLoss = Effect.fnUntraced(function* (
 
 /** A region whose agents run may have lost only its connection to this agent. */
 const refuseWithLiveAgents = ({ directory }: AbandonParts, region: string, { responding }: RegionContents) => {
-  const agents = [...directory.allMembers(), ...directory.pinnedOnly()].filter((agent) => agent.region === region)
+  const agents = [...directory.allMembers(), ...directory.allPinnedOnly()].filter((agent) => agent.region === region)
   if (responding.length > 0 || agents.length === 0) return Effect.void
   const names = agents.map(({ name }) => name).join(", ")
   return invalid(`agents still run in ${region} (${names}): if its buckets are lost for good, stop these agents first`)

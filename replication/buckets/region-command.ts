@@ -155,7 +155,9 @@ const makeChange = (cluster: Cluster): Change =>
     if (action === "evacuate") yield* refuseWithOlderAgents(cluster)
     // Another agent may have made a change a moment ago.
     yield* Effect.mapError(log.barrier, unavailable)
-    if (action === "evacuate") yield* refuseWithOnlyCopies(cluster, region)
+    const whyNeeded = (): string | undefined => (action === "evacuate" ? onlyCopiesText(log.state, region) : undefined)
+    const needed = whyNeeded()
+    if (needed !== undefined) return yield* invalid(needed)
     const before = bucketMembersOf(log.state)
     const nowMs = Math.max(1, log.nowMs())
     // The scrub is requested before the quorum changes. If this agent fails between the two steps, the only cost is one
@@ -167,7 +169,8 @@ const makeChange = (cluster: Cluster): Change =>
     const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {
       const servedBy = cluster.cluster.regionsFor(region)
       const service = action === "restore" ? action : "drain"
-      const drained = changedRegions(current, { action: service, region, regions, servedBy })
+      // The sequencer has this change computed again if a topic was pinned to the region meanwhile.
+      const drained = whyNeeded() ?? changedRegions(current, { action: service, region, regions, servedBy })
       if (typeof drained === "string") return refusal(errorCodes.INVALID_REQUEST, drained)
       const members = changedMembers(bucketMembersIn(current), cluster, { action, region, nowMs })
       if (typeof members === "string") return refusal(errorCodes.INVALID_REQUEST, members)
@@ -194,7 +197,7 @@ const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: stri
     (member) => member.region === region && member.state === "counts"
   )
   if (!drained.has(region) || counts) return { drained: [...drained] }
-  yield* refuseWithLatePins(log.state, region)
+  yield* refuseWithLateRecords(log.state, region)
   const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
   return { drained: [...drained], rest }
 })
@@ -209,24 +212,24 @@ const refuseWithOlderAgents = Effect.fnUntraced(function* ({ directory, links }:
   if (older.length > 0) yield* invalid(`${older.join(", ")}: these agents run an older version: upgrade them first`)
 })
 
-const refuseWithOnlyCopies = ({ log: { state } }: Cluster, region: string): Effect.Effect<void, CommandRefused> => {
+const onlyCopiesText = (state: LogState, region: string): string | undefined => {
   const why = atRiskNeedOf(state, region) ?? localNeedOf(state, region)
-  if (why === undefined) return Effect.void
+  if (why === undefined) return undefined
   const ifLost = `If the region is lost for good, run \`meridian region abandon ${region}\` first`
-  return Effect.fail(invalid(`${region} cannot be evacuated, because ${why}. ${ifLost}`))
+  return `${region} cannot be evacuated, because ${why}. ${ifLost}`
 }
 
 /**
- * The compare-and-set of `evacuate` covers only the regions' configs, so a topic may have been pinned concurrently. That
- * topic has no bucket set until the region is restored, and the evacuation must not be reported as complete.
+ * An agent may commit a segment of a formerly pinned topic after the evacuation has started. Its records cannot be read
+ * until the region is restored, and the evacuation must not be reported as complete.
  */
-const refuseWithLatePins = (state: LogState, region: string): Effect.Effect<void, CommandRefused> => {
+const refuseWithLateRecords = (state: LogState, region: string): Effect.Effect<void, CommandRefused> => {
   const why = localNeedOf(state, region)
   if (why === undefined) return Effect.void
   const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
   // The CLI interprets `invalid` as the response of an older agent that does not support `watch`.
   return Effect.fail(
-    unavailable(`${region} was pinned while its evacuation started. ${restore}. It is needed because ${why}`)
+    unavailable(`${region} received records after its evacuation started. ${restore}. It is needed because ${why}`)
   )
 }
 

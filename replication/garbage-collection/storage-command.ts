@@ -29,13 +29,15 @@ import { isoTime } from "#regions/status/words.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { LIST_PRICES, priceKindOf } from "#replication/cost/prices.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/merge/transfer-allowance.ts"
-import { type MoveProgress, movesOf, topicsStoredIn } from "#replication/move/move-progress.ts"
+import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/move/move-progress.ts"
 import { type SetStorage, type StorageReport, type TopicStorage, buildStorageReport } from "./storage-report.ts"
 
 export interface StorageStatus extends StorageReport {
   readonly sets: ReadonlyArray<PricedSet>
   readonly placements: ReadonlyArray<PlacementStorage>
   readonly moves: ReadonlyArray<MoveProgress>
+  /** The bytes of other topics that must be rewritten before the old copies of moved topics can be deleted. */
+  readonly sharedBytes: number
   readonly freeing: "on" | "off" | "waits for the format level"
   readonly delayMs: number
   /** This field is present while `merge.transfer.percent` excludes topics from merging. */
@@ -133,6 +135,7 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     sets,
     placements: placementsOf(report.topics, moves),
     moves,
+    sharedBytes: sharedBytesOf(log.state),
     freeing: freeEnabled ? whenEnabled : "off",
     delayMs,
     ...mergeLimitOf(cluster)

@@ -22,6 +22,7 @@ import { gcLimits } from "./limits.ts"
 import { LiveMarks } from "./live-marks.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
+import { countLost } from "./lost-bytes.ts"
 
 export interface Amount {
   segments: number
@@ -46,12 +47,16 @@ export interface TopicStorage {
   /** The value of `meridian.placement`, such as `quorum` or `local:eu-west-1`. */
   readonly placement: string
   readonly bytes: number
+  /** The bytes that were given up with a region, and are not part of `bytes`. The field is absent if there are none. */
+  readonly lostBytes?: number
   /** The part of `bytes` that is neither merged nor compacted. */
   readonly unmergedBytes: number
   /** The bytes of records below the log start offsets that are still in the buckets. */
   readonly deletedBytes: number
   /** The bytes that compaction has not processed yet. Only compacted topics have this field. */
   readonly dirtyBytes?: number
+  /** This field is present while a snapshot postpones the compaction of the topic. */
+  readonly isInSnapshot?: true
   /** Only a deleted topic that can still be restored has these two fields. */
   readonly deletedAtMs?: number
   readonly untilMs?: number
@@ -72,7 +77,7 @@ export interface StorageReport {
   readonly backlog: Backlog
   readonly topics: ReadonlyArray<TopicStorage>
   readonly sets: ReadonlyArray<SetStorage>
-  /** False if there were too many lists or pages to read in time. The `deletedBytes` are then lower bounds. */
+  /** False if there were too many lists or pages to read in time. `deletedBytes` and `lostBytes` are then lower bounds. */
   readonly areTopicsWhole: boolean
 }
 
@@ -90,10 +95,20 @@ export const buildStorageReport = Effect.fnUntraced(function* (
   const all = countDeleted({ store, stored }, partitions, (topicId, bytes) =>
     deleted.set(topicId, (deleted.get(topicId) ?? 0) + bytes)
   )
-  const isCounted = (yield* Effect.timeoutOption(all, gcLimits.storageReportPagesMs))._tag === "Some"
+  const lost = new Map<Uuid, number>()
+  const allLost = countLost({ store, state: log.state }, (topicId, bytes) =>
+    lost.set(topicId, (lost.get(topicId) ?? 0) + bytes)
+  )
+  // The readers that need a damaged page report it.
+  const readableLost = Effect.catchTag(allLost, "IndexUnreadable", () => Effect.void)
+  const counts = Effect.all([all, readableLost], { concurrency: 2 })
+  const isCounted = (yield* Effect.timeoutOption(counts, gcLimits.storageReportPagesMs))._tag === "Some"
   return {
     backlog: yield* measureBacklog(source),
-    topics: topicStorageOf(log).map((topic) => ({ ...topic, deletedBytes: deleted.get(topic.topicId) ?? 0 })),
+    topics: topicStorageOf(log).map((topic) => ({
+      ...withoutLost(topic, lost.get(topic.topicId) ?? 0),
+      deletedBytes: deleted.get(topic.topicId) ?? 0
+    })),
     sets,
     areTopicsWhole: isCounted && sets.every(({ isWhole }) => isWhole)
   }
@@ -120,7 +135,8 @@ const topicStorageOf = ({ state }: Pick<CommitLog["Service"], "state">): Readonl
   ...state.topics().map((topic) => {
     if (!effectiveTopicConfig(topic.configs, state.configsOf(ALL_BROKERS)).isCompacted) return storageOf(topic)
     const cleanBytes = topic.partitions.reduce((bytes, partition) => bytes + cleanBytesOf(partition), 0)
-    return { ...storageOf(topic), dirtyBytes: Math.max(0, sizeOfTopic(topic) - cleanBytes) }
+    const paused = state.snapshots.includes(topic.topicId) ? ({ isInSnapshot: true } as const) : {}
+    return { ...storageOf(topic), dirtyBytes: Math.max(0, sizeOfTopic(topic) - cleanBytes), ...paused }
   }),
   ...Array.from(state.keptTopics.values(), ({ topic, deletedAtMs, untilMs }) => ({
     ...storageOf(topic),
@@ -137,6 +153,13 @@ const storageOf = (topic: TopicState): ByLogState => ({
   unmergedBytes: topic.partitions.reduce((bytes, partition) => bytes + unrewrittenBytesOf(partition), 0)
 })
 
+const withoutLost = (topic: ByLogState, lostBytes: number): ByLogState => {
+  if (lostBytes === 0) return topic
+  const bytes = Math.max(0, topic.bytes - lostBytes)
+  const dirty = topic.dirtyBytes === undefined ? {} : { dirtyBytes: Math.min(topic.dirtyBytes, bytes) }
+  return { ...topic, bytes, lostBytes, unmergedBytes: Math.min(topic.unmergedBytes, bytes), ...dirty }
+}
+
 interface ReportSource {
   readonly store: MetadataStore["Service"]
   readonly shard: number
@@ -144,19 +167,23 @@ interface ReportSource {
   readonly delayMs: number
 }
 
-/** Also adds every segment that it sees to `seen`. */
+/** Omits the abandoned segments. It also adds every segment that it counts to `seen`. */
 export const measureSet = Effect.fnUntraced(function* (
   { store, shard, log, delayMs }: ReportSource,
   bucketSet: string,
   seen?: LiveMarks
 ): Effect.fn.Return<SetStorage, MetadataError> {
   const report: SetStorage = { bucketSet, stored: none(), small: none(), garbage: none(), due: none(), isWhole: false }
+  const isLost = ({ segmentId, createdAtMs }: ListedSegment): boolean =>
+    log.state.abandoned.has({ segmentId, createdAtMs, bucketSet })
   const addStored = (segment: ListedSegment): void => {
+    if (isLost(segment)) return
     seen?.add(segment.segmentId)
     add(report.stored, segment)
     if (segment.segmentBytes < gcLimits.smallSegmentBytes) add(report.small, segment)
   }
   const addGarbage = (segment: ListedSegment, list: SegmentList): void => {
+    if (isLost(segment)) return
     seen?.add(segment.segmentId)
     add(report.garbage, segment)
     if (foundAtMsOf(list) + delayMs <= log.databaseMs()) add(report.due, segment)

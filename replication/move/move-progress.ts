@@ -28,9 +28,16 @@ export interface MoveProgress {
 
 /** Returns the moves that have not ended, by topic name. It visits only the partitions that are being copied. */
 export const movesOf = (state: LogState): ReadonlyArray<MoveProgress> =>
-  Array.from(state.moves.values(), (move) => progressOf(state, move)).sort((left, right) =>
-    left.topic < right.topic ? -1 : 1
-  )
+  [...state.moves.values()]
+    .filter(({ sources }) => sources.length > 0)
+    .map((move) => progressOf(state, move))
+    .sort((left, right) => (left.topic < right.topic ? -1 : 1))
+
+/** Returns the bytes that must be rewritten only because they share segments with the old copies of moved topics. */
+export const sharedBytesOf = (state: LogState): number =>
+  [...state.moves.values()]
+    .filter(({ sources }) => sources.length === 0)
+    .reduce((bytes, move) => bytes + progressOf(state, move).remainingBytes, 0)
 
 const progressOf = (state: LogState, move: TopicMove): MoveProgress => {
   const { topicId, sources, startedAtMs, copiedBytes, misplaced } = move

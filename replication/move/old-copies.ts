@@ -6,46 +6,28 @@
  * stops at the first segment that contains the topic, and continues there at the next check. The time that it has
  * reached is in the `progress` table.
  *
+ * A segment that also holds live records of other topics becomes garbage after shared-segments.ts has found it.
+ *
  * Invariants:
  * - A check starts only when all segments that may hold an old copy are in segment lists.
  * - A segment enters a garbage list before it leaves its segment list, so the segment lists are read first.
  * - A segment whose footer cannot be read counts as containing the topic.
- * - Only footers are read, because the records before them may be pinned to another region.
  */
-import { Array as Arr, Effect, Option } from "effect"
-import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
+import { Array as Arr, Effect } from "effect"
+import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type TopicMove } from "#core/log/state/topic-moves.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
-import { limits } from "#core/model/limits.ts"
-import { isOwner } from "#core/model/rendezvous.ts"
-import { type Uuid } from "#core/model/uuid.ts"
-import { type Bucket } from "#core/ports/object-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { SEGMENT_TRAILER_BYTES } from "#core/segment/segment-format.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
 import { decodeList, garbageSetOf, listReader } from "../garbage-collection/garbage-lists.ts"
 import { type TimeRange } from "../garbage-collection/time-range.ts"
-import { allBucketsOf } from "../quorum/placement.ts"
-import { readFooter } from "../recovery/later-outputs.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteContext, runAll } from "../rewrite/rewrite-context.ts"
-import { leadersOf } from "../rewrite/work-division.ts"
-
-/** The search for one topic's old copies in one bucket set. */
-interface Search extends Pick<RewriteContext, "store"> {
-  readonly topicId: Uuid
-  readonly bucketSet: string
-  /** The set's buckets, starting with those in this region. */
-  readonly buckets: ReadonlyArray<Bucket>
-}
+import { openSearch, ownCopiedMoves, readFooters, type Search } from "./old-copy-search.ts"
 
 /** Checks this leader's moves whose records are all in place. */
 export const endCleanMoves = Effect.fnUntraced(function* (context: RewriteContext) {
-  const { log, directory } = context
-  const leaders = leadersOf(context)
-  const copied = Array.from(log.state.moves.values(), (move) => ({ ...move })).filter(
-    ({ topicId, misplaced }) => misplaced.size === 0 && isOwner(directory.self, leaders, topicId)
-  )
+  const { log } = context
+  const copied = ownCopiedMoves(context)
   if (copied.length === 0) return
   const unlisted = [...(yield* listResidentSegments(log.state)).segments.values()]
   const listed = copied.filter(
@@ -61,20 +43,12 @@ const endIfClean = Effect.fnUntraced(function* (context: RewriteContext, move: T
 })
 
 const isClean = Effect.fnUntraced(function* (context: RewriteContext, move: TopicMove, bucketSet: string) {
-  const { store, log, directory } = context
-  const { topicId, changedSeq, changedAtMs } = move
-  const set = context.bucketSets.get(bucketSet)
-  // The region of this set has been evacuated or removed, so its buckets no longer belong to the cluster.
-  if (set === undefined) return true
-  const isNear = ({ region }: Bucket): number => Number(region === directory.self.region)
-  const buckets = allBucketsOf(set).flatMap((name) => context.buckets.get(name) ?? [])
-  const search = { store, topicId, bucketSet, buckets: buckets.sort((left, right) => isNear(right) - isNear(left)) }
-  // A segment's creation time can differ from the log's time at its commit by up to the orphan horizon.
-  const firstMs = (log.state.storedTopicById(topicId)?.createdAtMs ?? 0) - limits.orphanHorizonMs
-  const endMs = periodOf(changedAtMs + limits.orphanHorizonMs) + limits.segmentListPeriodMs
-  const name = `move/${topicId}/${changedSeq}/${bucketSet}`
+  const { store } = context
+  const search = yield* openSearch(context, move, bucketSet)
+  if (search === undefined) return true
+  const { progressName: name, beforeMs: endMs } = search
   const turnEndMs = (yield* monotonicMs) + rewriteLimits.moveCheckTurnMs
-  let checkedMs = periodOf(Math.max(firstMs, yield* store.progress(name)))
+  let checkedMs = search.fromMs
   while (checkedMs < endMs) {
     if ((yield* monotonicMs) > turnEndMs) return false
     const fromMs = yield* findFirstPeriod(search, { fromMs: checkedMs, beforeMs: endMs })
@@ -112,15 +86,9 @@ const findFirstCopy = Effect.fnUntraced(function* (search: Search, { fromMs, bef
 })
 
 const mayHoldCopy = Effect.fnUntraced(function* (search: Search, segments: ReadonlyArray<ListedSegment>) {
-  const { topicId, bucketSet, buckets } = search
-  const readRuns = (segment: ListedSegment) =>
-    readFooter(buckets, segmentKey({ ...segment, bucketSet }), SEGMENT_TRAILER_BYTES).pipe(
-      Effect.timeoutOption(rewriteLimits.moveCheckTurnMs),
-      Effect.map(Option.getOrUndefined)
-    )
   for (const some of Arr.chunksOf(segments, rewriteLimits.moveFootersAtOnce)) {
-    const footers = yield* Effect.forEach(some, readRuns, { concurrency: "unbounded" })
-    if (footers.some((runs) => runs?.some((run) => run.topicId === topicId) ?? true)) return true
+    const footers = yield* readFooters(search, some)
+    if (footers.some((runs) => runs?.some((run) => run.topicId === search.topicId) ?? true)) return true
   }
   return false
 })

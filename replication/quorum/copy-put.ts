@@ -25,13 +25,15 @@ interface CopyPut {
   readonly chunks: ReadonlyArray<Uint8Array>
   readonly byteLength: number
   readonly counters: BucketCounters
+  /** See `WriteOptions.mayExist`. The PUT of the earlier write counts as an attempt of this call. */
+  readonly mayExist?: boolean
   readonly forwardedPut?: Effect.Effect<ForwardedPutOutcome> | undefined
 }
 
 export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Return<void, ObjectStoreError> {
   const forwarded = copy.forwardedPut === undefined ? undefined : yield* copy.forwardedPut
   if (forwarded?.kind === "stored") return
-  let mayBeStored = forwarded?.kind === "failed"
+  let mayBeStored = copy.mayExist === true || forwarded?.kind === "failed"
   for (let attempt = 1; ; attempt++) {
     const put = yield* Effect.result(copy.store.put(copy.key, copy.chunks))
     if (Result.isSuccess(put)) return

@@ -97,6 +97,7 @@ interface Write {
   readonly byteLength: number
   readonly needed: number
   readonly forwarded: WriteOptions["forwarded"]
+  readonly mayExist: boolean
   /** True once the forwarded copy was the only one that a quorum lacked. The sequencer may know that it exists. */
   mayBeCommitted: boolean
   copies: ReadonlyArray<Copy>
@@ -132,6 +133,7 @@ const write = Effect.fnUntraced(function* (
     byteLength: bytesOf(chunks),
     needed: set.declared.writes,
     forwarded: options.forwarded,
+    mayExist: options.mayExist === true,
     mayBeCommitted: false,
     copies: [],
     phase: "open",
@@ -272,6 +274,7 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
       chunks: work.chunks,
       byteLength: work.byteLength,
       counters,
+      mayExist: work.mayExist,
       forwardedPut: work.forwarded?.bucket === bucket.name ? work.forwarded.put : undefined
     })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })

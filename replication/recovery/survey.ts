@@ -111,15 +111,15 @@ export const survey = Effect.fnUntraced(function* (
       { partition, ranges: [], later: [], mergedOffset: 0 }
     ])
   )
-  // An abandoned segment is a gap already, so its absence loses nothing more.
-  const unlessAbandoned =
+  // An abandoned segment is a gap already, and the log has the bytes of a deferred pack.
+  const unlessHarmless =
     (isGone: IsGone): IsGone =>
     (address) =>
-      isGone(address) && !state.abandoned.has(address)
+      isGone(address) && !state.abandoned.has(address) && !state.unpacked.deferred.has(address.segmentId)
   const outputs = yield* scanStoredSegments({ sets: parts.bucketSets.values(), buckets }, (isGone) =>
     Effect.forEach(
       findings.values(),
-      (finding) => addUnreadable({ store, partsAt, isGone: unlessAbandoned(isGone) }, finding),
+      (finding) => addUnreadable({ store, partsAt, isGone: unlessHarmless(isGone) }, finding),
       {
         ...atOnce,
         discard: true

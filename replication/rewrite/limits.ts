@@ -143,7 +143,15 @@ export const rewriteLimits = {
   moveFootersAtOnce: 16,
   moveCheckedRangeMs: 600_000,
   /** A check of one bucket set starts no further range after this time, so that other moves get their turn. */
-  moveCheckTurnMs: 60_000
+  moveCheckTurnMs: 60_000,
+  /** The search for segments that old copies share with other topics starts this long after the copying, and repeats. */
+  moveSharedAfterMs: 3_600_000,
+  moveSharedAgainMs: 86_400_000,
+  /** Other topics' records are not rewritten if retention deletes them within this time. It covers Kafka's default. */
+  moveRetentionWaitMs: 8 * 86_400_000,
+  /** The search reads the index after it has found this many segments, and lists this many ranges in one command. */
+  moveSharedSegmentsMax: 100_000,
+  moveSharedRangesPerCommand: 4_096
 } as const
 
 export const concurrencyOf = (memoryBytes: number): Readonly<Record<"readsInFlight" | "putsInFlight", number>> => {

@@ -9,6 +9,7 @@ import { type InputSource, readInputs } from "./input-reader.ts"
 import { PlannedSpans } from "./planned-spans.ts"
 import { RewriteFailed, type RewriteTools } from "./rewrite-kind.ts"
 import { loadStoredRuns, type PageSource } from "./stored-runs.ts"
+import { SHARED_SEGMENTS } from "#core/log/state/misplaced-ranges.ts"
 
 export const makeTools = (
   source: InputSource & Pick<PageSource, "store">,
@@ -28,7 +29,8 @@ export const makeTools = (
     isMoving: (partition) => state.moves.misplacedOf(partition).length > 0,
     canBeMoved: (partitions) => {
       const ranges = partitions.flatMap((partition) => state.moves.misplacedOf(partition))
-      return new Set(ranges.flatMap(({ bucketSets }) => bucketSets)).values().every((set) => canBeRead(source, set))
+      const sets = new Set(ranges.flatMap(({ bucketSets }) => bucketSets))
+      return sets.values().every((set) => set === SHARED_SEGMENTS || canBeRead(source, set))
     },
     canBeSealed: (bucketSet) => canBeSealed(source, bucketSet),
     loadRuns: (partition, from, to) =>

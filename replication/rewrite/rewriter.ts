@@ -37,6 +37,7 @@ import { makePlanner, type Planner } from "./rewrite-planning.ts"
 import { makeTools } from "./rewrite-tools.ts"
 import { makeWorker } from "./rewrite-worker.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { makeSharedSegmentSearch } from "#replication/move/shared-segments.ts"
 
 export interface RewriterOptions {
   /** The topology's regions. They are needed only if a region has `agents: false`. */
@@ -123,6 +124,7 @@ const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeI
   const pauseMs = (passMs: number): number =>
     passMs >= rewriteLimits.moveCheckTurnMs ? rewriteLimits.rewriteCheckMs : freeIntervalMs
   yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs, failureEvent })
+  yield* startBackgroundTask({ work: makeSharedSegmentSearch(context), pauseMs: () => freeIntervalMs, failureEvent })
   yield* observeMoves(log.state)
 })
 

@@ -11,6 +11,7 @@ import { readExpectations } from "#replication/scrub/expectations.ts"
 import { withLimits } from "../limits.ts"
 import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 import { flushAll } from "./rewritten-cluster.ts"
+import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 
 const { KAFKA_STORAGE_ERROR } = errorCodes
 const LARGEST_TIMESTAMP = -3
@@ -90,6 +91,8 @@ it.effect("the command refuses while a copy may exist, and keeps what another re
       yield* refusalOf(abandon({ liveAgents: [{ name: "w1", region: WEST }] })),
       "agents still run in us-west-2 (w1)"
     )
+    const pinnedOnly = [{ name: "w2", region: WEST }]
+    assert.include(yield* refusalOf(abandon({ pinnedOnly })), "agents still run in us-west-2 (w2)")
     const agentGroup = { name: "analytics", isReadOnly: false }
     assert.include(yield* refusalOf(abandon({ agentGroup })), "send the command to a production agent")
     assert.lengthOf(log.state.abandoned.all, 0)
@@ -100,6 +103,23 @@ it.effect("the command refuses while a copy may exist, and keeps what another re
     const source = { store: metadata, shard: 0, residents: listResidentSegments(log.state), nowMs: log.nowMs }
     const { expected } = yield* readExpectations(source, { bucketSet: "quorum", fromMs: 0, beforeMs: undefined })
     assert.lengthOf(expected, 5, "the scrub expects all seven segments except the two abandoned ones")
+  })
+)
+
+it.effect("the storage report does not count the abandoned runs and segments", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startWithRisks()
+    const { log, metadata: store, lose, abandon } = cluster
+    const report = buildStorageReport({ store, shard: 0, log, delayMs: 0 }, ["quorum"])
+    const { bytes } = (yield* report).topics[0]
+    lose(WEST)
+    yield* abandon()
+    for (const step of ["in memory", "in index pages"]) {
+      if (step === "in index pages") yield* flushAll(cluster, 3)
+      const { topics, sets } = yield* report
+      assert.deepInclude(topics[0], { bytes: (bytes * 4) / 7, lostBytes: (bytes * 3) / 7 }, step)
+      assert.equal(sets[0].stored.segments, 4, step)
+    }
   })
 )
 

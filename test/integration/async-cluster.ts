@@ -76,9 +76,16 @@ export const startAsyncCluster = Effect.fnUntraced(function* (options: Parameter
       ),
     /** Returns a function that brings the bucket back. */
     lose: (region) => faults.get(region).add({ fault: { kind: "bucket-vanished" } }),
-    abandon: ({ isDryRun = false, region = WEST, liveAgents = [], buckets = stores, agentGroup } = {}) => {
+    abandon: ({
+      isDryRun = false,
+      region = WEST,
+      liveAgents = [],
+      pinnedOnly = [],
+      buckets = stores,
+      agentGroup
+    } = {}) => {
       const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
-      const directory = { self, allMembers: () => liveAgents, pinnedOnly: () => [] }
+      const directory = { self, allMembers: () => liveAgents, allPinnedOnly: () => pinnedOnly }
       const topology = { regions: REGIONS.map((name) => ({ name })) }
       const access = { buckets, bucketSets, isOurs: () => Effect.succeed(true), getTimeoutMs: 1_000 }
       return Effect.tap(

@@ -12,7 +12,7 @@ import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { SEGMENTS_PREFIX } from "#core/segment/segment-key.ts"
+import { SEGMENTS_PREFIX, segmentKey } from "#core/segment/segment-key.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
 import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import {
@@ -20,7 +20,7 @@ import {
   layer as storageLayer,
   type StorageStatus
 } from "#replication/garbage-collection/storage-command.ts"
-import { movesOf } from "#replication/move/move-progress.ts"
+import { movesOf, sharedBytesOf } from "#replication/move/move-progress.ts"
 import { endCleanMoves } from "#replication/move/old-copies.ts"
 import { buildBatch } from "../build-batch.ts"
 import { withLimits } from "../limits.ts"
@@ -29,6 +29,11 @@ import { untilEffect } from "../until.ts"
 import { REGIONS, startCluster } from "./cluster.ts"
 import { connected, recordsOf } from "./promised-client.ts"
 import { flushAll, readyToRewrite } from "./rewritten-cluster.ts"
+import { makeSharedSegmentSearch } from "#replication/move/shared-segments.ts"
+import { SegmentBuilder } from "#core/segment/segment-builder.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { segmentBatchOf } from "../unit/log/inline-builders.ts"
+import { idOf } from "../unit/log/log-builders.ts"
 
 const [EAST, WEST, EUROPE] = REGIONS
 const VALUE_BYTES = 10_000
@@ -165,22 +170,39 @@ it.live("a compacted topic is compacted only in its new region after a move", ()
   })
 )
 
+/** Commits one segment with a record of each topic. Only the record of "t" has `VALUE`. */
+const commitSegment = Effect.fnUntraced(function* ({ cluster, log }: Started, topics: ReadonlyArray<TopicState>) {
+  const builder = new SegmentBuilder()
+  for (const { topicId, name } of topics)
+    builder.add({ ...segmentBatchOf({ value: name === "t" ? VALUE : name }, log.nowMs()), topicId })
+  const address = { segmentId: idOf("segment", log.state.seq), createdAtMs: log.nowMs(), bucketSet: "quorum" }
+  const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
+  for (const { store } of cluster.stores) yield* store.put(segmentKey(address), chunks)
+  yield* log.submit({ kind: "commit-segment", ...address, ackedBuckets: REGIONS, segmentBytes, blockOffsets, runs })
+})
+
+/** Returns the background steps that the tests run themselves. */
+const upkeepOf = (started: Started) => {
+  const { cluster, log } = started
+  const { metadata: store, stores } = cluster
+  const bucketSets = bucketSetsOf(started)
+  const self = { session: "1".repeat(32), name: "checker", region: EAST }
+  const buckets = new Map(stores.map((bucket) => [bucket.name, bucket]))
+  const context = { log, store, buckets, bucketSets, namePrefixes: [], directory: { self, members: () => [self] } }
+  const phaseAfterCheck = Effect.map(endCleanMoves(context as never), () => movesOf(log.state)[0]?.phase)
+  const parts = { store, log, bucketSets, buckets: stores, shard: 0, intervalMs: 1, owns: () => true }
+  const collect = (delayMs: number) => {
+    const collector = new Collector({ ...parts, delayMs, isOurs: () => Effect.succeed(true) })
+    return Effect.andThen(collectOnce(collector), collectOnce(collector))
+  }
+  return { phaseAfterCheck, collect, searchShared: makeSharedSegmentSearch(context as never) }
+}
+
 it.live("a move ends when garbage collection has deleted the old copies, although the old set has other segments", () =>
   Effect.gen(function* () {
     const started = yield* start()
-    const { cluster, log, logs, place, untilCopied, produce } = started
-    const { metadata: store, stores } = cluster
-    const bucketSets = bucketSetsOf(started)
-    const self = { session: "1".repeat(32), name: "checker", region: EAST }
-    const buckets = new Map(stores.map((bucket) => [bucket.name, bucket]))
-    const context = { log, store, buckets, bucketSets, namePrefixes: [], directory: { self, members: () => [self] } }
-    const phaseAfterCheck = Effect.map(endCleanMoves(context as never), () => movesOf(log.state)[0]?.phase)
-    const parts = { store, log, bucketSets, buckets: stores, shard: 0, intervalMs: 1, owns: () => true }
-    const collect = (delayMs: number) => {
-      const collector = new Collector({ ...parts, delayMs, isOurs: () => Effect.succeed(true) })
-      return Effect.andThen(collectOnce(collector), collectOnce(collector))
-    }
-
+    const { cluster, logs, place, untilCopied, produce } = started
+    const { phaseAfterCheck, collect } = upkeepOf(started)
     const client = yield* connected(cluster.agents[0]!.port)
     yield* Effect.promise(() => client.createTopic("other"))
     yield* Effect.promise(() => client.produce("other", buildBatch({ records: [{ key: null, value: null }] })))
@@ -198,5 +220,45 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
 
     yield* untilEffect("the end is logged", () => moveEvents().includes("move.completed"))
     assert.deepEqual(moveEvents(), ["move.started", "move.copied", "move.completed"])
+  })
+)
+
+it.live("a move rewrites the records that share its old segments, unless retention deletes them soon", () =>
+  Effect.gen(function* () {
+    const started = yield* start()
+    const { cluster, log, topic, place, untilCopied } = started
+    const { phaseAfterCheck, collect, searchShared } = upkeepOf(started)
+    const client = yield* connected(cluster.agents[0]!.port)
+    const retentions = { forever: "-1", brief: "3600000", apart: "-1" }
+    for (const [name, retentionMs] of Object.entries(retentions)) {
+      yield* Effect.promise(() => client.createTopic(name, { configs: { "retention.ms": retentionMs } }))
+    }
+    const [forever, brief, apart] = Object.keys(retentions).map((name) => log.state.topicByName(name)!)
+    yield* commitSegment(started, [topic, forever, brief])
+    yield* commitSegment(started, [forever, apart])
+    yield* place(`local:${WEST}`)
+    yield* untilCopied
+    const rewrittenOffsets = Effect.gen(function* () {
+      yield* searchShared
+      yield* untilEffect("the shared runs are rewritten", () => sharedBytesOf(log.state) === 0)
+      return [forever, brief, apart].map(({ partitions }) => partitions[0]!.rewrittenRanges[0]?.nextOffset ?? 0)
+    })
+    assert.deepEqual(yield* rewrittenOffsets, [0, 0, 0], "the search waits for merging")
+    yield* withLimits({ moveSharedAfterMs: 0, moveSharedAgainMs: 0 })
+    assert.deepEqual(yield* rewrittenOffsets, [1, 0, 0])
+    yield* collect(0)
+    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[...REGIONS], "cleaning"])
+
+    yield* withLimits({ moveRetentionWaitMs: 0 })
+    assert.deepEqual(yield* rewrittenOffsets, [1, 1, 0])
+    yield* flushAll(cluster)
+    yield* collect(0)
+    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[WEST], undefined])
+    assert.isEmpty([...log.state.moves.values()])
+    const { records } = yield* Effect.promise(() => client.fetch("forever", { offset: 0 }))
+    assert.deepEqual(
+      recordsOf(records).map(({ value }) => value),
+      ["forever", "forever"]
+    )
   })
 )

@@ -19,11 +19,13 @@ export const storageText = (status: StorageStatus): string => {
   const isPlaced = placements.some(({ placement }) => placement !== "quorum")
   const live = topics
     .filter(({ untilMs }) => untilMs === undefined)
-    .map(({ name, placement, bytes, unmergedBytes, dirtyBytes, deletedBytes }) => [
+    .map(({ name, placement, bytes, unmergedBytes, dirtyBytes, isInSnapshot, deletedBytes }) => [
       name,
       bytesText(bytes),
       `${bytesText(unmergedBytes)}${skipped.has(name) ? " (skipped)" : ""}`,
-      dirtyBytes === undefined ? "-" : bytesText(dirtyBytes),
+      dirtyBytes === undefined
+        ? "-"
+        : `${bytesText(dirtyBytes)}${isInSnapshot === true ? " (paused by a snapshot)" : ""}`,
       `${status.areTopicsWhole ? "" : ">= "}${bytesText(deletedBytes)}`,
       ...(isPlaced ? [placement] : [])
     ])
@@ -49,6 +51,7 @@ export const storageText = (status: StorageStatus): string => {
     table(["moving topic", "to", "from bucket set", "copied", "since", "state"], moves.map(moveRow)),
     table(["bucket set", "copies", "stored", "small segments", "garbage", "due for deletion"], sets),
     status.sets.flatMap(localSetLines),
+    noteLines(status),
     summaryOf(status),
     status.mergeLimit === undefined ? [] : mergeLimitLines(status.mergeLimit)
   )
@@ -84,6 +87,16 @@ const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string
     ? [`${bucketSet} has no live records, but garbage collection has not checked all of its segments yet`]
     : [`${bucketSet} has no live segments`]
 }
+
+/** Agents of older versions report no shared bytes. */
+const noteLines = ({ topics, sharedBytes = 0 }: StorageStatus): ReadonlyArray<string> => [
+  ...topics.flatMap(({ name, lostBytes }) =>
+    lostBytes === undefined ? [] : `${bytesText(lostBytes)} of ${name} were given up with a region, and are not counted`
+  ),
+  ...(sharedBytes > 0
+    ? [`${bytesText(sharedBytes)} of other topics are being rewritten, because they share segments with old copies`]
+    : [])
+]
 
 const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): ReadonlyArray<string> => {
   const atLeast = sets.every(({ isWhole }) => isWhole) ? "" : "at least "

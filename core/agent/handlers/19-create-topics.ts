@@ -224,17 +224,21 @@ const create = (
   )
 }
 
+const REGION_EVACUATED = refusal(
+  errorCodes.INVALID_CONFIG,
+  "meridian.placement names a region that has just been evacuated: choose another placement, or restore the region"
+)
+
 const submit = (services: AgentServices, command: CreateTopic): Effect.Effect<TopicResult> => {
   const { name } = command
   return Effect.match(services.log.submit(command), {
     onFailure: (error) => refused(name, refusal(errorOfCommand(error), "the topic may or may not have been created")),
-    onSuccess: ({ result }) =>
-      result === "created"
-        ? created(services, command)
-        : refused(
-            name,
-            takenProblem(services, name) ?? refusal(errorCodes.TOPIC_ALREADY_EXISTS, `Topic '${name}' existed.`)
-          )
+    onSuccess: ({ result }) => {
+      if (result === "created") return created(services, command)
+      if (result === "evacuated") return refused(name, REGION_EVACUATED)
+      const existed = refusal(errorCodes.TOPIC_ALREADY_EXISTS, `Topic '${name}' existed.`)
+      return refused(name, takenProblem(services, name) ?? existed)
+    }
   })
 }
 

@@ -48,7 +48,7 @@ import { checkpointVersionOf, type CheckpointVersion, CHUNK_HEADER_BYTES } from 
 import { captureSections, readSections, type SectionImages, writeSections } from "./checkpoint-sections.ts"
 import { type TopicCreated } from "#core/log/format/effect.ts"
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type MutableLogState, type StateScalars } from "#core/log/state/log-state.ts"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { readGroups, readResourceConfigs, writeGroups, writeResourceConfigs } from "./group-codec.ts"
 import { type GroupLog } from "#core/log/state/group-log.ts"
@@ -72,6 +72,7 @@ import { readTransactionalIds, writeTransactionalIds } from "./transaction-table
 import { list, number, record } from "#core/log/format/field.ts"
 import { type InlineEntry } from "#core/log/state/inline-runs.ts"
 import { type TransactionalProducer } from "#core/log/state/transaction-table.ts"
+import { type StateScalars } from "#core/log/state/state-scalars.ts"
 
 const FLAG_RUNS = 1
 const FLAG_PRODUCERS = 2

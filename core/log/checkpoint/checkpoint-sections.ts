@@ -16,6 +16,7 @@ import { ABANDONED_SECTION, AT_RISK_SECTION } from "./risk-sections.ts"
 import { MOVES_SECTION } from "./moves-section.ts"
 import { FEEDS_SECTION } from "./feeds-section.ts"
 import { OFFSET_MAPS_SECTION } from "./offset-maps-section.ts"
+import { DEFERRED_PACKS_SECTION, INLINE_RECORDS_SECTION } from "./inline-sections.ts"
 
 export interface Section<Item = unknown> {
   readonly tag: number
@@ -36,6 +37,8 @@ export type SectionImages = ReadonlyMap<Section, ReadonlyArray<unknown>>
 export const SECTIONS: ReadonlyArray<Section> = [
   AT_RISK_SECTION,
   ABANDONED_SECTION,
+  DEFERRED_PACKS_SECTION,
+  INLINE_RECORDS_SECTION,
   MOVES_SECTION,
   TAKEN_SNAPSHOTS,
   PENDING_SNAPSHOT,

@@ -3,7 +3,6 @@ import { logLimits } from "#core/log/limits.ts"
 import { readEpochAndOwner, writeEpochAndOwner } from "#core/log/format/batch-bytes.ts"
 import { SEQUENCE_MAX } from "#core/log/format/command.ts"
 import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type StateScalars } from "#core/log/state/log-state.ts"
 import {
   ACCEPTED_COUNT_MAX,
   countAccepted,
@@ -15,6 +14,7 @@ import {
 } from "#core/log/state/producer-states.ts"
 import { ProducerTable } from "#core/log/state/producer-table.ts"
 import { type CheckpointVersion } from "./checkpoint-chunks.ts"
+import { type StateScalars } from "#core/log/state/state-scalars.ts"
 
 export const writeProducers = (
   writer: EntryWriter,

@@ -34,6 +34,7 @@
  *     44-45   confirm-copies, abandon-region (risk-bytes.ts)
  *     47-49   the commands of snapshots (snapshot.ts)
  *     51      end-move               topic id, seq of the move's last change
+ *     52      list-shared-ranges     the fields of its effect (entry.ts)
  *     60      claim-producers (producer-claim.ts)
  *     67      advance-feed (feed.ts)
  *     70-72   page-jumps, mark-fed-offsets, skip-late-records (offset-map.ts)
@@ -77,7 +78,7 @@ import { stepField } from "./rewrite-bytes.ts"
 import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
-import { moveVersionField } from "./move.ts"
+import { moveVersionField, sharedRangesField } from "./move.ts"
 import { claimsField } from "./producer-claim.ts"
 import { feedUpdatesField } from "./feed.ts"
 import { carryStepField, OFFSET_MAP_COMMAND_FIELDS } from "./offset-map.ts"
@@ -104,6 +105,7 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
   "settle-snapshot": 48,
   "delete-snapshot": 49,
   "end-move": 51,
+  "list-shared-ranges": 52,
   "claim-producers": 60,
   "advance-feed": 67,
   "page-jumps": 70,
@@ -263,6 +265,7 @@ const FIELDS: { readonly [Kind in Exclude<SentCommand["kind"], "commit-segment">
   "allocate-producer-ids": record({}),
   rewrite: record({ step: stepField }),
   "end-move": moveVersionField,
+  "list-shared-ranges": sharedRangesField,
   "claim-producers": claimsField,
   "advance-feed": feedUpdatesField,
   ...OFFSET_MAP_COMMAND_FIELDS,

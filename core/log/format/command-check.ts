@@ -27,10 +27,11 @@ import {
   type TopicPartition,
   type OffsetToCommit,
   type RunSummary,
-  SEQUENCE_MAX
+  SEQUENCE_MAX,
+  type UpkeepCommand
 } from "./command.ts"
 import { assertInline } from "./inline-check.ts"
-import { type Pack } from "./inline.ts"
+import { type Pack, type PackRuns } from "./inline.ts"
 import { assertSnapshotRequest, requestBytesMax } from "./snapshot.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
@@ -38,6 +39,7 @@ import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts
 import { assertFeedUpdate, updateBytesMax } from "./feed.ts"
 import { assertCarryStep, assertOffsetMapCommand, CARRY_STEP_BYTES_MAX, offsetMapBytesMax } from "./offset-map.ts"
 import { CLAIM_BYTES_MAX, type ProducerClaim } from "./producer-claim.ts"
+import { SHARED_RANGE_BYTES_MAX, type SharedRange } from "./move.ts"
 
 const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
@@ -105,8 +107,6 @@ export const assertCommand = (command: Command): void => {
       return assertSnapshotRequest(command)
     case "delete-snapshot":
       return assertCount(command.snapshotId, "snapshotId")
-    case "rewrite":
-      return assertStep(command.step)
     case "advance-feed":
       return command.updates.forEach(assertFeedUpdate)
     case "page-jumps":
@@ -115,11 +115,6 @@ export const assertCommand = (command: Command): void => {
       return assertOffsetMapCommand(command)
     case "claim-producers":
       return command.claims.forEach(assertClaim)
-    case "end-move":
-      assertCount(command.changedSeq, "changedSeq")
-      return assert(isUuid(command.topicId), "topicId must be a UUID")
-    case "indexed":
-      return assertCount(command.throughSeq, "throughSeq")
     case "change-group":
       return assertChangeGroup(command)
     case "commit-offsets":
@@ -137,15 +132,33 @@ export const assertCommand = (command: Command): void => {
       return assertDeleteRecords(command)
     case "raise-format":
       return assertCount(command.level, "level")
-    case "pack-runs":
-      return assertPack(command.pack)
     case "confirm-copies":
     case "abandon-region":
       return assertRiskCommand(command)
     case "end-recovered-transaction":
       return assertIdentity(command)
     default:
-      return assertTransactionCommand(command)
+      return "seenSeq" in command ? assertTransactionCommand(command) : assertUpkeepCommand(command)
+  }
+}
+
+const assertUpkeepCommand = (command: UpkeepCommand): void => {
+  switch (command.kind) {
+    case "indexed":
+      return assertCount(command.throughSeq, "throughSeq")
+    case "rewrite":
+      return assertStep(command.step)
+    case "end-move":
+      assertCount(command.changedSeq, "changedSeq")
+      return assert(isUuid(command.topicId), "topicId must be a UUID")
+    case "list-shared-ranges":
+      return command.ranges.forEach(assertSharedRange)
+    case "pack-runs":
+      return assertPack(command.pack)
+    case "confirm-pack":
+      return assert(isUuid(command.segmentId), "segmentId must be a UUID")
+    case "note-time":
+      return
   }
 }
 
@@ -210,8 +223,6 @@ export const commandBytesMax = (command: Command): number => {
     case "confirm-copies":
     case "abandon-region":
       return riskBytesMax(command)
-    case "rewrite":
-      return stepBytesMax(command.step)
     case "request-snapshot":
       return requestBytesMax(command)
     case "advance-feed":
@@ -224,15 +235,34 @@ export const commandBytesMax = (command: Command): number => {
       return command.starts.length * LOG_START_BYTES_MAX
     case "claim-producers":
       return SEGMENT_BYTES_MAX + command.claims.length * CLAIM_BYTES_MAX
-    case "pack-runs":
-      return addressBytesMax(command.pack) + command.pack.partitions.length * RUN_BYTES_MAX
     default:
-      return "seenSeq" in command ? transactionBytesMax(command) : SEGMENT_BYTES_MAX
+      return "seenSeq" in command ? transactionBytesMax(command) : upkeepBytesMax(command)
+  }
+}
+
+/** The effects of all remaining commands have a small, fixed size. */
+const upkeepBytesMax = (command: Command): number => {
+  switch (command.kind) {
+    case "rewrite":
+      return stepBytesMax(command.step)
+    case "list-shared-ranges":
+      return SEGMENT_BYTES_MAX + command.ranges.length * SHARED_RANGE_BYTES_MAX
+    case "pack-runs":
+      return packBytesMax(command)
+    case "confirm-pack":
+      return SEGMENT_BYTES_MAX + stringsBytesMax(command.ackedBuckets)
+    default:
+      return SEGMENT_BYTES_MAX
   }
 }
 
 const addressBytesMax = ({ bucketSet, blockOffsets, ackedBuckets }: CommitSegment | Pack): number =>
   SEGMENT_BYTES_MAX + blockOffsets.length * VARINT_BYTES_MAX + stringsBytesMax([bucketSet, ...ackedBuckets])
+
+const packBytesMax = ({ pack, deferredBytes }: PackRuns): number =>
+  addressBytesMax(pack) +
+  pack.partitions.length * RUN_BYTES_MAX +
+  (deferredBytes === undefined ? 0 : addressBytesMax(pack) + deferredBytes.length)
 
 const offsetsBytesMax = (offsets: ReadonlyArray<OffsetToCommit>): number =>
   offsets.reduce((bytes, { metadata }) => bytes + OFFSET_BYTES_MAX + metadata.length * 3, 0)
@@ -284,6 +314,12 @@ const assertTransactionCommand = (command: TransactionCommand): void => {
     default:
       return
   }
+}
+
+const assertSharedRange = (range: SharedRange): void => {
+  assertPartition(range)
+  for (const name of ["baseOffset", "nextOffset", "basePosition", "nextPosition"] as const)
+    assertCount(range[name], name)
 }
 
 const assertPack = (pack: Pack): void => {

@@ -8,7 +8,7 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type CommitInline, type PackRuns, type PackRunsResult } from "./inline.ts"
+import { type CommitInline, type PackRuns, type PackRunsResult, type ConfirmPack } from "./inline.ts"
 import { type SnapshotCommand, type SnapshotResultByKind } from "./snapshot.ts"
 import { type Rewrite, type RewriteResult } from "./rewrite.ts"
 import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "./risk.ts"
@@ -21,7 +21,7 @@ import {
   type TransactionResult,
   type TransactionRole
 } from "./transaction.ts"
-import { type EndMove, type EndMoveResult } from "./move.ts"
+import { type EndMove, type EndMoveResult, type ListSharedRanges } from "./move.ts"
 import { type ClaimProducers } from "./producer-claim.ts"
 import { type AdvanceFeed, type AdvanceFeedResult } from "./feed.ts"
 import { type CarryStep, type OffsetMapCommand, type OffsetMapResults } from "./offset-map.ts"
@@ -145,8 +145,11 @@ export interface CreateTopic {
   readonly configs: ReadonlyArray<readonly [key: string, value: string]>
 }
 interface CreateTopicResult {
-  /** `collides` means that the name differs from an existing topic's name only in `.` and `_` (Kafka's rule). */
-  readonly result: "created" | "exists" | "collides"
+  /**
+   * `collides` means that the name differs from an existing topic's name only in `.` and `_` (Kafka's rule).
+   * `evacuated` means that the topic would be pinned to an evacuated region.
+   */
+  readonly result: "created" | "exists" | "collides" | "evacuated"
   /** For `exists`, the id of the existing topic. */
   readonly topicId: Uuid
 }
@@ -212,6 +215,11 @@ interface AllocateProducerIds {
 interface AllocateProducerIdsResult {
   readonly first: number
   readonly count: number
+}
+
+/** Appends an entry that only advances the log's time. */
+export interface NoteTime {
+  readonly kind: "note-time"
 }
 
 /** The index flusher's report that the runs of all entries up to `throughSeq` are in index pages. */
@@ -402,17 +410,18 @@ export interface ConditionalResult {
   readonly inner: ResultOf<PlainChange> | undefined
 }
 
+/** The commands with which background work maintains the stored data. */
+export type UpkeepCommand = NoteIndexFlushed | NoteTime | PackRuns | ConfirmPack | Rewrite | EndMove | ListSharedRanges
+
 export type Command =
+  | UpkeepCommand
   | CommitBatches
-  | Rewrite
-  | EndMove
   | CreateTopic
   | DeleteTopic
   | RestoreTopic
   | PurgeTopic
   | CreatePartitions
   | AllocateProducerIds
-  | NoteIndexFlushed
   | GroupCommand
   | Configure
   | ChangeSecurity
@@ -425,15 +434,14 @@ export type Command =
   | AdvanceFeed
   | OffsetMapCommand
   | ClaimProducers
-  | PackRuns
   | RiskCommand
   | EndRecoveredTransaction
 
 /** The commands that the rest of an agent can submit to the log. */
-export type SubmittableCommand = Exclude<Command, RaiseFormat | EndRecoveredTransaction>
+export type SubmittableCommand = Exclude<Command, RaiseFormat | NoteTime | EndRecoveredTransaction>
 
 /** The commands that agents send to each other. Group commands and packs never leave the sequencer's agent. */
-export type SentCommand = Exclude<SubmittableCommand, GroupCommand | PackRuns>
+export type SentCommand = Exclude<SubmittableCommand, GroupCommand | PackRuns | ConfirmPack>
 
 export const isGroupCommand = (command: Command): command is GroupCommand =>
   command.kind === "commit-offsets" ||
@@ -454,6 +462,8 @@ export const mayWriteMarkers = ({ kind }: Command): boolean => WRITING_MARKERS.h
 export interface ResultByKind
   extends Readonly<Record<TransactionCommand["kind"], TransactionResult>>, SnapshotResultByKind, OffsetMapResults {
   readonly "pack-runs": PackRunsResult
+  readonly "confirm-pack": { readonly result: "confirmed" }
+  readonly "note-time": { readonly result: "noted" }
   readonly "confirm-copies": ConfirmCopiesResult
   readonly "abandon-region": AbandonRegionResult
   readonly "end-recovered-transaction": TransactionResult
@@ -461,6 +471,7 @@ export interface ResultByKind
   readonly "commit-inline": CommitSegmentResult
   readonly rewrite: RewriteResult
   readonly "end-move": EndMoveResult
+  readonly "list-shared-ranges": { readonly result: "listed" }
   readonly "advance-feed": AdvanceFeedResult
   readonly "claim-producers": { readonly result: "claimed" }
   readonly "create-topic": CreateTopicResult

@@ -16,12 +16,12 @@ import {
   type SecurityTableName
 } from "./command.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type InlineCommitted, type InlineDeclined, type RunsPacked } from "./inline.ts"
+import { type InlineCommitted, type InlineDeclined, type PackEffect } from "./inline.ts"
 import { type RewriteStep } from "./rewrite.ts"
 import { type RiskEffect } from "./risk.ts"
 import { type SnapshotEffect } from "./snapshot.ts"
 import { type TransactionEffect } from "./transaction.ts"
-import { type MoveEnded } from "./move.ts"
+import { type MoveEnded, type SharedRangesListed } from "./move.ts"
 import { type ProducersClaimed } from "./producer-claim.ts"
 import { type FeedAdvanced } from "./feed.ts"
 import { type OffsetMapEffect } from "./offset-map.ts"
@@ -223,6 +223,7 @@ interface RewriteStepped {
 export type LogEffect =
   | RewriteStepped
   | MoveEnded
+  | SharedRangesListed
   | TimePassed
   | Genesis
   | TopicCreated
@@ -245,7 +246,7 @@ export type LogEffect =
   | RunsInlined
   | InlineCommitted
   | InlineDeclined
-  | RunsPacked
+  | PackEffect
   | RiskEffect
   | SnapshotEffect
   | FeedAdvanced

@@ -46,6 +46,8 @@
  *     43-45   segment-at-risk, copies-confirmed, region-abandoned (risk-bytes.ts)
  *     47-49   snapshot-requested, snapshot-taken, snapshot-removed (snapshot.ts)
  *     51      move-ended              topic id (16 bytes), seq of the move's last change
+ *     52      shared-ranges-listed    [topic id (16 bytes), partition, base and next offset, base and next position]
+ *     55, 56  pack-deferred, pack-written (inline-bytes.ts)
  *     60      producers-claimed (producer-claim.ts)
  *     67      feed-advanced (feed.ts)
  *     70, 72  jumps-paged, late-records-carried (offset-map.ts)
@@ -107,12 +109,12 @@ import {
   topic,
   uuid
 } from "./field.ts"
-import { packField } from "./inline-bytes.ts"
+import { packField, deferredPackField, writtenPackField } from "./inline-bytes.ts"
 import { stepField } from "./rewrite-bytes.ts"
 import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
 import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
-import { moveVersionField } from "./move.ts"
+import { moveVersionField, sharedRangesField } from "./move.ts"
 import { claimsField } from "./producer-claim.ts"
 import { feedUpdatesField } from "./feed.ts"
 import { OFFSET_MAP_EFFECT_FIELDS } from "./offset-map.ts"
@@ -156,6 +158,9 @@ const KINDS = {
   "copies-confirmed": 44,
   "region-abandoned": 45,
   "move-ended": 51,
+  "shared-ranges-listed": 52,
+  "pack-deferred": 55,
+  "pack-written": 56,
   "producers-claimed": 60,
   "feed-advanced": 67,
   "jumps-paged": 70,
@@ -271,6 +276,8 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   "inline-committed": inlineCommitted,
   "inline-declined": inlineIdentity,
   "runs-packed": record({ pack: packField(topic("packed topic")) }),
+  "pack-deferred": deferredPackField,
+  "pack-written": writtenPackField,
   genesis: record({ clusterId: uuid("cluster id") }),
   "topic-created": record({
     topicId: topic("created topic"),
@@ -333,6 +340,7 @@ const FIELDS: { readonly [Kind in Exclude<LogEffect["kind"], "segment-committed"
   }),
   "rewrite-stepped": record({ step: stepField }),
   "move-ended": moveVersionField,
+  "shared-ranges-listed": sharedRangesField,
   "producers-claimed": claimsField,
   "feed-advanced": feedUpdatesField,
   ...OFFSET_MAP_EFFECT_FIELDS,

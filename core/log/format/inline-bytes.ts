@@ -4,11 +4,13 @@
  *     pack  first seq, through seq, segment id (16 bytes), created at ms, bucket set, [acked bucket: string],
  *           segment bytes, [block offset - previous block offset],
  *           [partition: topic, partition, byte offset, byte length]
+ *     deferred pack  segment id (16 bytes), created at ms, bucket set, length and bytes
+ *     written pack   segment id (16 bytes), [acked bucket: string]
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { readBlockOffsets, writeBlockOffsets } from "./batch-bytes.ts"
 import { type Field, list, number, record, text, uuid } from "./field.ts"
-import { type Pack } from "./inline.ts"
+import { type Pack, type DeferredPack } from "./inline.ts"
 
 export const packField = (topicId: Field<Uuid>): Field<Pack> =>
   record({
@@ -31,3 +33,15 @@ export const packField = (topicId: Field<Uuid>): Field<Pack> =>
       })
     )
   })
+
+export const deferredPackField: Field<DeferredPack> = record<DeferredPack>({
+  segmentId: uuid("segment id"),
+  createdAtMs: number("segment's creation time"),
+  bucketSet: text("bucket set"),
+  bytes: { write: (writer, bytes) => writer.bytesOf(bytes), read: (reader) => reader.bytesOf("deferred pack") }
+})
+
+export const writtenPackField = record({
+  segmentId: uuid("segment id"),
+  ackedBuckets: list("acked buckets", 1, text("acked bucket"))
+})

@@ -6,6 +6,10 @@
  * A few seconds later, the sequencer's agent writes the inline runs of many entries to one ordinary segment, which is
  * called a "pack". The `runs-packed` effect then points the runs at the pack, and agents release the bytes.
  *
+ * If no quorum of buckets accepts a pack, the index flush must not wait for it, because all producers would eventually
+ * stop. The pack is then "deferred": the runs are pointed at it as usual, but the log state holds its bytes until the
+ * `pack-written` effect.
+ *
  * Invariant: a run is packed before it moves to an index page. Index pages, segment lists, rewrites and garbage
  * collection therefore never see an inline run.
  */
@@ -47,10 +51,11 @@ export interface PackedPartition extends TopicPartition {
   readonly byteLength: number
 }
 
-/** A segment that holds the inline runs of the entries from `firstSeq` to `throughSeq`, and has reached its quorum. */
+/** A segment that holds the inline runs of the entries from `firstSeq` to `throughSeq`. */
 export interface Pack extends SegmentAddress {
   readonly firstSeq: number
   readonly throughSeq: number
+  /** The buckets of its quorum. There are none if the pack is deferred. */
   readonly ackedBuckets: ReadonlyArray<string>
   readonly segmentBytes: number
   /** See CommitSegment.blockOffsets. */
@@ -61,6 +66,8 @@ export interface Pack extends SegmentAddress {
 export interface PackRuns {
   readonly kind: "pack-runs"
   readonly pack: Pack
+  /** The whole segment, if the pack is deferred. */
+  readonly deferredBytes?: Uint8Array
 }
 
 /**
@@ -75,3 +82,25 @@ export interface RunsPacked {
   readonly kind: "runs-packed"
   readonly pack: Pack
 }
+
+export interface DeferredPack extends SegmentAddress {
+  readonly bytes: Uint8Array
+}
+
+/** Follows the `runs-packed` effect of its pack. */
+export interface PackDeferred extends DeferredPack {
+  readonly kind: "pack-deferred"
+}
+
+/** Reports that a deferred pack has reached its quorum. Any other pack is ignored, so the command is safe to repeat. */
+export interface ConfirmPack {
+  readonly kind: "confirm-pack"
+  readonly segmentId: Uuid
+  readonly ackedBuckets: ReadonlyArray<string>
+}
+
+export interface PackWritten extends Omit<ConfirmPack, "kind"> {
+  readonly kind: "pack-written"
+}
+
+export type PackEffect = RunsPacked | PackDeferred | PackWritten

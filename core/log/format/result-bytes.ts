@@ -58,7 +58,7 @@ const result = <Result extends string>(...results: ReadonlyArray<Result>): Field
 const FIELDS: {
   readonly [Kind in Exclude<SentCommand["kind"], CommitBatches["kind"] | "conditional">]: Field<ResultByKind[Kind]>
 } = {
-  "create-topic": record({ result: result("created", "exists", "collides"), topicId: uuid("topic id") }),
+  "create-topic": record({ result: result("created", "exists", "collides", "evacuated"), topicId: uuid("topic id") }),
   ...SNAPSHOT_RESULT_FIELDS,
   "delete-topic": record({ result: result("deleted", "unknown", "in-snapshot") }),
   "restore-topic": record({ result: result("restored", "unknown", "exists", "full") }),
@@ -73,6 +73,7 @@ const FIELDS: {
   ...OFFSET_MAP_RESULT_FIELDS,
   "claim-producers": record({ result: result("claimed") }),
   "end-move": record({ result: result("ended", "outdated") }),
+  "list-shared-ranges": record({ result: result("listed") }),
   "init-producer": transactionResultField,
   "extend-transaction": transactionResultField,
   "end-transaction": transactionResultField,

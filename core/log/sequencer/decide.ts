@@ -32,7 +32,8 @@ import {
   isGroupCommand,
   type NoteIndexFlushed,
   type RaiseFormat,
-  type RemoveOffsets
+  type RemoveOffsets,
+  type UpkeepCommand
 } from "#core/log/format/command.ts"
 import {
   type GroupChanged,
@@ -48,7 +49,7 @@ import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
 import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { commitInline } from "./inline-commit-rules.ts"
-import { packRuns } from "./inline-rules.ts"
+import { packRuns, confirmPack } from "./inline-rules.ts"
 import { claimProducers, dueCopiedOffsets, isOutdatedRollback } from "./mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
 import { commitSegment } from "./segment-rules.ts"
@@ -60,10 +61,11 @@ import { type LogTimes } from "#core/log/tail/log-clock.ts"
 import { StateOverlay } from "#core/log/state/state-overlay.ts"
 import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { NO_PRODUCER } from "#core/log/format/transaction.ts"
-import { type EndMove } from "#core/log/format/move.ts"
 import { advanceFeed } from "./feed-rules.ts"
 import { decideOffsetMapCommand } from "./offset-map-rules.ts"
 import { isPromotionResource } from "#core/log/state/topic-ownership.ts"
+import { conflictsWithEvacuation, endMove, isEvacuated, listSharedRanges } from "./placement-rules.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 
@@ -130,13 +132,11 @@ const timesPassed = (
 ): ReadonlyArray<LogEffect> => {
   const passed: Array<LogEffect> = []
   // Other effects carry only the database's time. The log's time must therefore be recorded explicitly if it is ahead
-  // of the database's time, or if no entry has advanced it for a while. An empty offset commit carries the time in a
-  // form that every version can read.
+  // of the database's time, or if no entry has advanced it for a while.
   const isLate = nowMs - state.timeMs >= logLimits.timeNotedMs
   // A segment that is newer than the log's time is evidence of lost rows, so a pack must advance that time too.
   const hasPack = !isRecovery && effects.some(({ kind }) => kind === "runs-packed")
-  if (databaseMs < nowMs || isLate || hasPack)
-    passed.push({ kind: "offsets-committed", groupId: "", offsets: [], committedAtMs: nowMs })
+  if (databaseMs < nowMs || isLate || hasPack) passed.push(timeEffectOf(nowMs))
   if (state.formatLevel >= 2 && uncountedMs >= logLimits.producerTimeStepMs) {
     passed.push({ kind: "time-passed", elapsedMs: uncountedMs })
   }
@@ -183,12 +183,6 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
       return createPartitions(context, command)
     case "allocate-producer-ids":
       return allocateProducerIds(context)
-    case "indexed":
-      return noteIndexFlushed(context, command)
-    case "rewrite":
-      return rewrite(context, command)
-    case "end-move":
-      return endMove(context, command)
     case "change-group":
       return changeGroup(context, command)
     case "commit-offsets":
@@ -227,11 +221,38 @@ const decideCommand = (context: DecideContext, command: Command): CommandResult 
     case "mark-fed-offsets":
     case "skip-late-records":
       return decideOffsetMapCommand(context, command)
+    default:
+      return "seenSeq" in command ? decideTransaction(context, command) : decideUpkeep(context, command)
+  }
+}
+
+const decideUpkeep = (context: DecideContext, command: UpkeepCommand): CommandResult => {
+  switch (command.kind) {
+    case "indexed":
+      return noteIndexFlushed(context, command)
+    case "rewrite":
+      return rewrite(context, command)
+    case "end-move":
+      return endMove(context, command)
+    case "list-shared-ranges":
+      return listSharedRanges(context, command)
     case "pack-runs":
       return packRuns(context, command)
-    default:
-      return decideTransaction(context, command)
+    case "confirm-pack":
+      return confirmPack(context, command)
+    case "note-time":
+      return noteTime(context)
   }
+}
+
+/** An empty offset commit carries the time in a form that every version can read. */
+const timeEffectOf = (nowMs: number): LogEffect => {
+  return { kind: "offsets-committed", groupId: "", offsets: [], committedAtMs: nowMs }
+}
+
+const noteTime = ({ effects, nowMs }: DecideContext): ResultByKind["note-time"] => {
+  effects.push(timeEffectOf(nowMs))
+  return { result: "noted" }
 }
 
 const allocateProducerIds = ({ overlay, effects }: DecideContext): ResultByKind["allocate-producer-ids"] => {
@@ -255,7 +276,8 @@ const conditional = (context: DecideContext, { conditions, command }: Conditiona
  * Creates a topic. If the topic id has been used before, the result is `exists`, unless this is a retry of the same
  * command.
  */
-const createTopic = ({ overlay, effects, databaseMs }: DecideContext, command: CreateTopic): ResultOf<CreateTopic> => {
+const createTopic = (context: DecideContext, command: CreateTopic): ResultOf<CreateTopic> => {
+  const { overlay, effects, databaseMs } = context
   const { topicId, name, partitions, configs } = command
   const live = overlay.topic(topicId)
   if (live !== undefined) return { result: live.name === name ? "created" : "exists", topicId }
@@ -264,6 +286,7 @@ const createTopic = ({ overlay, effects, databaseMs }: DecideContext, command: C
   if (named !== undefined) return { result: "exists", topicId: named.topicId }
   const colliding = overlay.topicColliding(name)
   if (colliding !== undefined) return { result: "collides", topicId: colliding.topicId }
+  if (isEvacuated(context, pinnedRegionOf(new Map(configs)))) return { result: "evacuated", topicId }
   overlay.createTopic(command)
   effects.push({ kind: "topic-created", topicId, name, partitions, configs, createdAtMs: databaseMs })
   return { result: "created", topicId }
@@ -317,12 +340,6 @@ const rewrite = ({ overlay, effects }: DecideContext, command: Rewrite): ResultO
   const dropped = { name: "dropped", planId: command.step.planId } as const
   if (overlay.rewrites.take(dropped) === "due") effects.push({ kind: "rewrite-stepped", step: dropped })
   return { result: "differs" }
-}
-
-const endMove = ({ overlay, effects }: DecideContext, command: EndMove): ResultOf<EndMove> => {
-  if (!overlay.moves.canEnd(command)) return { result: "outdated" }
-  effects.push({ ...command, kind: "move-ended" })
-  return { result: "ended" }
 }
 
 const changeGroup = ({ overlay, effects, databaseMs }: DecideContext, command: ChangeGroup): ResultOf<ChangeGroup> => {
@@ -380,17 +397,19 @@ const configureTopics = (context: DecideContext, command: ConfigureTopics): Resu
     const configs = context.overlay.configsOf(resource)
     if (!areSameConfigs(configs, before) && !areSameConfigs(configs, after)) return { result: "changed" }
   }
-  if (all.some((each) => isOutdatedRollback(context.overlay, each))) return { result: "changed" }
+  if (all.some((each) => isOutdatedRollback(context.overlay, each) || conflictsWithEvacuation(context, each)))
+    return { result: "changed" }
   for (const each of all) configure(context, each)
   return { result: "configured" }
 }
 
-const configure = ({ overlay, effects }: DecideContext, command: Configure): ResultOf<Configure> => {
+const configure = (context: DecideContext, command: Configure): ResultOf<Configure> => {
+  const { overlay, effects } = context
   const { resource, before, after } = command
   if (resource.type === "topic" && overlay.topic(resource.name) === undefined) return { result: "unknown" }
   const configs = overlay.configsOf(resource)
   if (areSameConfigs(configs, after)) return { result: "configured" }
-  if (!areSameConfigs(configs, before)) return { result: "changed" }
+  if (!areSameConfigs(configs, before) || conflictsWithEvacuation(context, command)) return { result: "changed" }
   // A promotion checks the limit before it seals its topics, because it cannot be undone after that.
   const isNew = resource.type !== "topic" && before.length === 0 && !isPromotionResource(resource)
   if (isNew && overlay.configuredCount >= limits.configResourcesMax) return { result: "full" }

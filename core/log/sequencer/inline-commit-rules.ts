@@ -70,7 +70,7 @@ const hasRoom = (context: DecideContext, command: CommitInline): boolean => {
   return (
     inlineBytes + command.bytes.length <= logLimits.inlineBytesPerEntry &&
     inlineBatches + batchCountOf(command) <= logLimits.inlineBatchesPerEntry &&
-    overlay.unpackedBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
+    overlay.unwrittenBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
     overlay.countCommitsSince(nowMs - logLimits.inlineCommitsSpanMs) < logLimits.inlineCommitsMax
   )
 }

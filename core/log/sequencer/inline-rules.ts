@@ -8,7 +8,7 @@ import { buildMarker, writeSequenceRange } from "#core/records/transaction-marke
 import { logLimits } from "#core/log/limits.ts"
 import { type BatchSummary } from "#core/log/format/command.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
-import { type PackRuns, type PackRunsResult } from "#core/log/format/inline.ts"
+import { type ConfirmPack, type PackRuns, type PackRunsResult } from "#core/log/format/inline.ts"
 import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "#core/log/format/transaction.ts"
 import { transactionRangeOf } from "#core/log/state/producer-states.ts"
 import { type DecideContext } from "./decide-context.ts"
@@ -22,7 +22,7 @@ export interface Marker extends ProducerIdentity {
 /** Returns whether this entry, and the memory for inline runs, have room for this many more markers. */
 export const hasRoomForMarkers = ({ overlay, markerCount }: DecideContext, count: number): boolean =>
   count === 0 ||
-  (markerCount + count <= logLimits.markersPerEntry && overlay.unpackedBytes < logLimits.unpackedBytesMax)
+  (markerCount + count <= logLimits.markersPerEntry && overlay.unwrittenBytes < logLimits.unpackedBytesMax)
 
 /**
  * Appends the marker to each partition, as one `runs-inlined` effect. A deleted topic that can still be restored gets
@@ -63,7 +63,8 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
   context.effects.push({ kind: "runs-inlined", appendTimeMs: databaseMs, bytes: used, runs })
 }
 
-export const packRuns = ({ overlay, effects, nowMs }: DecideContext, { pack }: PackRuns): PackRunsResult => {
+export const packRuns = ({ overlay, effects, nowMs }: DecideContext, command: PackRuns): PackRunsResult => {
+  const { pack, deferredBytes: bytes } = command
   if (pack.firstSeq !== overlay.firstUnpackedSeq || pack.throughSeq > overlay.appliedSeq) return { result: "overtaken" }
   const isInHorizon =
     pack.createdAtMs + limits.orphanHorizonMs >= nowMs &&
@@ -72,5 +73,15 @@ export const packRuns = ({ overlay, effects, nowMs }: DecideContext, { pack }: P
   if (!isInHorizon) return { result: "too-late" }
   overlay.pack(pack)
   effects.push({ kind: "runs-packed", pack })
+  if (bytes !== undefined) {
+    const deferred = { segmentId: pack.segmentId, createdAtMs: pack.createdAtMs, bucketSet: pack.bucketSet, bytes }
+    overlay.deferPack(deferred)
+    effects.push({ kind: "pack-deferred", ...deferred })
+  }
   return { result: "packed" }
+}
+
+export const confirmPack = ({ overlay, effects }: DecideContext, command: ConfirmPack): { result: "confirmed" } => {
+  if (overlay.isDeferred(command.segmentId)) effects.push({ ...command, kind: "pack-written" })
+  return { result: "confirmed" }
 }

@@ -3,10 +3,8 @@
  *
  * Invariant: an abandonment is accepted only if its list of lost offsets is still exact, and it stays exact. No later
  * entry commits an abandoned segment, or swaps in a rewrite that has read one: unsealed plans are dropped, and a sealed
- * plan that would bring listed offsets back makes the list outdated.
- *
- * The state does not record when a plan was swapped, so the sender checks for swaps during its search. If a move is both
- * sealed and swapped between that check and the entry, the list includes offsets that were saved.
+ * plan that would bring listed offsets back makes the list outdated. Only a move can save lost offsets, so the list
+ * is also outdated if the move of one of its topics has advanced since `seenSeq`. The sender checks for earlier swaps.
  */
 import {
   type AbandonRegion,
@@ -34,7 +32,8 @@ export const abandonRegion = (
   const isOutdated =
     risks.abandoned.all.length !== seenCount ||
     !abandonment.segmentIds.every((segmentId) => risks.isAtRisk(segmentId)) ||
-    rewrites.open.some(
+    abandonment.topics.some(({ topicId }) => (overlay.moves.get(topicId)?.changedSeq ?? 0) > seenSeq) ||
+    [...rewrites.open, ...rewrites.swapped].some(
       (rewrite) =>
         outputsOf(rewrite).some((output) => !lost.has(output)) && coversLostOffsets(rewrite.plan, abandonment)
     ) ||

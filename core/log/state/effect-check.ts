@@ -9,7 +9,8 @@ import {
   type LogStartMoved,
   type OffsetsCommitted,
   type RunsInlined,
-  type CommitEffect
+  type CommitEffect,
+  type Configured
 } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Pack } from "#core/log/format/inline.ts"
@@ -98,18 +99,19 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
       return check(isTime(effect.changedAtMs) && effect.changedAtMs >= 0, "a group's time is out of range")
     case "offsets-committed":
       return checkOffsets(overlay, effect)
+    case "pack-deferred":
+    case "pack-written":
     case "offsets-removed":
     case "security-changed":
     case "producers-claimed":
     case "move-ended":
+    case "shared-ranges-listed":
     case "feed-advanced":
     case "jumps-paged":
     case "late-records-carried":
       return
-    case "configured": {
-      const { type, name } = effect.resource
-      return check(type !== "topic" || overlay.topic(name) !== undefined, `configured topic ${name} does not exist`)
-    }
+    case "configured":
+      return checkConfigured(overlay, effect)
     case "log-start-moved":
       return checkLogStart(overlay, effect)
     case "time-passed":
@@ -118,6 +120,9 @@ const checkEffect = (overlay: StateOverlay, seq: number, effect: LogEffect): voi
       return checkFormat(overlay, effect.level)
   }
 }
+
+const checkConfigured = (overlay: StateOverlay, { resource: { type, name } }: Configured): void =>
+  check(type !== "topic" || overlay.topic(name) !== undefined, `configured topic ${name} does not exist`)
 
 const checkFormat = (overlay: StateOverlay, level: number): void => {
   check(level <= FORMAT_LEVEL, newerLevel(level))

@@ -1,9 +1,9 @@
 /** Tracks the inline runs that have not been packed yet, and points them at their pack [pure]. See format/inline.ts. */
 import { assert } from "#core/model/assert.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
+import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { type RunsInlined } from "#core/log/format/effect.ts"
-import { type InlineCommitted, type Pack } from "#core/log/format/inline.ts"
+import { type InlineCommitted, type Pack, type DeferredPack, type PackEffect } from "#core/log/format/inline.ts"
 import { partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionState } from "./log-state.ts"
@@ -18,9 +18,18 @@ export interface InlineEntry {
   readonly byteLength: number
 }
 
+/** A deferred pack, with the seq of the entry that deferred it. */
+export interface HeldPack extends DeferredPack {
+  readonly seq: number
+}
+
 export class UnpackedEntries {
   /** The total size of the entries' inline runs, which every agent holds in memory. */
   byteLength = 0
+  /** The packs that no quorum of buckets has yet, by id, oldest first. */
+  readonly deferred = new Map<Uuid, HeldPack>()
+  /** No later entry contains a producer's records. It is 0 if no entry ever did. */
+  lastRecordsSeq = 0
   private list: Array<InlineEntry> = []
 
   /** The entries, oldest first. The array is valid until the next entry is applied. */
@@ -33,11 +42,27 @@ export class UnpackedEntries {
     return this.list[0]?.seq ?? Infinity
   }
 
-  add(seq: number, { appendTimeMs, bytes: { byteLength } }: InlineEffect): void {
+  get deferredBytes(): number {
+    return this.deferred.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
+  }
+
+  /** The time since which the oldest inline run or deferred pack has been waiting for the buckets, if there is one. */
+  get waitingSinceMs(): number | undefined {
+    return this.deferred.values().next().value?.createdAtMs ?? this.list[0]?.appendTimeMs
+  }
+
+  add(seq: number, { kind, appendTimeMs, bytes: { byteLength } }: InlineEffect): void {
     if (byteLength === 0) return
+    if (kind === "inline-committed") this.lastRecordsSeq = seq
     const before = this.list.at(-1)?.seq === seq ? this.list.pop()!.byteLength : 0
     this.list.push({ seq, appendTimeMs, byteLength: before + byteLength })
     this.byteLength += byteLength
+  }
+
+  defer(seq: number, { segmentId, createdAtMs, bucketSet, bytes }: DeferredPack): void {
+    // The bytes are copied, so that they do not keep the whole entry in memory.
+    this.deferred.set(segmentId, { segmentId, createdAtMs, bucketSet, bytes: Buffer.from(bytes), seq })
+    if (this.lastRecordsSeq > 0) this.lastRecordsSeq = seq
   }
 
   replaceWith(entries: ReadonlyArray<InlineEntry>): void {
@@ -46,7 +71,9 @@ export class UnpackedEntries {
   }
 }
 
-export type UnpackedView = Readonly<Pick<UnpackedEntries, "entries" | "firstSeq" | "byteLength">>
+export interface UnpackedView extends Readonly<Omit<UnpackedEntries, "add" | "defer" | "replaceWith" | "deferred">> {
+  readonly deferred: ReadonlyMap<Uuid, HeldPack>
+}
 
 /**
  * Returns the stand-in for a segment that the runs of this effect refer to until they are packed. The stand-in of
@@ -118,15 +145,22 @@ const placeInPack = (
 export const checkPack = (state: StoredTopics, pack: Pack): void => void placeInPack(state, pack)
 
 interface PackedState extends StoredTopics {
+  readonly seq: number
   readonly unpacked: UnpackedEntries
   residentRuns: number
+}
+
+export const applyPackEffect = (state: PackedState, effect: PackEffect): void => {
+  if (effect.kind === "runs-packed") applyPack(state, effect.pack)
+  else if (effect.kind === "pack-deferred") state.unpacked.defer(state.seq, effect)
+  else state.unpacked.deferred.delete(effect.segmentId)
 }
 
 /**
  * Points the inline runs at the pack. Each produce request has added a run, so consecutive runs of a partition become
  * one run, with the seq and the append time of the last. If the pack has only markers for a partition, they stay apart.
  */
-export const applyPack = (state: PackedState, pack: Pack): void => {
+const applyPack = (state: PackedState, pack: Pack): void => {
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = pack
   const segments = new Map<number, SegmentRef>()
   const packedSegment = ({ seq, appendTimeMs }: SegmentRef): SegmentRef => {

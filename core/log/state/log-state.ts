@@ -42,7 +42,13 @@ import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
 import { applyTransactionEffect, retiredProducerId } from "./apply-transaction.ts"
 import { checkEffects } from "./effect-check.ts"
 import { Captures } from "./captures.ts"
-import { applyPack, type InlineEffect, inlineSegmentOf, UnpackedEntries, type UnpackedView } from "./inline-runs.ts"
+import {
+  applyPackEffect,
+  type InlineEffect,
+  inlineSegmentOf,
+  UnpackedEntries,
+  type UnpackedView
+} from "./inline-runs.ts"
 import { NO_SNAPSHOTS, type Snapshots } from "./snapshots.ts"
 import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
 import { type TransactionEffect } from "#core/log/format/transaction.ts"
@@ -61,6 +67,7 @@ import { Feeds } from "./feed-progress.ts"
 import { claimProducers, expirationMsOf, expireProducers, passProducerTime } from "./producer-expiry.ts"
 import { OffsetMaps } from "./offset-maps.ts"
 import { promotionIn } from "./topic-ownership.ts"
+import { type StateScalars } from "./state-scalars.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 
@@ -121,7 +128,7 @@ export interface LogState {
   readonly producersByOwner: Omit<Tally<ProducerOwner>, "add">
   /** The transactional ids, with their open transactions. */
   readonly transactions: TransactionTableView
-  /** The entries whose inline runs have not been packed yet. */
+  /** The entries whose inline runs have not been packed yet, and the deferred packs. */
   readonly unpacked: UnpackedView
   /** The committed segments that are not known to have a quorum, by id, in commit order. */
   readonly atRisk: ReadonlyMap<Uuid, SegmentAtRisk>
@@ -224,22 +231,6 @@ const decodeAndCheck = (
 }
 
 type Applying = { readonly row: LogRow; readonly index: number; readonly grown: Array<PartitionLog> }
-
-/** The scalar fields of a log state, as stored in a checkpoint. */
-export interface StateScalars {
-  readonly seq: number
-  readonly nonce: Uuid
-  readonly epoch: number
-  readonly timeMs: number
-  readonly holder: EpochHolder | undefined
-  readonly indexedSeq: number
-  readonly indexedAtSeq: number
-  readonly residentRuns: number
-  readonly clusterId: Uuid | undefined
-  readonly nextProducerId: number
-  readonly formatLevel: number
-  readonly producerTimeMs: number
-}
 
 /**
  * The implementation of the log state. Readers use it through the `LogState` interface. The members outside that
@@ -376,6 +367,7 @@ export class MutableLogState implements LogState {
   }
 
   private apply(effect: LogEffect, at: Applying): void {
+    if ("groupId" in effect) return this.changeGroup(effect)
     switch (effect.kind) {
       case "genesis":
         return void (this.clusterId = effect.clusterId)
@@ -400,7 +392,9 @@ export class MutableLogState implements LogState {
       case "runs-inlined":
         return this.commit(effect, at)
       case "runs-packed":
-        return applyPack(this, effect.pack)
+      case "pack-deferred":
+      case "pack-written":
+        return applyPackEffect(this, effect)
       case "segment-at-risk":
       case "copies-confirmed":
       case "region-abandoned":
@@ -418,7 +412,8 @@ export class MutableLogState implements LogState {
         this.snapshots = this.snapshots.after(effect, this.seq, this)
         return
       case "move-ended":
-        return this.moves.end(effect)
+      case "shared-ranges-listed":
+        return this.moves.apply(effect)
       case "producers-claimed":
         return claimProducers(this, this.byId, effect)
       case "feed-advanced":
@@ -426,10 +421,6 @@ export class MutableLogState implements LogState {
       case "late-records-carried":
         if (effect.kind === "feed-advanced") this.feeds.advance(effect)
         return this.offsetMaps.apply(effect)
-      case "group-changed":
-      case "offsets-committed":
-      case "offsets-removed":
-        return this.changeGroup(effect)
       case "configured":
         return this.configure(effect)
       case "security-changed":

@@ -7,6 +7,9 @@
  *
  * Invariant: every record that is stored outside the target is in a range that lists the record's bucket set. A range
  * may also contain records that are in the target. Transaction markers hold no user data, and are not tracked.
+ *
+ * Records in the target are listed too if they must leave their segments, because these hold old copies of another
+ * topic. Such a range lists `SHARED_SEGMENTS` beside the target.
  */
 import { logLimits } from "#core/log/limits.ts"
 
@@ -25,6 +28,9 @@ export interface MisplacedRange extends OffsetSpan {
 
 /** The ranges of one partition, in offset order. They do not overlap. */
 export type MisplacedRanges = ReadonlyArray<MisplacedRange>
+
+/** No bucket set has this name. */
+export const SHARED_SEGMENTS = ""
 
 export const bytesOfRanges = (ranges: MisplacedRanges): number =>
   ranges.reduce((bytes, { basePosition, nextPosition }) => bytes + Math.max(0, nextPosition - basePosition), 0)
@@ -53,10 +59,16 @@ export const withNewTarget = (
   ranges: MisplacedRanges,
   live: OffsetSpan,
   { oldTarget, target }: Readonly<Record<"oldTarget" | "target", string>>
-): MisplacedRanges => {
-  let inOldTarget: MisplacedRanges = [{ ...live, bucketSets: [oldTarget] }]
-  for (const range of ranges) inOldTarget = withoutSpan(inOldTarget, range)
-  return normalize([...ranges, ...inOldTarget], target)
+): MisplacedRanges => withUnlistedParts(ranges, { ...live, bucketSets: [oldTarget] }, target)
+
+/** Returns the ranges after the span has been found to share its segments with old copies. */
+export const withSharedSpan = (ranges: MisplacedRanges, span: OffsetSpan, target: string): MisplacedRanges =>
+  withUnlistedParts(ranges, { ...span, bucketSets: [SHARED_SEGMENTS, target] }, target)
+
+const withUnlistedParts = (ranges: MisplacedRanges, added: MisplacedRange, target: string): MisplacedRanges => {
+  let parts: MisplacedRanges = [added]
+  for (const range of ranges) parts = withoutSpan(parts, range)
+  return normalize([...ranges, ...parts], target)
 }
 
 /** Sorts the ranges, omits those that are in the target, and limits their number. */

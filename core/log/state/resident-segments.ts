@@ -1,5 +1,5 @@
 /**
- * Lists the segments that in-memory runs and sealed rewrites refer to [pure]. It also returns the time up to which the
+ * Lists the segments that in-memory runs, sealed rewrites and deferred packs refer to [pure]. It also returns the time up to which the
  * segment lists in the database are complete.
  *
  * Every live segment is either in this function's result or in a segment list (segment-list.ts), and is in both while
@@ -11,6 +11,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type LogState, type SegmentRef } from "./log-state.ts"
 import { segmentsOfRewrites } from "./rewrites.ts"
 import { type Abandoned } from "./segment-risks.ts"
+import { type HeldPack } from "./inline-runs.ts"
 
 export interface ResidentSegments {
   /** The log state's seq when the scan started. */
@@ -28,6 +29,15 @@ export interface ResidentSegments {
   readonly abandoned: Abandoned
 }
 
+/** The period of a deferred pack stays open, so that scrub, tiering and garbage collection wait for its copies. */
+const segmentOfPack = ({ bytes, ...pack }: HeldPack): SegmentRef => ({
+  ...pack,
+  ackedBuckets: [],
+  segmentBytes: bytes.length,
+  blockOffsets: [],
+  appendTimeMs: pack.createdAtMs
+})
+
 /**
  * Scans the log state and yields regularly. The log state may change at each yield. The scan never yields within a
  * partition, because dropping a partition's oldest runs shifts the indexes of its other runs.
@@ -36,7 +46,10 @@ export function* residentSegments(state: LogState): Generator<void, ResidentSegm
   const { seq } = state
   let closedThroughMs = state.segments.forgottenMs
   const segments = new Map<Uuid, SegmentRef>()
-  for (const segment of segmentsOfRewrites(state.rewrites)) {
+  for (const segment of [
+    ...segmentsOfRewrites(state.rewrites),
+    ...state.unpacked.deferred.values().map(segmentOfPack)
+  ]) {
     segments.set(segment.segmentId, segment)
     closedThroughMs = Math.min(closedThroughMs, segment.createdAtMs - 1)
   }

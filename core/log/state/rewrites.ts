@@ -286,7 +286,7 @@ export class RewritesOverlay {
   private readonly state: RewrittenState
   private rewrites: RewritesImage
   /** The plans that this entry swaps. */
-  private readonly swapped: Array<OpenRewrite> = []
+  readonly swapped: Array<OpenRewrite> = []
 
   constructor(state: RewrittenState, rewrites: RewritesImage) {
     this.state = state

@@ -14,7 +14,7 @@ import {
   type SecurityTableName,
   type TopicPartition
 } from "#core/log/format/command.ts"
-import { type Pack } from "#core/log/format/inline.ts"
+import { type DeferredPack, type Pack } from "#core/log/format/inline.ts"
 import { type LogEffect, type CommitEffect, type TopicRestored } from "#core/log/format/effect.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -35,6 +35,7 @@ import { type FeedProgress, type FeedUpdate } from "#core/log/format/feed.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { feedProgressOf } from "./feed-progress.ts"
 import { residentJumpsOf } from "./offset-maps.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid
@@ -85,6 +86,8 @@ export class StateOverlay {
   /** The number of resources, other than topics, that have configs. */
   configuredCount: number
   private readonly state: MutableLogState
+  /** The size of the deferred packs. It is computed on first use. */
+  private deferredBytes: number | undefined = undefined
   /** The topics by id. An undefined value marks a topic that was deleted in this overlay. */
   private readonly touched = new Map<Uuid, TopicOverlay | undefined>()
   /** The deleted topics that can be restored, by id. They still receive transaction markers. */
@@ -249,8 +252,16 @@ export class StateOverlay {
   }
 
   /** The moves of topics, as they were before this entry. */
-  get moves(): Pick<TopicMoves, "canEnd"> {
+  get moves(): Pick<TopicMoves, "canEnd" | "get"> {
     return this.state.moves
+  }
+
+  /** Returns whether, before this entry, a topic was placed in the bucket set or had misplaced records there. */
+  mayHaveRecordsIn(bucketSet: string): boolean {
+    return this.state.storedTopics().some(({ topicId, configs }) => {
+      const ranges = [...(this.state.moves.get(topicId)?.misplaced.values() ?? [])].flat()
+      return bucketSetOfTopic(configs) === bucketSet || ranges.some(({ bucketSets }) => bucketSets.includes(bucketSet))
+    })
   }
 
   /** Returns the progress of a partition's feed. A topic that is promoted in this entry has none yet. */
@@ -348,6 +359,20 @@ export class StateOverlay {
     if (byteLength === 0) return
     this.unpackedBytes += byteLength
     this.firstUnpackedSeq = Math.min(this.firstUnpackedSeq, this.appliedSeq + 1)
+  }
+
+  /** The size of the inline runs and the deferred packs, which every agent holds in memory. */
+  get unwrittenBytes(): number {
+    return this.unpackedBytes + (this.deferredBytes ??= this.state.unpacked.deferredBytes)
+  }
+
+  deferPack({ bytes }: DeferredPack): void {
+    this.deferredBytes = this.unwrittenBytes - this.unpackedBytes + bytes.length
+  }
+
+  /** Returns whether the pack was deferred before this entry. */
+  isDeferred(segmentId: Uuid): boolean {
+    return this.state.unpacked.deferred.has(segmentId)
   }
 
   pack({ firstSeq, throughSeq }: Pack): void {

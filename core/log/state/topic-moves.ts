@@ -5,9 +5,11 @@
  * No command starts a move. It follows from a change of the placement, from the commit of a segment whose agent had not
  * seen that change yet, or from the swap of a plan that was sealed before the change. No record can therefore be
  * outside its topic's bucket set without a move that lists it.
+ *
+ * A topic that shares segments with old copies is rewritten in the same way. Its move has no sources.
  */
 import { type CommittedRun } from "#core/log/format/effect.ts"
-import { type MoveVersion } from "#core/log/format/move.ts"
+import { type MoveVersion, type MoveEnded, type SharedRange, type SharedRangesListed } from "#core/log/format/move.ts"
 import { type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -18,7 +20,8 @@ import {
   type OffsetSpan,
   withNewTarget,
   withoutSpan,
-  withStoredSpan
+  withStoredSpan,
+  withSharedSpan
 } from "./misplaced-ranges.ts"
 
 export interface TopicMove extends MoveVersion {
@@ -122,9 +125,10 @@ export class TopicMoves {
     return move?.changedSeq === changedSeq && move.misplaced.size === 0
   }
 
-  /** An earlier effect of the same entry may have changed the move, which then continues. */
-  end(version: MoveVersion): void {
-    if (this.canEnd(version)) this.#moves.delete(version.topicId)
+  apply(effect: MoveEnded | SharedRangesListed): void {
+    if (effect.kind === "shared-ranges-listed") return effect.ranges.forEach((range) => this.#addShared(range))
+    // An earlier effect of the same entry may have changed the move, which then continues.
+    if (this.canEnd(effect)) this.#moves.delete(effect.topicId)
   }
 
   notePurged(topicId: Uuid): void {
@@ -158,6 +162,15 @@ export class TopicMoves {
       move.copiedBytes += Math.max(0, bytesOfRanges(before) - bytesOfRanges(after))
     } else if (!move.sources.includes(bucketSet)) move.sources = [...move.sources, bucketSet].sort()
     this.#update(move, partition, after)
+  }
+
+  /** Ignores a range that the log does not have. */
+  #addShared({ topicId, partition: index, ...span }: SharedRange): void {
+    const partition = this.#state.storedTopicById(topicId)?.partitions[index]
+    if (partition === undefined || span.nextOffset > partition.highWatermark) return
+    const { topic } = partition
+    const ranges = withSharedSpan(this.misplacedOf(partition), span, bucketSetOfTopic(topic.configs))
+    this.#update(this.#moves.get(topicId) ?? this.#start(topic), partition, ranges)
   }
 
   #update(move: MutableMove, partition: PartitionState, ranges: MisplacedRanges): void {

@@ -3,7 +3,7 @@
  * job never delays a flush:
  *
  *     window-flusher.ts  moves runs from memory to index pages
- *     checkpointer.ts    writes the whole log state as a checkpoint
+ *     checkpointer.ts    writes the whole log state as a checkpoint, also for inline-row-expiry.ts
  *     log-trimmer.ts     deletes the rows before the second-newest checkpoint
  *     page-purger.ts     deletes the pages of purged topics
  *
@@ -23,6 +23,7 @@ import { type Delegation } from "./delegation.ts"
 import { LogTrimmer } from "./log-trimmer.ts"
 import { PagePurger } from "./page-purger.ts"
 import { WindowFlusher } from "./window-flusher.ts"
+import { makeInlineRowExpiry } from "./inline-row-expiry.ts"
 
 export interface IndexFlusherOptions {
   /** The sequencer's home region, which is recorded in the `shards` table. */
@@ -49,6 +50,8 @@ interface IndexFlusherParts {
   readonly runsMax?: () => number
   /** Without it, this agent does all the work itself. */
   readonly delegation?: Delegation
+  /** Appends an entry that advances the log's time. Without it, rows with inline records are trimmed like all others. */
+  readonly noteTime?: Effect.Effect<unknown, CommitLogError>
 }
 
 export interface IndexFlusher {
@@ -83,9 +86,11 @@ export const makeIndexFlusher = (given: IndexFlusherParts): IndexFlusher => {
     flushedRuns: () => flusher.flushedRuns,
     allowTrim: (seq) => trimmer.allow(seq)
   })
+  const { state, noteTime } = given
+  const expiry = noteTime === undefined ? Effect.void : makeInlineRowExpiry({ state, noteTime, checkpointer, trimmer })
   const jobs: ReadonlyArray<Job> = [
     { step: flusher.flushIfDue, failureEvent: "index.flush_failed", isUrgent: () => flusher.isFilling },
-    { step: checkpointer.checkpointIfDue, failureEvent: "index.flush_failed" },
+    { step: Effect.andThen(checkpointer.checkpointIfDue, expiry), failureEvent: "index.flush_failed" },
     { step: trimmer.trimIfDue, failureEvent: "index.flush_failed" },
     { step: purger.purgeIfDue, failureEvent: "index.purge_failed" }
   ]

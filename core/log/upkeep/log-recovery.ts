@@ -340,10 +340,14 @@ const endTransactions = Effect.fnUntraced(function* (
   if (effects.length > 0) yield* append(parts, effects)
 })
 
-/** Moves all inline runs to packs. No agent does so during a recovery, and an index flush cannot pass an inline run. */
+/** Moves all inline runs to the buckets. No agent does so during a recovery, and an index flush cannot pass an inline run. */
 const packAll = Effect.fnUntraced(function* (parts: RecoveryParts) {
   const { tail, entropy, bucketSet } = parts
   const { state } = tail
+  for (const { segmentId, bytes, ...address } of state.unpacked.deferred.values()) {
+    const ackedBuckets = yield* parts.writeSegment({ segmentId, ...address }, Buffer.from(bytes))
+    yield* submit(parts, { kind: "confirm-pack", segmentId, ackedBuckets })
+  }
   while (state.unpacked.entries.length > 0) {
     const address = { segmentId: packIdOf(entropy.uuid()), createdAtMs: state.timeMs, bucketSet }
     const { pack, chunks } = buildPack(state, address)
@@ -364,7 +368,9 @@ const submit = <C extends Command>(
 ): Effect.Effect<ResultOf<C>, RecoveryFailed> =>
   Effect.suspend(() => {
     const { state } = parts.tail
-    const { results, effects } = decide(state, [command], { nowMs: state.timeMs, databaseMs })
+    // A topic must be pinned even if the restored log has its region as evacuated (placement-rules.ts).
+    const isRecovery = command.kind === "configure"
+    const { results, effects } = decide(state, [command], { nowMs: state.timeMs, databaseMs, isRecovery })
     return Effect.as(effects.length === 0 ? Effect.void : append(parts, effects), results[0] as ResultOf<C>)
   })
 

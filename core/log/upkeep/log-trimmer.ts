@@ -2,8 +2,8 @@
  * Deletes the oldest rows of the log, after checkpoints have made them redundant.
  *
  * Invariant: trimming spares the rows after the older checkpoint (checkpointer.ts) and the newest
- * `logLimits.logRowsKept` rows. It also spares the entries of all segments whose ids are in the log state, because those
- * entries hold the results for retried commits.
+ * `logLimits.logRowsKept` rows, unless they have expired (inline-row-expiry.ts). It also spares the entries of all
+ * segments whose ids are in the log state, because those entries hold the results for retried commits.
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -23,6 +23,7 @@ export class LogTrimmer {
   /** The rows up to `dueSeq` may be deleted, and the rows up to `trimmedSeq` have been deleted. */
   private dueSeq = 0
   private trimmedSeq = 0
+  private expiredSeq = 0
 
   constructor(parts: LogTrimmerParts) {
     this.parts = parts
@@ -32,7 +33,12 @@ export class LogTrimmer {
   allow(checkpointSeq: number): void {
     const { seq, segments } = this.parts.state()
     const neededSeq = segments.oldestSeq() ?? seq
-    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, seq - this.parts.options.keepRows)
+    this.dueSeq = Math.min(checkpointSeq, neededSeq - 1, Math.max(seq - this.parts.options.keepRows, this.expiredSeq))
+  }
+
+  /** From the next checkpoint on, the rows up to this seq are not kept for lagging agents. */
+  expire(seq: number): void {
+    this.expiredSeq = seq
   }
 
   readonly trimIfDue: Effect.Effect<void, MetadataError> = Effect.gen({ self: this }, function* () {

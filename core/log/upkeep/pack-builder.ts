@@ -36,11 +36,15 @@ interface InlineRun extends TopicPartition {
  * Builds a pack of the oldest inline runs. The log state must have an entry that is not packed yet. The generator
  * yields regularly, and reads the log state only before its first yield.
  */
-export function* packSlices(state: LogState, address: SegmentAddress): Generator<void, BuiltPack> {
+export function* packSlices(
+  state: LogState,
+  address: SegmentAddress,
+  bytesMax: number = logLimits.packBytes
+): Generator<void, BuiltPack> {
   const { firstSeq, entries } = state.unpacked
   // The next window ends at `indexedAtSeq`. The window after that ends at an entry that does not exist yet.
   const windowEndSeq = firstSeq <= state.indexedAtSeq ? state.indexedAtSeq : Infinity
-  let throughSeq = Math.min(lastSeqWithin(entries, logLimits.packBytes), windowEndSeq)
+  let throughSeq = Math.min(lastSeqWithin(entries, bytesMax), windowEndSeq)
   const runs = runsInCommitOrder(state, { firstSeq, throughSeq })
   for (;;) {
     const builder = new SegmentBuilder()

@@ -7,21 +7,24 @@
  * waiting, and otherwise once per `logLimits.recordPackIntervalMs`. A pack does not wait if it is full, or if the
  * previous pack had to end early. A cluster without inline runs writes nothing.
  *
+ * If a write fails while the next index flush is waiting for a pack, the packer defers that window's packs. It writes
+ * deferred packs before any new pack, oldest first, so that a recovery finds no gap between the packs in the buckets.
+ *
  * The packer has no state that a successor would need. Each attempt builds a new segment from the log state, and the
  * sequencer accepts only a pack that starts at the oldest unpacked entry and is within the orphan horizon. A crash, a
  * pause or a second packer therefore leaves at most an orphan, which scrub deletes.
  */
-import { Effect, Latch, Layer, type Scope } from "effect"
+import { Effect, Latch, Layer, type Scope, Schema } from "effect"
 import { Entropy } from "#core/ports/entropy.ts"
-import { SegmentStore } from "#core/ports/segment-store.ts"
+import { SegmentStore, type QuorumNotReached, type SegmentAddress } from "#core/ports/segment-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { CommitLog } from "#core/log/commit-log.ts"
+import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
-import { packIdOf } from "#core/log/format/inline.ts"
+import { type DeferredPack, packIdOf, type PackRuns } from "#core/log/format/inline.ts"
 import { inSlices } from "#core/log/tail/in-slices.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { packSlices } from "./pack-builder.ts"
@@ -35,7 +38,7 @@ interface Packer extends PackerOptions {
   readonly sequencer: SequencerView["Service"]
   readonly store: SegmentStore["Service"]
   readonly entropy: Entropy["Service"]
-  /** A latch that is open while this agent is the acting sequencer and there are runs to pack. */
+  /** A latch that is open while this agent is the acting sequencer and there are runs to pack, or packs to write. */
   readonly hasWork: Latch.Latch
   /** A latch that is open while the unpacked runs fill a pack. */
   readonly isFull: Latch.Latch
@@ -84,7 +87,8 @@ const start = Effect.fnUntraced(function* (
   })
 })
 
-const hasWork = ({ sequencer, log }: Packer): boolean => sequencer.isActing() && log.state.unpacked.entries.length > 0
+const hasWork = ({ sequencer, log }: Packer): boolean =>
+  sequencer.isActing() && log.state.unpacked.waitingSinceMs !== undefined
 
 const updateLatches = (packer: Packer): void => {
   setOpen(packer.hasWork, hasWork(packer))
@@ -98,10 +102,18 @@ const setOpen = (latch: Latch.Latch, isOpen: boolean): void => void (isOpen ? la
 const packWhenDue = Effect.fnUntraced(function* (packer: Packer) {
   updateLatches(packer)
   yield* packer.hasWork.await
-  yield* waitUntil(packer.caughtUpMs + logLimits.packIntervalMs, packer.isFull)
-  yield* waitUntil(packer.caughtUpMs + logLimits.recordPackIntervalMs, packer.isUrgent)
+  const [deferred] = packer.log.state.unpacked.deferred.values()
+  if (deferred === undefined) {
+    yield* waitUntil(packer.caughtUpMs + logLimits.packIntervalMs, packer.isFull)
+    yield* waitUntil(packer.caughtUpMs + logLimits.recordPackIntervalMs, packer.isUrgent)
+  }
+  const attempt = Effect.tapErrorTag(
+    deferred === undefined ? writePack(packer) : writeDeferred(packer, deferred),
+    "QuorumNotReached",
+    () => deferWindow(packer)
+  )
   // If this agent is deposed during the attempt, the failure does not matter, because its successor packs the runs.
-  yield* Effect.catch(writePack(packer), (error) => (hasWork(packer) ? Effect.fail(error) : Effect.void))
+  yield* Effect.catch(attempt, (error) => (hasWork(packer) ? Effect.fail(error) : Effect.void))
 })
 
 const waitUntil = Effect.fnUntraced(function* (untilMs: number, orOpen: Latch.Latch) {
@@ -109,27 +121,61 @@ const waitUntil = Effect.fnUntraced(function* (untilMs: number, orOpen: Latch.La
   if (waitMs > 0 && !orOpen.isOpen()) yield* Effect.raceFirst(Effect.sleep(waitMs), orOpen.await)
 })
 
-const writePack = Effect.fnUntraced(function* (packer: Packer) {
-  if (!hasWork(packer)) return
-  const { log, store, entropy, bucketSet } = packer
-  const address = { segmentId: packIdOf(entropy.uuid()), createdAtMs: log.nowMs(), bucketSet }
-  const lastSeq = log.state.unpacked.entries.at(-1)!.seq
+class PackTooLate extends Schema.TaggedError<PackTooLate>()("PackTooLate", { message: Schema.String }) {}
+
+type Attempt = Effect.fn.Return<void, QuorumNotReached | CommitLogError | PackTooLate>
+
+const writePack = Effect.fnUntraced(function* (packer: Packer): Attempt {
+  const { log, store, sequencer } = packer
+  const lastSeq = log.state.unpacked.entries.at(-1)?.seq
+  if (!sequencer.isActing() || lastSeq === undefined) return
+  const address = newAddress(packer)
   const { pack, chunks } = yield* inSlices(packSlices(log.state, address))
   if (pack.throughSeq >= lastSeq) packer.caughtUpMs = yield* monotonicMs
   const { ackedBuckets } = chunks.length === 0 ? { ackedBuckets: [] } : yield* store.write(address, chunks)
-  const { result } = yield* log.submit({ kind: "pack-runs", pack: { ...pack, ackedBuckets } })
-  const { segmentId, firstSeq, throughSeq, segmentBytes } = pack
-  if (result === "too-late") {
-    return yield* Effect.fail({ message: `the creation time of pack ${segmentId} is outside the orphan horizon` })
+  yield* submitPack(packer, { kind: "pack-runs", pack: { ...pack, ackedBuckets } })
+})
+
+const writeDeferred = Effect.fnUntraced(function* ({ log, store }: Packer, pack: DeferredPack): Attempt {
+  const { segmentId, bytes } = pack
+  const { ackedBuckets } = yield* store.write(pack, [bytes], { mayExist: true })
+  yield* log.submit({ kind: "confirm-pack", segmentId, ackedBuckets })
+  yield* logEvent("pack.written", { segmentId, segmentBytes: bytes.length, result: "confirmed" })
+})
+
+/** Defers the packs of the next window, so that its runs can leave memory. */
+const deferWindow = Effect.fnUntraced(function* (packer: Packer): Attempt {
+  const { state } = packer.log
+  const { indexedAtSeq } = state
+  while (packer.sequencer.isActing() && state.unpacked.firstSeq <= indexedAtSeq) {
+    const { pack, chunks } = yield* inSlices(packSlices(state, newAddress(packer), logLimits.deferredPackBytes))
+    const bytes = chunks.length === 0 ? {} : { deferredBytes: Buffer.concat(chunks) }
+    yield* submitPack(packer, { kind: "pack-runs", pack: { ...pack, ackedBuckets: [] }, ...bytes })
   }
-  yield* logEvent("pack.written", { segmentId, firstSeq, throughSeq, segmentBytes, result })
+})
+
+const newAddress = ({ log, entropy, bucketSet }: Packer): SegmentAddress => ({
+  segmentId: packIdOf(entropy.uuid()),
+  createdAtMs: log.nowMs(),
+  bucketSet
+})
+
+const submitPack = Effect.fnUntraced(function* ({ log }: Packer, command: PackRuns): Attempt {
+  const { result } = yield* log.submit(command)
+  const { segmentId, firstSeq, throughSeq, segmentBytes } = command.pack
+  if (result === "too-late") {
+    return yield* new PackTooLate({ message: `the creation time of pack ${segmentId} is outside the orphan horizon` })
+  }
+  const event = command.deferredBytes === undefined ? "pack.written" : "pack.deferred"
+  yield* logEvent(event, { segmentId, firstSeq, throughSeq, segmentBytes, result })
 })
 
 const observeUnpacked = Effect.fnUntraced(function* ({ log }: Packer) {
   const { observe } = yield* Metrics
-  yield* observe("unpackedBytes", () => [{ value: log.state.unpacked.byteLength }])
+  const { unpacked } = log.state
+  yield* observe("unpackedBytes", () => [{ value: unpacked.byteLength + unpacked.deferredBytes }])
   yield* observe("unpackedAge", () => {
-    const oldest = log.state.unpacked.entries[0]
-    return [{ value: oldest === undefined ? 0 : Math.max(0, log.databaseMs() - oldest.appendTimeMs) / 1_000 }]
+    const waitedMs = log.databaseMs() - (unpacked.waitingSinceMs ?? Infinity)
+    return [{ value: Math.max(0, waitedMs) / 1_000 }]
   })
 })

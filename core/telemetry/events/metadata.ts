@@ -64,6 +64,9 @@ export const METADATA_EVENTS = {
   "checkpoint.damaged": error("a checkpoint in the metadata database is damaged"),
   "checkpoint.verification_failed": error("the agent wrote a checkpoint and read it back, but the contents differ"),
   "pack.written": debug("wrote inline records and transaction markers from the commit log to a segment"),
+  "pack.deferred": info(
+    "no quorum of buckets accepts a pack, so the commit log holds it and the index flush continues"
+  ),
   "pack.failed": warning(
     "could not write inline records and transaction markers from the commit log to a segment; retrying"
   ),

@@ -84,6 +84,7 @@ export const STORAGE_EVENTS = {
   ),
   "move.started": info("started to move a topic's records to its new placement"),
   "move.copied": info("all records of a topic are in its new placement; old copies remain until they are deleted"),
+  "move.shared_segments_found": info("rewriting partitions that share segments with the old copies of a moved topic"),
   "move.completed": info("completed the move of a topic: no segment holds an old copy of its records"),
   "move.check_failed": warning("could not check whether the old copies of a moved topic have been deleted"),
   "tiering.overdue": warning("tiering is overdue: segments stay in the buckets that they were written to"),

@@ -20,6 +20,7 @@ import {
   type ShrunkList
 } from "#core/ports/metadata-store.ts"
 import { EPOCH_MS } from "../../simulation/engine/world.ts"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 export const SCALE = 64
 export const TOPICS = 4
@@ -101,6 +102,7 @@ export class HistoryState {
   readonly formatLevel = 5
   readonly timeMs = EPOCH_MS
   readonly rewrites = NO_REWRITES
+  readonly unpacked = new UnpackedEntries()
   readonly segments = { size: 0, forgottenMs: EPOCH_MS }
 
   constructor({ days }: History) {

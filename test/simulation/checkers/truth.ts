@@ -244,8 +244,12 @@ export class Truth {
       case "runs-packed":
         // No object is written if the topics of all the runs have been purged.
         if (effect.pack.partitions.length === 0) return
-        this.segments.push(segmentOfPack(effect.pack))
-        return void this.durableBody(row, segmentOfPack(effect.pack))
+        // A pack without acknowledgements is deferred, and must be durable only when it is reported as written.
+        return effect.pack.ackedBuckets.length === 0 ? undefined : this.#addPack(row, segmentOfPack(effect.pack))
+      case "pack-written": {
+        const { effect: pack } = this.references.segments.get(effect.segmentId)!
+        return this.#addPack(row, { ...pack, ackedBuckets: effect.ackedBuckets })
+      }
       case "epoch-begun":
         this.holder = effect.holder.name
         return
@@ -292,6 +296,11 @@ export class Truth {
       case "log-start-moved":
         return this.#moveLogStart(row, effect)
     }
+  }
+
+  #addPack(row: LogRow, pack: SegmentCommitted): void {
+    this.segments.push(pack)
+    this.durableBody(row, pack)
   }
 
   #addMarker({ seq }: LogRow, { bytes, appendTimeMs }: RunsInlined, run: CommittedRun): void {

@@ -176,7 +176,11 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     name: "never-packed",
     doc: "the last inline runs are never packed",
     edits: [
-      { file: "core/log/upkeep/packer.ts", find: "unpacked.entries.length > 0", replace: "unpacked.entries.length > 3" }
+      {
+        file: "core/log/upkeep/packer.ts",
+        find: "unpacked.waitingSinceMs !== undefined",
+        replace: "unpacked.entries.length > 3"
+      }
     ],
     scenario: "transactions",
     caughtBy: ["packed"]

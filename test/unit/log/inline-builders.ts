@@ -102,11 +102,14 @@ export interface InlineBatch {
   readonly sequence?: number
 }
 
-const segmentBatchOf = ({ value, partition = 0, timestampType = "create", sequence }: InlineBatch) => {
+export const segmentBatchOf = (
+  { value, partition = 0, timestampType = "create", sequence }: InlineBatch,
+  nowMs = NOW_MS
+) => {
   const producer = sequence === undefined ? {} : { producerId: 7, producerEpoch: 0, baseSequence: sequence }
   const batch = buildBatch({
     records: [{ key: null, value: Buffer.from(value) }],
-    timestampMs: NOW_MS - 5,
+    timestampMs: nowMs - 5,
     ...producer
   })
   return { topicId: TOPIC, partition, timestampType, batch, summary: summarizeBatch(batch, 0, timestampType) }

@@ -41,9 +41,16 @@ const INTERVAL_MS = 200
 
 /** Records the PUTs of all agents. A PUT waits until `gate` is open, and fails while `isDown` is set. */
 const makeBuckets = () => {
-  const buckets = { puts: [] as Array<string>, gate: Latch.makeUnsafe(true), isDown: false, ageMs: 0 }
+  const buckets = {
+    puts: [] as Array<string>,
+    repeated: new Set<string>(),
+    gate: Latch.makeUnsafe(true),
+    isDown: false,
+    ageMs: 0
+  }
   const store = SegmentStore.of({
-    write: Effect.fnUntraced(function* ({ segmentId }) {
+    write: Effect.fnUntraced(function* ({ segmentId }, _chunks, options) {
+      if (options?.mayExist === true) buckets.repeated.add(segmentId)
       buckets.puts.push(segmentId)
       yield* buckets.gate.await
       if (buckets.isDown) return yield* new QuorumNotReached({ segmentId, needed: 2, acked: [], failures: ["down"] })
@@ -153,6 +160,33 @@ describe("the packer", () => {
       yield* until(() => buckets.puts.length > 1)
       yield* wait(20)
       assert.lengthOf(buckets.puts, 3)
+    })
+  )
+
+  it.effect("defers a pack that the index flush waits for, and writes it first when the buckets are back", () =>
+    Effect.gen(function* () {
+      const indexFlusher = { residentRunsMax: 4, intervalMs: 10 }
+      const { buckets, logs, first, second } = yield* startCluster({ indexFlusher })
+      buckets.isDown = true
+      yield* transact(first)
+      for (let number = 1; number <= 20; number += 1) {
+        const commit = commitOf(number, [runOf([batchOf()])], {
+          bucketSet: "local=west",
+          createdAtMs: first.log.nowMs()
+        })
+        yield* inTime(second.log.submit(commit))
+      }
+      const [deferred] = second.log.state.unpacked.deferred.values()
+      assert.isAbove(first.log.state.topicById(TOPIC)!.partitions[0]!.residentOffset, 1)
+      assert.deepEqual(second.observed("unpackedBytes"), [{ value: deferred!.bytes.length }])
+      assert.include(logs.events("Info"), "pack.deferred")
+
+      yield* transact(first)
+      buckets.puts.length = 0
+      buckets.isDown = false
+      yield* until(() => second.log.state.unpacked.waitingSinceMs === undefined)
+      assert.deepEqual([buckets.puts[0], new Set(buckets.puts).size], [deferred!.segmentId, 2])
+      assert.isTrue(buckets.repeated.has(deferred!.segmentId), "an earlier attempt may have left a copy")
     })
   )
 

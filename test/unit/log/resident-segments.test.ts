@@ -6,6 +6,7 @@ import { assert, describe, it } from "vitest"
 import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 const segmentOf = (name: number, createdAtMs: number): SegmentRef => ({
   segmentId: String(name).padStart(32, "0"),
@@ -31,6 +32,7 @@ const stateOf = (
   return {
     seq: 77,
     rewrites: { open: [], unlisted: [] },
+    unpacked: new UnpackedEntries(),
     segments: { forgottenMs, has: () => false },
     storedTopics: () => [{ partitions: states }]
   } as unknown as LogState & { readonly segments: { forgottenMs: number } }

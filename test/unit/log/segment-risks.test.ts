@@ -153,6 +153,20 @@ describe("an abandonment", () => {
     assert.strictEqual(resultWith({ topics: [{ topicId: TOPIC, name: "orders", ranges }] }), "abandoned")
   })
 
+  it.each(["its entry", "an earlier entry"])(
+    "is refused if %s has sealed and swapped a move of its offsets",
+    (when) => {
+      const state = stateWithPlan(local(1))
+      const runs = [{ byteLength: 100, crc: 7, maxTimestampMs: -1 }]
+      const outputs = [{ segmentBytes: 236, appendTimeMs: NOW_MS, blockOffsets: [8, 108], runs }]
+      const command = abandon(state, { localThroughMs: NOW_MS })
+      const steps = [{ name: "written", bucket: "east", outputs }, { name: "sealed" }, { name: "swapped" }].map(rewrite)
+      if (when !== "its entry") settle(state, steps)
+      assert.strictEqual(settle(state, when === "its entry" ? [...steps, command] : [command]).at(-1).result, "changed")
+      assert.lengthOf(state.rewrites.swapped, 1)
+    }
+  )
+
   it("drops the unsealed rewrite plans, whose workers may have read the lost records", () => {
     const state = stateWithPlan(atRisk(1))
     settle(state, [abandon(state, { segmentIds: idsOf(1) })])

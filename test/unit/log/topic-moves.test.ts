@@ -101,3 +101,20 @@ it("the command that ends a move, and its result, survive the way to the sequenc
   assert.deepEqual(decodeCommand(encodeCommand(command)), command)
   assert.deepEqual(decodeResult(command, encodeResult(command, { result: "outdated" })), { result: "outdated" })
 })
+
+it("shared ranges keep their encoding, and are added only where no other range is listed", () => {
+  const range = { topicId: TOPIC, partition: 0, baseOffset: 0, nextOffset: 1, basePosition: 0, nextPosition: 9 }
+  const command = { kind: "list-shared-ranges", ranges: [range] } as const
+  assert.deepEqual(decodeCommand(encodeCommand(command)), command)
+  assert.include(encodeEntry([{ ...command, kind: "shared-ranges-listed" }]).toString("hex"), `3401${TOPIC}0000010009`)
+  const setsAfter = (placement: string, nextOffset = 1) => {
+    const state = stateWithRecords()
+    place(state, placement)
+    settle(state, [{ ...command, ranges: [{ ...range, nextOffset }] }])
+    return state.moves.misplacedOf(state.topicById(TOPIC)!.partitions[0]!).map(({ bucketSets }) => bucketSets)
+  }
+  assert.deepEqual(
+    [setsAfter("async"), setsAfter("local:west"), setsAfter("async", 1_000)],
+    [[["", "quorum"]], [["quorum"]], []]
+  )
+})

@@ -12,6 +12,7 @@ import { checked } from "#regions/agent-group-join.ts"
 import { onLog } from "../../log-collector.ts"
 import { groupMemberOf, memberOf } from "../../profiles.ts"
 import { listenerOf, startAgent } from "./started-agent.ts"
+import { pinnedLeaseOf } from "#regions/pinned-lease.ts"
 
 const R1 = listenerOf("r1")
 
@@ -37,7 +38,7 @@ const startGroups = Effect.gen(function* () {
     loader: yield* start("loader", "r1", "etl")
   }
   yield* settle
-  return { ...agents, start }
+  return { ...agents, start, store }
 })
 
 describe("the clients of a cluster with agent groups", () => {
@@ -145,3 +146,16 @@ describe("an agent that joins an agent group", () => {
     })
   )
 })
+
+it.effect("production knows the agents of an agent group that serve only pinned topics, but does not list them", () =>
+  Effect.gen(function* () {
+    const { store, server, analyst, loader } = yield* startGroups
+    yield* analyst.membership.leave
+    for (const { directory } of [analyst, loader]) yield* store.register(pinnedLeaseOf(directory.self), 60_000)
+    yield* settle
+    assert.deepStrictEqual(
+      [hostsOf(server.directory.allPinnedOnly()), server.directory.pinnedOnly()],
+      [["analyst"], []]
+    )
+  })
+)

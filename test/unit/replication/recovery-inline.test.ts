@@ -34,6 +34,19 @@ describe("a recovery of inline records", () => {
     assert.notInclude(yield* w.recover(ACCEPT), "inline commits")
   })
 
+  for (const [age, freeDelayMs] of [
+    ["a recent", 1e9],
+    ["an old", 0]
+  ] as const) {
+    test(`writes a pack that was deferred in ${age} backup`, function* (w) {
+      yield* Effect.all([w.inline("deferred"), w.pack({ isDeferred: true })])
+      yield* Effect.all([w.takeBackup, w.write([produced("later")])])
+      yield* w.recover({ ...ACCEPT, acceptGaps: true, freeDelayMs })
+      assert.equal(yield* w.values, "deferred later")
+      assert.isEmpty((yield* w.state).unpacked.deferred)
+    })
+  }
+
   test("keeps them in order with segments, also if their pack is much later", function* (w) {
     yield* withLimits({ recoverySegmentsAtOnce: 2 })
     yield* w.takeBackup

@@ -189,6 +189,16 @@ describe("an object that is there already", () => {
     })
   )
 
+  it.effect("is an acknowledgement if the caller has tried to write the same segment before", () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld()
+      const address = yield* makeAddress
+      for (const { inner } of world.buckets.slice(0, 2)) yield* inner.put(segmentKey(address), CHUNKS)
+      const { exit } = yield* timed(world.store.write(address, CHUNKS, { mayExist: true }))
+      assert.isTrue(Exit.isSuccess(exit))
+    })
+  )
+
   it.effect("is no acknowledgement where its size differs, even after a lost reply", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()

@@ -77,11 +77,19 @@ export const makeTransactionWorld = Effect.fnUntraced(function* (protocol: 1 | 2
     yield* submit(sealInline(builder, { segmentId: inlineIdOf(TOPIC, createdAtMs), createdAtMs }).command)
   })
 
-  /** Writes a pack, commits it unless `isLost`, and returns its key. */
-  const pack = Effect.fnUntraced(function* ({ isLost = false } = {}) {
+  /** Writes a pack, commits it unless `isLost`, and returns its key. A deferred pack is only committed. */
+  const pack = Effect.fnUntraced(function* ({ isLost = false, isDeferred = false } = {}) {
     const next = nextAddress()
     const address = { ...next, segmentId: packIdOf(next.segmentId) }
     const built = buildPack(log(), address)
+    if (isDeferred) {
+      yield* submit({
+        kind: "pack-runs",
+        pack: { ...built.pack, ackedBuckets: [] },
+        deferredBytes: Buffer.concat(built.chunks)
+      })
+      return segmentKey(address)
+    }
     yield* putObject(segmentKey(address), built.chunks)
     if (!isLost) yield* submit({ kind: "pack-runs", pack: { ...built.pack, ackedBuckets: ["b1", "b2"] } })
     return segmentKey(address)

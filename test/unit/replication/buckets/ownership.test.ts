@@ -28,6 +28,7 @@ import {
 } from "#replication/buckets/bucket-identity.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { make, type OpenedBucket } from "#replication/buckets/ownership.ts"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 const OURS = "0a".repeat(16)
 const THEIRS = "0b".repeat(16)
@@ -113,7 +114,16 @@ const running = Effect.fnUntraced(function* (stores: ReadonlyArray<Store>, clust
   const partitions = [{ highWatermark: records ?? 0, logStartOffset: 0, runCount: 0 }]
   const storedTopics = () => (records === undefined ? [] : [{ partitions }])
   const rewrites = { open: [], unlisted: [] }
-  const state = { shard: 0, seq: 1, clusterId, storedTopics, rewrites, indexedSeq: 1, segments: { forgottenMs: 0 } }
+  const state = {
+    shard: 0,
+    seq: 1,
+    clusterId,
+    storedTopics,
+    rewrites,
+    unpacked: new UnpackedEntries(),
+    indexedSeq: 1,
+    segments: { forgottenMs: 0 }
+  }
   const database: { isAway: boolean } = { isAway: false }
   const metadata = faultyMetadata.make(yield* memoryMetadata.make, () => (database.isAway ? FAILS : undefined))
   if ((records ?? 0) > 0) {

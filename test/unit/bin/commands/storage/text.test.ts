@@ -75,3 +75,11 @@ it("shows the placements, the progress of moves, and what the local sets still h
     /^local=west .* logs, users\nlocal=east has no live records, but .*\nlocal=north has no live segments$/m
   )
 })
+
+it("explains lost bytes, a compaction that a snapshot pauses, and rewrites for the sake of a move", () => {
+  const topic = { name: "orders", bytes: 1, unmergedBytes: 0, deletedBytes: 0, dirtyBytes: 1_024 }
+  const topics = [{ ...topic, isInSnapshot: true, lostBytes: 2_048 }]
+  const text = storageText({ topics, sets: [], sharedBytes: 3_072, freeing: "off" } as never)
+  assert.match(text, /^orders .* KiB \(paused by a snapshot\) /m)
+  assert.match(text, /^2(\.0)? KiB of orders were given up.*\n3(\.0)? KiB of other topics are being rewritten/m)
+})

@@ -1,0 +1,58 @@
+/**
+ * Goal: of an evacuation and a concurrent pin to the same region, the sequencer accepts only the first.
+ * Method: both commands are built from the same log state, and are decided in one entry or in two.
+ */
+import { assert, it } from "@effect/vitest"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
+import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { batchOf, commitOf, createTopicOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "./log-builders.ts"
+
+const configure = (resource, after, before = []) => ({ kind: "configure", resource, before, after })
+const membersWith = (state) => [["bucket/b", `${state} 1 west/west quorum`]]
+const EVACUATE = configure(REGIONS_RESOURCE, membersWith("leaving"))
+
+const pinsTo = (region) => {
+  const configs = [["meridian.placement", `local:${region}`]]
+  return {
+    "a new topic": { ...createTopicOf("clicks", 2), configs },
+    "an existing topic": configure({ type: "topic", name: TOPIC }, configs, createTopicOf("orders").configs),
+    "the default placement": configure(ALL_BROKERS, [["meridian.default.placement", `local:${region}`]])
+  }
+}
+
+const newState = () => {
+  const state = stateWithTopic()
+  settle(state, [{ kind: "raise-format", level: 5 }])
+  return state
+}
+
+/** Returns whether each command is accepted, and checks that this does not depend on the number of entries. */
+const acceptedOf = (...commands) => {
+  const state = newState()
+  const apart = commands.flatMap((command) => settle(state, [command]))
+  assert.deepEqual(settle(newState(), commands), apart)
+  return apart.map(({ result }) => result === "created" || result === "configured")
+}
+
+it.each(Object.keys(pinsTo("west")))("the pin of %s and the evacuation of its region exclude each other", (name) => {
+  const [pin, elsewhere] = [pinsTo("west")[name], pinsTo("east")[name]]
+  assert.deepEqual(acceptedOf(pin, EVACUATE), [true, false])
+  assert.deepEqual(acceptedOf(EVACUATE, pin), [true, false])
+  assert.deepEqual([...acceptedOf(elsewhere, EVACUATE), ...acceptedOf(EVACUATE, elsewhere)], [true, true, true, true])
+  const restore = configure(REGIONS_RESOURCE, membersWith("counts"), EVACUATE.after)
+  assert.deepEqual(acceptedOf(EVACUATE, restore, pin), [true, true, true])
+})
+
+it("a region is not evacuated while records of an unpinned topic are still in its local set", () => {
+  const state = newState()
+  settle(state, [commitOf(1, [runOf([batchOf()])], { bucketSet: "local=west" })])
+  assert.deepEqual(settle(state, [EVACUATE]), [{ result: "changed" }])
+})
+
+it("a recovery pins a topic to an evacuated region", () => {
+  const state = newState()
+  settle(state, [EVACUATE])
+  const { results } = decide(state, [pinsTo("west")["an existing topic"]], { nowMs: NOW_MS, isRecovery: true })
+  assert.deepEqual(results, [{ result: "configured" }])
+})
