@@ -23,12 +23,14 @@ interface Commit {
   readonly timeoutMs: number
   /** If true, the commit claims a member that does not exist. The broker checks the permissions, and stores nothing. */
   readonly isProbe?: boolean
+  /** Called for each request that fails, because the coordinator may still store its offsets later. */
+  readonly onFailedRequest?: () => void
 }
 
 /** Returns an error code for each offset. The code is UNKNOWN_MEMBER_ID if the group has members. */
 export const commitOffsets = (
   cluster: Cluster,
-  { groupId, offsets, timeoutMs, isProbe = false }: Commit
+  { groupId, offsets, timeoutMs, isProbe = false, onFailedRequest }: Commit
 ): Effect.Effect<ReadonlyArray<number>, ClusterError> => {
   const operation = `OffsetCommit of ${groupId}`
   const body = {
@@ -50,19 +52,22 @@ export const commitOffsets = (
   return atCoordinator(
     cluster,
     { type: "group", key: groupId, operation, timeoutMs },
-    Effect.fnUntraced(function* (coordinator) {
-      const request = { api: OffsetCommit, versionMax: TOPICS_BY_NAME, body, items: offsets.length }
-      const { topics } = yield* cluster.request(coordinator, request)
-      const byPlace = new Map(
-        topics.flatMap(({ name, partitions }) =>
-          partitions.map(({ partitionIndex, errorCode }) => [`${name}/${partitionIndex}`, errorCode])
+    Effect.fnUntraced(
+      function* (coordinator) {
+        const request = { api: OffsetCommit, versionMax: TOPICS_BY_NAME, body, items: offsets.length }
+        const { topics } = yield* cluster.request(coordinator, request)
+        const byPlace = new Map(
+          topics.flatMap(({ name, partitions }) =>
+            partitions.map(({ partitionIndex, errorCode }) => [`${name}/${partitionIndex}`, errorCode])
+          )
         )
-      )
-      const codes = offsets.map(
-        ({ topic, partition }) => byPlace.get(`${topic}/${partition}`) ?? errorCodes.UNKNOWN_SERVER_ERROR
-      )
-      yield* checkErrorCode(codes.find((code) => COORDINATOR_ERRORS.has(code)) ?? errorCodes.NONE, operation)
-      return codes
-    })
+        const codes = offsets.map(
+          ({ topic, partition }) => byPlace.get(`${topic}/${partition}`) ?? errorCodes.UNKNOWN_SERVER_ERROR
+        )
+        yield* checkErrorCode(codes.find((code) => COORDINATOR_ERRORS.has(code)) ?? errorCodes.NONE, operation)
+        return codes
+      },
+      Effect.tapError(() => Effect.sync(() => onFailedRequest?.()))
+    )
   )
 }

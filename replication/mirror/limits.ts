@@ -131,6 +131,9 @@ export const mirrorLimits = {
    * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.
    */
   mirrorGroupReturnMs: 60_000,
+  /** How long a failed OffsetCommit request is expected at the source, and the number of such offsets that are tracked. */
+  mirrorUnconfirmedCommitMs: 300_000,
+  mirrorUnconfirmedCommitsMax: 50_000,
   /** The number of offsets in one command that marks them as fed. The metadata of each can have 4 KiB. */
   mirrorOffsetsMarkedAtOnce: 256,
   /** The number of translations of old offsets that an agent remembers. */

@@ -19,9 +19,10 @@ import { type ControlReport, type GroupSync, type Observed } from "./mirror-repo
 import { type OpenMirror } from "./mirror-services.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { feedGroups, type ProvisionalOffsets } from "./offsets/group-feed.ts"
-import { reconcileHomes } from "./offsets/group-homes.ts"
+import { reconcileHomes, undoDelayedCommits } from "./offsets/group-homes.ts"
 import { pageOffsetMaps } from "./offsets/map-pages.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
+import { UnconfirmedCommits } from "./offsets/unconfirmed-commits.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { GroupActivity, observeWayBack } from "./plan/observations.ts"
 import { promotedOf } from "./promoted-topics.ts"
@@ -48,6 +49,7 @@ interface Controller extends OpenMirror {
   /** The groups whose offsets are fed to the source. */
   fedGroups: ReadonlyArray<GroupSync>
   readonly provisional: ProvisionalOffsets
+  readonly unconfirmed: UnconfirmedCommits
   readonly groupActivity: GroupActivity
   lateWrites: ReadonlyArray<WatchedPartition>
 }
@@ -65,6 +67,7 @@ export const makeController = (mirror: OpenMirror): MirrorController => {
     groups: [],
     fedGroups: [],
     provisional: new Map(),
+    unconfirmed: new UnconfirmedCommits(),
     groupActivity: new GroupActivity(),
     lateWrites: []
   }
@@ -155,6 +158,7 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
   const found = yield* Effect.result(
     readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic)))).pipe(
       Effect.tap((source) => reconcileHomes(controller, topics, source)),
+      Effect.flatMap((source) => undoDelayedCommits(controller, topics, source)),
       Effect.flatMap((source) =>
         Effect.map(syncGroups(controller, topics, source), (synced) => ({ ...synced, source }))
       )

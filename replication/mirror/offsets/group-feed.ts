@@ -24,6 +24,7 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { isIncluded } from "../topic-patterns.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
+import { groupPartitionKeyOf, type UnconfirmedCommits } from "./unconfirmed-commits.ts"
 
 /** A committed offset in this cluster. */
 export interface LocalOffset extends PartitionOffset {
@@ -34,10 +35,15 @@ export interface LocalOffset extends PartitionOffset {
 /** What the source has stored for each offset that is not final yet. It saves repeating the same commit every second. */
 export type ProvisionalOffsets = Map<string, number>
 
+/** The mirror's controller has `unconfirmed`, because it also reads the source's offsets (group-homes.ts). */
+export interface OffsetFeeder extends OpenMirror {
+  readonly unconfirmed?: UnconfirmedCommits
+}
+
 interface Outcome {
   readonly local: LocalOffset
-  /** Whether the source has stored the final translation. */
-  readonly isFed: boolean
+  /** The kind of translation that the source has stored, if any. */
+  readonly stored?: "final" | "provisional"
   /** The state that the offset gives its group, unless it is fed. */
   readonly pending?: Omit<GroupSync, "group">
 }
@@ -65,7 +71,7 @@ export const localOffsetsOf = (
 
 /** Feeds all offsets that were committed before the call, and returns the state of each group, sorted by id. */
 export const feedGroups = Effect.fnUntraced(function* (
-  mirror: OpenMirror,
+  mirror: OffsetFeeder,
   topics: ReadonlyArray<TopicState>,
   provisional: ProvisionalOffsets = new Map()
 ): Effect.fn.Return<ReadonlyArray<GroupSync>, Failure> {
@@ -85,7 +91,7 @@ export const feedGroups = Effect.fnUntraced(function* (
 
 /** Commits the offsets at the source, and passes those that are final to the source's ownership. */
 export const feedOffsets = Effect.fnUntraced(function* (
-  mirror: OpenMirror,
+  mirror: OffsetFeeder,
   due: ReadonlyArray<LocalOffset>,
   provisional: ProvisionalOffsets = new Map()
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
@@ -94,21 +100,23 @@ export const feedOffsets = Effect.fnUntraced(function* (
   if (due.length === 0) return []
   const outcomes = yield* sendAll(mirror, due, { before, after: provisional })
   yield* mirror.log.ownBarrier
-  // Kafka has no conditional commit. If another agent has fed a newer offset meanwhile, this agent may have overwritten it.
-  const overtaken = outcomes.flatMap(({ local, isFed }) => {
-    const current = currentOf(mirror, local)
-    const isSame = isFed && current?.offset === local.offset && current.metadata === local.metadata
-    return current === undefined || isOwnedHere(current) || isSame ? [] : [current]
-  })
-  yield* sendAll(mirror, overtaken, { before: new Map(), after: new Map() })
-  const fed = outcomes.flatMap(({ local, isFed }) => (isFed ? [local] : []))
+  const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
+  yield* sendAll(mirror, overtaken, { before: provisional, after: provisional })
+  const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
 })
 
-const currentOf = ({ log }: Pick<MirrorServices, "log">, local: LocalOffset): LocalOffset | undefined => {
+/**
+ * Returns the present offset if it has to be sent at once. Kafka has no conditional commit, so this agent may have
+ * overwritten a newer offset, or a newer translation, that another agent has fed. That agent may not have marked the
+ * offset yet, and nothing sends it again after the mark.
+ */
+const overtakenBy = ({ log }: OpenMirror, { local, stored }: Outcome): LocalOffset | undefined => {
   const current = log.state.group(local.groupId)?.offsets.get(local.topicId, local.partition)
-  return current && { ...local, ...current }
+  if (current === undefined || current.offset < 0 || (stored === undefined && isOwnedHere(current))) return undefined
+  const isSame = stored === "final" && current.offset === local.offset && current.metadata === local.metadata
+  return isSame ? undefined : { ...local, ...current }
 }
 
 /** Makes the source the owner of these offsets, except for those that a client has committed again. */
@@ -139,7 +147,7 @@ interface Rounds {
 }
 
 const sendAll = (
-  mirror: OpenMirror,
+  mirror: OffsetFeeder,
   offsets: ReadonlyArray<LocalOffset>,
   rounds: Rounds
 ): Effect.Effect<ReadonlyArray<Outcome>> =>
@@ -149,7 +157,7 @@ const sendAll = (
       ([groupId, own]) =>
         Effect.catch(sendGroup(mirror, groupId, own, rounds), (failure) => {
           const pending = { state: "failed", why: failureText(failure) } as const
-          return Effect.succeed(own.map((local): Outcome => ({ local, isFed: false, pending })))
+          return Effect.succeed(own.map((local): Outcome => ({ local, pending })))
         }),
       { concurrency: mirrorLimits.mirrorGroupsAtOnce }
     ),
@@ -157,12 +165,12 @@ const sendAll = (
   )
 
 const sendGroup = Effect.fnUntraced(function* (
-  mirror: OpenMirror,
+  mirror: OffsetFeeder,
   groupId: string,
   own: ReadonlyArray<LocalOffset>,
   { before, after }: Rounds
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
-  const { log, source } = mirror
+  const { log, source, unconfirmed } = mirror
   const outcomes: Array<Outcome> = []
   const sent: Array<CommittedOffset & { readonly local: LocalOffset; readonly isFinal: boolean }> = []
   for (const local of own) {
@@ -171,9 +179,9 @@ const sendGroup = Effect.fnUntraced(function* (
       continue
     }
     const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
-    if (!isFinal && before.get(keyOf(local)) === offset) {
-      after.set(keyOf(local), offset)
-      outcomes.push(waiting(local, NOT_FED))
+    if (!isFinal && before.get(groupPartitionKeyOf(local)) === offset) {
+      after.set(groupPartitionKeyOf(local), offset)
+      outcomes.push(storedProvisionally(local))
       continue
     }
     // The metadata describes the group's state at its real offset.
@@ -181,27 +189,34 @@ const sendGroup = Effect.fnUntraced(function* (
     sent.push({ topic, partition: local.partition, offset, metadata, local, isFinal })
   }
   if (sent.length === 0) return outcomes
-  const codes = yield* commitOffsets(source, { groupId, offsets: sent, timeoutMs: mirrorLimits.mirrorRequestMs })
+  const codes = yield* commitOffsets(source, {
+    groupId,
+    offsets: sent,
+    timeoutMs: mirrorLimits.mirrorRequestMs,
+    onFailedRequest: () => {
+      for (const { local, offset } of sent) unconfirmed?.add(local, offset, log.databaseMs())
+    }
+  })
   for (const [index, { local, offset, isFinal }] of sent.entries()) {
     const code = codes[index]!
-    if (code === errorCodes.NONE && !isFinal) after.set(keyOf(local), offset)
-    if (code !== errorCodes.NONE) outcomes.push({ local, isFed: false, pending: refusalOf(local, code) })
-    else outcomes.push(isFinal ? { local, isFed: true } : waiting(local, NOT_FED))
+    if (code === errorCodes.NONE && !isFinal) after.set(groupPartitionKeyOf(local), offset)
+    if (code !== errorCodes.NONE) outcomes.push({ local, pending: refusalOf(local, code) })
+    else outcomes.push(isFinal ? { local, stored: "final" } : storedProvisionally(local))
   }
   return outcomes
 })
-
-const NOT_FED = "waits for the reverse feed of its records"
-
-const keyOf = ({ groupId, topicId, partition }: LocalOffset): string => `${topicId}/${partition}/${groupId}`
 
 const offsetText = ({ offset, partition, state }: LocalOffset): string =>
   `offset ${offset} of ${state.topic.name}/${partition}`
 
 const waiting = (local: LocalOffset, why: string): Outcome => ({
   local,
-  isFed: false,
   pending: { state: "waiting", why: `${offsetText(local)} ${why}` }
+})
+
+const storedProvisionally = (local: LocalOffset): Outcome => ({
+  ...waiting(local, "waits for the reverse feed of its records"),
+  stored: "provisional"
 })
 
 const refusalOf = (local: LocalOffset, code: number): Omit<GroupSync, "group"> => {

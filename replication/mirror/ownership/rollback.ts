@@ -29,6 +29,7 @@ import { numbersText } from "#core/model/number-list.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
+import { type GroupSync } from "../mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
@@ -65,6 +66,8 @@ export interface Rollback extends Findings {
   readonly rolledBack: ReadonlyArray<RollbackTopic>
 }
 
+const NO_FINDINGS: Findings = { refusals: [], warnings: [] }
+
 /** Returns whether the caller must repeat its request. */
 export const isRollbackInProgress = ({ pending, refusals }: Rollback, isDryRun: boolean): boolean =>
   !isDryRun && pending.length > 0 && refusals.length === 0
@@ -77,17 +80,17 @@ export const rollBack = Effect.fnUntraced(function* (
   const { name } = mirror.document
   const selectFed = () => fedBackTopicsOf(state, name).filter(({ topic }) => isSelected(patterns, topic.name))
   const fed = selectFed()
-  const checked = fed.length === 0 ? { refusals: [], warnings: [] } : yield* checkRollback(mirror, fed)
+  const checked = fed.length === 0 ? NO_FINDINGS : yield* checkRollback(mirror, fed)
   const refusals = [...withoutWayBack(state, name, patterns), ...checked.refusals]
-  if (!isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))) {
-    // A group that the source rejects is found before the hold, so that producers are not paused in vain.
-    refusals.push(...(yield* feedCommittedOffsets(mirror, fed)))
-    if (refusals.length === 0) refusals.push(...(yield* returnUnderHold(mirror, fed)))
-  }
+  const isReady = !isDryRun && fed.length > 0 && refusals.length === 0 && (yield* awaitBacklog(state, fed))
+  // A group that the source rejects is found before the hold, so that producers are not paused in vain.
+  if (isReady) refusals.push(...(yield* feedCommittedOffsets(mirror, fed)).refusals)
+  const returned = isReady && refusals.length === 0 ? yield* returnUnderHold(mirror, fed) : NO_FINDINGS
   const open = isDryRun ? openTransactionsOf(state, fed) : []
   return {
-    refusals,
+    refusals: [...refusals, ...returned.refusals],
     warnings: [
+      ...returned.warnings,
       ...(open.length === 0 ? [] : [`the rollback will wait for the open ${transactionsText(open)}`]),
       ...checked.warnings
     ],
@@ -148,16 +151,16 @@ const openTransactionsOf = ({ transactions }: LogState, fed: ReadonlyArray<FedTo
 const transactionsText = (transactionalIds: Lines): string =>
   `transactions of ${namesText(transactionalIds.toSorted())}`
 
-/** Returns the reasons why the topics were not rolled back. The list is also empty if the request should be repeated. */
+/** The refusals say why the topics were not rolled back. There are also none if the request should be repeated. */
 const returnUnderHold = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   fed: ReadonlyArray<FedTopic>
-): Effect.fn.Return<Lines, Failure> {
+): Effect.fn.Return<Findings, Failure> {
   const { log, document } = mirror
   const { mirrorRollbackHoldMs: durationMs, mirrorRollbackTransactionsMs } = mirrorLimits
   const terms = new Map(fed.map(({ topic, promotion }) => [topic, promotion.term]))
   const isDue = (topic: TopicState): boolean => promotionOf(log.state, topic)?.term === terms.get(topic)
-  let awaited = "the commit log did not confirm the hold"
+  let [awaited, groups] = ["the commit log did not confirm the hold", NO_FINDINGS]
   const outcome = yield* withHold(
     mirror,
     { topics: [...terms.keys()], durationMs, isDue },
@@ -176,8 +179,8 @@ const returnUnderHold = Effect.fnUntraced(function* (
         fed.flatMap(({ topic }) => topic.partitions.map((each) => [each, feedProgressOf(log.state, each)!]))
       )
       awaited = "the source did not store the committed offsets"
-      const rejected = yield* feedCommittedOffsets(mirror, fed)
-      if (rejected.length > 0) return rejected
+      groups = yield* feedCommittedOffsets(mirror, fed)
+      if (groups.refusals.length > 0) return groups.refusals
       awaited = "the source did not report its end offsets"
       const unexpected = yield* findUnexpectedEnds(mirror, fed, ends)
       if (unexpected.length > 0) return unexpected
@@ -186,28 +189,35 @@ const returnUnderHold = Effect.fnUntraced(function* (
       return "expired"
     })
   )
-  if (outcome === "contested") return []
+  if (outcome === "contested") return NO_FINDINGS
   if (!terms.keys().some(isDue)) {
     const topics = namesText(fed.map(({ topic }) => topic.name))
-    return yield* Effect.as(logEvent("mirror.rolled_back", { mirror: document.name, topics }), [])
+    return yield* Effect.as(logEvent("mirror.rolled_back", { mirror: document.name, topics }), groups)
   }
-  if (outcome !== "expired") return outcome
-  return [`writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`]
+  const expired = `writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`
+  return { refusals: outcome === "expired" ? [expired] : outcome, warnings: [] }
 })
 
-/** Returns a refusal for each group that has failed. The offsets of other groups are still fed after the rollback. */
-const feedCommittedOffsets = (mirror: OpenMirror, fed: ReadonlyArray<FedTopic>): Effect.Effect<Lines, Failure> =>
-  Effect.map(
-    feedGroups(
-      mirror,
-      fed.map(({ topic }) => topic)
-    ),
-    (groups) =>
-      groups
-        .filter(({ state }) => state === "failed")
-        .slice(0, mirrorLimits.mirrorProblemsShown)
-        .map(({ group, why }) => `group ${group}: ${why}: try again, or add it to groups.exclude`)
-  )
+/**
+ * Returns a refusal for each group that has failed, and a warning for each other group whose offsets the source still
+ * lacks. The feed of offsets continues after the rollback.
+ */
+const feedCommittedOffsets = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  fed: ReadonlyArray<FedTopic>
+): Effect.fn.Return<Findings, Failure> {
+  const topics = fed.map(({ topic }) => topic)
+  const groups = yield* feedGroups(mirror, topics)
+  const linesOf = (states: ReadonlyArray<GroupSync["state"]>, advice: string): Lines =>
+    groups
+      .filter(({ state }) => states.includes(state))
+      .slice(0, mirrorLimits.mirrorProblemsShown)
+      .map(({ group, why }) => `group ${group}: ${why}: ${advice}`)
+  return {
+    refusals: linesOf(["failed"], "try again, or add it to groups.exclude"),
+    warnings: linesOf(["waiting", "moved"], "the source gets its offsets later, so check the status before it returns")
+  }
+})
 
 const stillOpenText = (transactionalIds: Lines): string =>
   `the ${transactionsText(transactionalIds)} did not end within ${mirrorLimits.mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`

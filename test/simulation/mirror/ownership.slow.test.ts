@@ -7,6 +7,7 @@ import { assert, describe, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { holdOf, promotionOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG, MIRROR_HOLD_CONFIG } from "#core/model/mirror-config.ts"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
 import { changeTopics } from "#replication/mirror/topic-changes.ts"
@@ -196,6 +197,21 @@ describe("a rollback", () => {
     }
     assert.match(rollBack(m).output, /orders is a mirror topic again/)
     assert.isEmpty(m.ask("status").promoted)
+  })
+
+  it("gives the source the offsets of a stopped group, and names a group whose offsets the source still lacks", () => {
+    const { m, orders } = setUpPromoted()
+    m.source.groupNamed("streams").hasMembers = true
+    const { baseOffset } = m.produce("orders")
+    const partitions = [{ partitionIndex: 0, committedOffset: baseOffset + 1, committedMetadata: "" }]
+    const topics = [{ name: "orders", partitions }]
+    for (const groupId of ["billing", "streams"]) {
+      m.request(OffsetCommit, 8, { groupId, generationIdOrMemberEpoch: -1, memberId: "", topics })
+    }
+    const { output } = rollBack(m)
+    assert.match(output, /orders is a mirror topic again[^]*group streams: it has members at the source.* later/)
+    assert.notInclude(output, "billing")
+    assert.strictEqual(m.source.groups.get("billing").committed.get(orders).at(-1).offset, 4)
   })
 
   it("names a transaction that stays open, and succeeds if the transaction ends during the hold", () => {

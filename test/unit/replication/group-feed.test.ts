@@ -8,6 +8,7 @@ import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { renewCommittedOffsets } from "#replication/mirror/mirror-groups.ts"
+import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
 import { GROUP, producerOf } from "../log/transaction-driver.ts"
 import { World } from "./offsets-world.ts"
@@ -104,6 +105,24 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual(await sync(world), [22, 17])
   })
 
+  it.for([
+    ["a newer offset", 20, (world: World) => world.commit(22), [22, 17]],
+    ["the final translation", 35, (world: World) => world.feed([[40, 35]]), [35, 30]]
+  ] as const)("keeps %s that a slow agent overwrites before it is marked", async ([, first, change, expected]) => {
+    const world = shifted()
+    world.produce(10)
+    world.commit(first)
+    world.source.onCommit = async () => {
+      world.source.onCommit = async () => {}
+      change(world)
+    }
+    await world.feedOffsets()
+    // The other agent's commit has reached the source before that of the slow agent.
+    const [{ offsets }] = localOffsetsOf(world.mirror, [world.partition.topic])
+    await Effect.runPromise(passToSource(world.mirror, offsets))
+    assert.deepEqual(await sync(world), expected)
+  })
+
   it("keeps the offset that an open transaction has staged, and feeds it after the commit", async () => {
     const world = shifted()
     const producer = producerOf(2, world.state)
@@ -134,6 +153,45 @@ describe("a group that runs in this cluster", () => {
     world.commit(20)
     assert.equal(await world.feedOffsets(), "failed")
     assert.match((await check())[0].message, /may not commit .*: ledger: grant it Read/)
+  })
+})
+
+describe("a commit of the feed that is delayed past a newer one", () => {
+  const withDelayedCommit = async (): Promise<World> => {
+    const world = shifted()
+    world.commit(20)
+    world.source.isDelaying = true
+    assert.equal(await world.feedOffsets(), "failed")
+    world.source.isDelaying = false
+    world.commit(25)
+    assert.deepEqual(await sync(world), [25, 20])
+    return world
+  }
+
+  it("is undone at the source, and is not copied back even if the first correction fails", async () => {
+    const world = await withDelayedCommit()
+    Object.assign(world.source, { committed: world.source.delayed[0], isDenied: true })
+    assert.deepEqual(await sync(world), [25, 15])
+    world.source.isDenied = false
+    assert.deepEqual(await sync(world), [25, 20])
+  })
+
+  it("is undone only once, so that a reset to the same offset can be repeated", async () => {
+    const world = await withDelayedCommit()
+    for (const expected of [20, 15]) {
+      commitThere(world, 15)
+      assert.equal((await sync(world))[1], expected)
+    }
+  })
+
+  it.for([
+    ["to another offset", 16, 0],
+    ["to the same offset much later", 15, mirrorLimits.mirrorUnconfirmedCommitMs]
+  ] as const)("is not confused with a reset at the source %s", async ([, offset, laterMs]) => {
+    const world = await withDelayedCommit()
+    world.nowMs += laterMs
+    commitThere(world, offset)
+    assert.deepEqual(await sync(world), [offset + 5, offset])
   })
 })
 

@@ -4,6 +4,7 @@
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
+import { ClusterError } from "#core/client/cluster-error.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { type FeedProgress } from "#core/log/format/feed.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
@@ -15,7 +16,8 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { syncGroups } from "#replication/mirror/mirror-groups.ts"
 import { type OpenMirror } from "#replication/mirror/mirror-services.ts"
 import { feedGroups } from "#replication/mirror/offsets/group-feed.ts"
-import { reconcileHomes } from "#replication/mirror/offsets/group-homes.ts"
+import { UnconfirmedCommits } from "#replication/mirror/offsets/unconfirmed-commits.ts"
+import { reconcileHomes, undoDelayedCommits } from "#replication/mirror/offsets/group-homes.ts"
 import { toLocalOffset, toSourceOffset } from "#replication/mirror/offsets/translation.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { promotionCommandOf } from "../log/feed-builders.ts"
@@ -33,6 +35,9 @@ class Source {
   membersError: number = errorCodes.UNKNOWN_MEMBER_ID
   isDenied = false
   commits = 0
+  /** If true, commits fail, and `delayed` gets the offsets that the source may still store. */
+  isDelaying = false
+  readonly delayed: Array<{ offset: number; metadata: string }> = []
   /** Runs after a commit has been sent, and before the source stores it. */
   onCommit: () => Promise<unknown> = async () => {}
   readonly batches: Array<Buffer> = []
@@ -54,7 +59,8 @@ class Source {
     view: () => this.#view,
     viewAfter: () => Effect.succeed(this.#view),
     follow: () => {},
-    request: (_broker, { api, body }) => Effect.promise(async () => this.#responses[api.name](body))
+    request: (_broker, { api, body }) =>
+      Effect.tryPromise({ try: async () => this.#responses[api.name](body), catch: (error) => error })
   } as unknown as Cluster
 
   readonly #responses = {
@@ -71,6 +77,15 @@ class Source {
     },
     OffsetCommit: async ({ memberId, topics }) => {
       const [{ committedOffset: offset, committedMetadata: metadata }] = topics[0].partitions
+      if (this.isDelaying) {
+        this.delayed.push({ offset, metadata })
+        throw new ClusterError({
+          reason: "GivenUp",
+          outcome: "indefinite",
+          operation: "OffsetCommit",
+          cause: "timeout"
+        })
+      }
       await this.onCommit()
       this.commits += 1
       const unknown = this.hasMembers || memberId !== "" ? this.membersError : 0
@@ -116,6 +131,7 @@ export class World {
   readonly mirror = {
     document: { name: "old", reverse: true },
     source: this.source.cluster,
+    unconfirmed: new UnconfirmedCommits(),
     log: {
       state: this.state,
       submit: (command) => Effect.sync(() => this.submit(command)),
@@ -196,6 +212,7 @@ export class World {
     const found = await Effect.runPromise(readSourceGroups(this.mirror, new Set(["orders"])))
     await meanwhile()
     await Effect.runPromise(reconcileHomes(this.mirror, topics, found))
-    await Effect.runPromise(syncGroups(this.mirror, topics, found))
+    const valid = await Effect.runPromise(undoDelayedCommits(this.mirror, topics, found))
+    await Effect.runPromise(syncGroups(this.mirror, topics, valid))
   }
 }
