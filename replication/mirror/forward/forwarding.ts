@@ -79,7 +79,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
       claims.add(partition, batch)
     }
   }
-  const lease = new Lease(nowMs)
+  const lease = new Lease(clock)
   const lane = new ForwardingLane({
     state,
     nowMs,

@@ -18,7 +18,7 @@ import { behindFailure, notSent } from "./source-errors.ts"
 import { Stream, type StreamServices } from "./stream.ts"
 
 export interface ForwardingLaneOptions extends Pick<StreamServices, "state" | "nowMs" | "isForwarded" | "routeOf"> {
-  readonly lease: Pick<Lease, "endMs" | "need">
+  readonly lease: Lease
   readonly bytesMax: number
   readonly onOutcome: (partition: PartitionState, batch: SegmentBatch, outcome: BatchOutcome) => void
 }

@@ -6,27 +6,46 @@
  * offsets at least `mirrorForwardLeaseMs` after its hold. It therefore copies every record that the source acknowledged
  * before T + `mirrorForwardLeaseMs`, which is the end of the lease.
  *
- * The lease depends on the rate of the monotonic clocks, and not on their offsets. It covers all topics.
+ * The lease depends on the rate of the clocks, and not on their offsets. It covers all topics. The monotonic clock can
+ * stand still while a machine is suspended, so the lease also counts the time by which the wall clock jumps ahead.
  */
-import { Effect, Latch } from "effect"
+import { type Clock, Effect, Latch } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { mirrorLimits } from "../limits.ts"
 import { forwardLimits } from "./limits.ts"
 
 export class Lease {
-  /** The end of the lease, on the monotonic clock. */
+  /** The end of the lease, on the clock of `nowMs`. */
   endMs = Number.NEGATIVE_INFINITY
-  readonly #nowMs: () => number
+  readonly #clock: Clock.Clock
   readonly #isNeeded = Latch.makeUnsafe()
   #neededAtMs = 0
+  /** The wall clock minus the monotonic clock at the last reading, and the sum of the increases of that difference. */
+  #wallOffsetMs = Number.POSITIVE_INFINITY
+  #jumpedMs = 0
 
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs
+  constructor(clock: Clock.Clock) {
+    this.#clock = clock
+  }
+
+  /** Returns the monotonic time plus all forward jumps of the wall clock. A needless jump only ends a lease early. */
+  nowMs(): number {
+    const monotonicMs = monotonicMsOf(this.#clock)
+    const wallOffsetMs = this.#clock.currentTimeMillisUnsafe() - monotonicMs
+    const jumpMs = wallOffsetMs - this.#wallOffsetMs
+    if (jumpMs > forwardLimits.forwardClockJitterMs) this.#jumpedMs += jumpMs
+    this.#wallOffsetMs = wallOffsetMs
+    return monotonicMs + this.#jumpedMs
+  }
+
+  get isValid(): boolean {
+    return this.nowMs() < this.endMs
   }
 
   /** Keeps the lease renewed for `forwardIdleMs` from now. */
   need(): void {
-    this.#neededAtMs = this.#nowMs()
+    this.#neededAtMs = this.nowMs()
     this.#isNeeded.openUnsafe()
   }
 
@@ -34,14 +53,14 @@ export class Lease {
   run(log: Pick<CommitLog["Service"], "ownBarrier">, onRenewed: () => void): Effect.Effect<never> {
     const renew = Effect.suspend(() => {
       const { mirrorForwardLeaseMs: leaseMs } = mirrorLimits
-      const startedMs = this.#nowMs()
+      const startedMs = this.nowMs()
       if (startedMs - this.#neededAtMs > forwardLimits.forwardIdleMs) this.#isNeeded.closeUnsafe()
       const extended = Effect.map(log.ownBarrier, () => {
         this.endMs = startedMs + leaseMs
         onRenewed()
       })
       const nextMs = startedMs + leaseMs / forwardLimits.forwardRenewalsPerLease
-      return Effect.flatMap(Effect.ignore(extended), () => Effect.sleep(Math.max(0, nextMs - this.#nowMs())))
+      return Effect.flatMap(Effect.ignore(extended), () => Effect.sleep(Math.max(0, nextMs - this.nowMs())))
     })
     return Effect.forever(Effect.andThen(this.#isNeeded.await, renew))
   }

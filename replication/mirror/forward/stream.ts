@@ -32,8 +32,8 @@ import { fateOf, mayOvertakeFirstBatch, resultInLog } from "./write-rules.ts"
 export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {
   readonly state: LogState
   readonly nowMs: () => number
-  readonly lease: Pick<Lease, "endMs">
-  /** The time of the source's last acknowledgement, for each producer epoch in each partition and term. */
+  readonly lease: Lease
+  /** The lease's time at the source's last acknowledgement, for each producer epoch in each partition and term. */
   readonly acknowledgedAtMs: Map<string, number>
   readonly routeOf: (partition: PartitionState, connection: number) => Route
   readonly onResolved: (stream: Stream, write: Waiting, outcome: BatchOutcome) => void
@@ -117,7 +117,7 @@ export class Stream implements Sender {
 
   take(channel: Channel): Outgoing | undefined {
     if (this.#nextChannel() !== channel) return undefined
-    const { state, lease, nowMs, acknowledgedAtMs } = this.#services
+    const { state, lease, acknowledgedAtMs } = this.#services
     const write = this.#writes[this.#sentCount++]!
     const { batch, summary } = write.batch
     const [term, shift] = [termOf(this.state.topic), shiftOf(this.state)]
@@ -129,7 +129,7 @@ export class Stream implements Sender {
     this.#nextChannel()?.offer(this)
     const onResponse = (response: SourceResponse): void => {
       attempt.response = response
-      attempt.respondedAtMs = nowMs()
+      attempt.respondedAtMs = lease.nowMs()
       if (summary.producerId >= 0 && !(response instanceof ForwardError)) {
         acknowledgedAtMs.set(this.#epochKeyOf(summary, term), attempt.respondedAtMs)
       }
@@ -152,7 +152,7 @@ export class Stream implements Sender {
 
   /** Decides what to do with a batch that has not been sent. */
   #stepOf({ batch: { summary }, isBehindFailure }: Write): Route | BatchOutcome {
-    const { lease, nowMs, routeOf } = this.#services
+    const { lease, routeOf } = this.#services
     if (isBehindFailure) return behindFailure()
     const owner = this.#owner()
     if (owner !== "source") return owner === "here" ? DECLINED : "wait"
@@ -161,7 +161,7 @@ export class Stream implements Sender {
     if (known !== undefined) return known
     if (mayOvertakeFirstBatch(this.state, summary) && !this.#isKnownAtSource(summary)) return behindFailure()
     const route = routeOf(this.state, this.#connection)
-    return route instanceof Channel && nowMs() >= lease.endMs ? "wait" : route
+    return route instanceof Channel && !lease.isValid ? "wait" : route
   }
 
   /** `here` also covers a deleted topic and a mirror topic without forwarding, whose batches the sequencer refuses. */
@@ -201,7 +201,9 @@ export class Stream implements Sender {
     }
     const { term, respondedAtMs, leaseEndMs, shift } = attempt
     const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
-    const fate = respondedAtMs < leaseEndMs ? "copied" : fateOf(state, acknowledged, lease.endMs)
+    const inLog = fateOf(state, acknowledged, lease.endMs)
+    // The offsets of a promotion override the lease, which is wrong if this agent's clocks have stood still.
+    const fate = respondedAtMs < leaseEndMs && inLog !== "late" ? "copied" : inLog
     if (fate === "copied") return resultOf(response.baseOffset, response.appendTimeMs, shift)
     if (fate === "pending") return undefined
     return fate === "late" || isIdempotent ? DECLINED : unconfirmed(`${this.state.topic.name} was promoted meanwhile`)
@@ -218,9 +220,9 @@ export class Stream implements Sender {
   /** Returns whether the source checks the sequence of this batch, or there is no sequence to check. */
   #isKnownAtSource(summary: BatchSummary): boolean {
     if (summary.producerId < 0) return true
-    const { acknowledgedAtMs, nowMs } = this.#services
+    const { acknowledgedAtMs, lease } = this.#services
     const atMs = acknowledgedAtMs.get(this.#epochKeyOf(summary, termOf(this.state.topic)))
-    return atMs !== undefined && nowMs() - atMs < forwardLimits.forwardProducerKnownMs
+    return atMs !== undefined && lease.nowMs() - atMs < forwardLimits.forwardProducerKnownMs
   }
 
   #epochKeyOf({ producerEpoch }: BatchSummary, term: number): string {
@@ -228,10 +230,10 @@ export class Stream implements Sender {
   }
 
   #overdueText(): string {
-    const { lease, nowMs } = this.#services
+    const { lease } = this.#services
     const { name } = this.state.topic
     if (this.#owner() === "changing") return `writes to ${name} are held for a promotion or a rollback`
-    return nowMs() < lease.endMs
+    return lease.isValid
       ? `the source of ${name} is too slow`
       : `this agent cannot confirm with the database that the source still owns ${name}`
   }

@@ -43,7 +43,7 @@ export interface Acknowledged extends SourceAck {
   readonly partition: PartitionState
   /** The term in which the batch was sent. */
   readonly term: number
-  /** The time at which the agent saw the response, on the monotonic clock. */
+  /** The time at which the agent saw the response, on the lease's clock. */
   readonly respondedAtMs: number
 }
 

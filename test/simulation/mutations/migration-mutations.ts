@@ -22,7 +22,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "replication/mirror/forward/stream.ts",
-        find: "const fate = respondedAtMs < leaseEndMs ?",
+        find: 'const fate = respondedAtMs < leaseEndMs && inLog !== "late" ?',
         replace: "const fate = leaseEndMs < Infinity ?"
       }
     ],

@@ -174,7 +174,12 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
   const [source, mirror] = [new FakeSource(), new MirrorLog()]
   const { state } = mirror
   const database = { isDown: false }
-  const lease = new Lease(nowMs)
+  /** A test sets `offsetMs` to move the wall clock alone. */
+  const wallClock = { offsetMs: 0 }
+  const lease = new Lease({
+    monotonicTimeNanosUnsafe: () => clock.monotonicTimeNanosUnsafe(),
+    currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() + wallClock.offsetMs
+  } as Clock.Clock)
   const routes = yield* makeSourceRoutes({ mirror: "old", source: source.cluster, onChange: () => lane.wake() })
   const isForwarded = (topic) => topic.configs.has(config.MIRROR_CONFIG)
   const routeOf = (partition, connection) => routes.routeOf(partition, connection)
@@ -226,5 +231,17 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
   })
   const pass = (ms = 0) => Effect.all([runReady, TestClock.adjust(ms), runReady])
   const sent = () => source.requests.flatMap(({ sequences }) => sequences)
-  return { source, requests: source.requests, sent, mirror, database, lane, produce, outcomes, messages, pass }
+  return {
+    source,
+    requests: source.requests,
+    sent,
+    mirror,
+    database,
+    wallClock,
+    lane,
+    produce,
+    outcomes,
+    messages,
+    pass
+  }
 })

@@ -177,6 +177,37 @@ describe("an agent whose log state may be out of date", () => {
       assert.deepStrictEqual(outcomes, ["accepted 1"])
     })
   )
+
+  it.effect("loses its lease if only the wall clock has advanced, even if that clock is then set back", () =>
+    Effect.gen(function* () {
+      const { produce, pass, sent, requests, outcomes, database, wallClock } = yield* withKnownProducer
+      produce(1)
+      yield* pass()
+      database.isDown = true
+      wallClock.offsetMs = LEASE_MS
+      requests[0]!.respond({ baseOffset: 1 })
+      yield* pass()
+      wallClock.offsetMs = 0
+      produce(9, { partition: 1 })
+      yield* pass(forwardCheckMs)
+      assert.deepStrictEqual([sent(), outcomes], [[1], ["waiting", "waiting"]])
+      database.isDown = false
+      yield* pass(LEASE_MS)
+      assert.deepStrictEqual([sent(), outcomes[0]], [[1, 9], "accepted 1"])
+    })
+  )
+
+  it.effect("writes a late batch here if its log state has the promotion, even if both clocks have stood still", () =>
+    Effect.gen(function* () {
+      const { produce, pass, requests, outcomes, mirror } = yield* withKnownProducer
+      produce(1)
+      yield* pass()
+      mirror.promote()
+      requests[0]!.respond({ baseOffset: 7 })
+      yield* pass()
+      assert.deepStrictEqual([outcomes, mirror.partition.highWatermark], [["accepted 1"], 2])
+    })
+  )
 })
 
 describe("a promotion", () => {
