@@ -56,7 +56,10 @@ export const SEALED_DRAINED = "drained"
  */
 export const MIRROR_HOLD_CONFIG = "meridian.mirror.hold"
 
-/** The id of the last hold of a mirror topic that was lifted without a promotion. */
+/**
+ * An id that changes whenever a hold is lifted without a promotion, or `forward` is turned on. A delayed command of an
+ * earlier promotion then no longer matches the topic's configs.
+ */
 export const MIRROR_LIFTED_CONFIG = "meridian.mirror.lifted"
 
 /** The number of rollbacks of the topic. This config and the next two exist only after a rollback. */

@@ -54,6 +54,7 @@ import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { type Carried, carryOver } from "./carry-over/carry-over.ts"
 import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
 import { confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
+import { prepareForwarding } from "./ownership/forward-mark.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
@@ -177,7 +178,10 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
       "the cluster does not support mirrors yet: they become available some minutes after the last agent is upgraded (format.upgrade.delay.ms)"
     )
   }
-  yield* configure(cluster, mirrorResource(document.name), (current) => mirrorConfigs(document, pauseIn(current)))
+  if (document.forward === true) yield* prepareForwarding(cluster, document.name)
+  yield* configure(cluster, mirrorResource(document.name), (current) =>
+    mirrorConfigs(document, pauseIn(current), current)
+  )
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 
@@ -207,7 +211,7 @@ const pausing = (state: "paused" | "running"): Act<MirrorSummary> =>
     yield* configure(cluster, mirrorResource(document.name), (current) => {
       const mirror = mirrorIn(current)
       const pause = isPaused ? (pauseIn(current) ?? cluster.entropy.uuid()) : undefined
-      return mirror === undefined ? current : mirrorConfigs(mirror.document, pause)
+      return mirror === undefined ? current : mirrorConfigs(mirror.document, pause, current)
     })
     return summaryOf(cluster, { document, isPaused })
   })

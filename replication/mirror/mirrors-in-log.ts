@@ -23,6 +23,7 @@ type Configs = ReadonlyMap<string, string>
 const PREFIX = "mirror/"
 const DOCUMENT = "document"
 const PAUSED = "paused"
+const FORWARDED = "forwarded"
 
 export const mirrorResource = (name: string): ConfigResource => ({ type: "broker", name: `${PREFIX}${name}` })
 
@@ -62,8 +63,23 @@ const decodeMirror = (configs: Configs): Mirror | undefined => {
  */
 export const pauseIn = (configs: Configs): string | undefined => configs.get(PAUSED)
 
-export const mirrorConfigs = (document: MirrorDocument, pause: string | undefined): Configs =>
-  new Map([[DOCUMENT, JSON.stringify(document)], ...(pause === undefined ? [] : [[PAUSED, pause] as const])])
+/** Returns whether the mirror has `forward`, has had it, or is about to get it (ownership/forward-mark.ts). */
+export const mayHaveForwarded = (configs: Configs): boolean =>
+  configs.has(FORWARDED) || mirrorIn(configs)?.document.forward === true
+
+export const withForwardMark = (configs: Configs): Configs =>
+  configs.has(DOCUMENT) ? new Map([...configs, [FORWARDED, "true"]]) : configs
+
+/** Returns the configs that replace `current`. */
+export const mirrorConfigs = (
+  document: MirrorDocument,
+  pause: string | undefined,
+  current: Configs = new Map()
+): Configs => {
+  const configs = new Map([[DOCUMENT, JSON.stringify(document)]])
+  if (pause !== undefined) configs.set(PAUSED, pause)
+  return mayHaveForwarded(current) ? withForwardMark(configs) : configs
+}
 
 export const mirrorsOf = (state: Pick<LogState, "configured" | "configsOf">): ReadonlyArray<Mirror> =>
   state

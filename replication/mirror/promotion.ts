@@ -21,7 +21,7 @@ import { type Failure, MirrorError } from "./mirror-error.ts"
 import { renewCommittedOffsets } from "./mirror-groups.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { isSealed, isTransactional, sourceNameOf } from "./mirrored-topic.ts"
-import { mirrorIn, mirrorResource, mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
+import { mayHaveForwarded, mirrorResource, mirrorsOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { isUnverified } from "./missed-tombstones.ts"
 import { type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { formatLevelRefusals, uncheckedTransactionWarnings } from "./open-transactions.ts"
@@ -95,8 +95,10 @@ const advance = Effect.fnUntraced(function* (
     ...recordRefusals(log.state, document, topics)
   ]
   const isInTerm = inPresentTerm(unsealed)
-  // If `forward` is turned on during this request, the topics stay unsealed, and the next request holds their writes.
-  const isDue = (topic: TopicState): boolean => isInTerm(topic) && !("source" in mirror && isForwardingNow(mirror))
+  const needsHold = (): boolean =>
+    "source" in mirror && mayHaveForwarded(log.state.configsOf(mirrorResource(document.name)))
+  // If `forward` is turned on during the seal, the topics stay unsealed, and the next request holds their writes.
+  const isDue = (topic: TopicState): boolean => isInTerm(topic) && !needsHold()
   const mayChange = !options.isDryRun && refusalsOf(unsealed).length === 0
   // If all selected topics are already sealed or promoted, only a dry run contacts the source. If the mirror has no
   // topics at all, the source is contacted, because the mirror may not have created its topics yet.
@@ -107,8 +109,7 @@ const advance = Effect.fnUntraced(function* (
   const refusals = [...found.refusals, ...refusalsOf(topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
-    const needsHold = "source" in mirror && document.forward === true
-    if (needsHold) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
+    if ("source" in mirror && needsHold()) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
     else yield* changeTopics(log, topics, (configs) => configs.set(MIRROR_SEALED_CONFIG, "true"), isDue)
   }
   const released = isReady ? yield* release(mirror, chosenOf(mirror, options).filter(isSealed)) : []
@@ -142,9 +143,6 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
   const terms = new Map(topics.map((topic) => [topic.topicId, termOf(topic)]))
   return (topic) => topic.configs.has(MIRROR_CONFIG) && termOf(topic) === (terms.get(topic.topicId) ?? 0)
 }
-
-const isForwardingNow = ({ log, document }: Mirror): boolean =>
-  mirrorIn(log.state.configsOf(mirrorResource(document.name)))?.document.forward === true
 
 const WITHOUT_SOURCE = {
   forward:

@@ -3,8 +3,8 @@
  * and headers, and gets two more headers that say where it came from.
  *
  * A forwarded write that arrives late is left out. Its producer got no acknowledgement, so it writes the records again in
- * this cluster, or has done so already. If the promotion took no hold, because the source was lost or `forward` had been
- * turned off, the write may have been acknowledged. It is then left out only if the producer's sequences show that this
+ * this cluster, or has done so already. If the source was lost, or if no record of the promotion shows that it took a
+ * hold, the write may have been acknowledged. It is then left out only if the producer's sequences show that this
  * cluster has it.
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
