@@ -16,6 +16,7 @@ import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { checkGroupPermissions } from "./offsets/group-permissions.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
+import { acceptsUnknownProducers } from "./source-version.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "./topic-sync.ts"
 import { previewFeed } from "./reverse/feed-preview.ts"
@@ -92,7 +93,7 @@ export const buildPreview = Effect.fnUntraced(function* (mirror: OpenMirror): Ef
     problems: [
       ...nothingToCopy(mirror, planned),
       ...feed.problems,
-      ...(yield* checkWritePermission(mirror, copied)),
+      ...(yield* checkSourceWrites(mirror, copied)),
       ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
       ...unmatched("topics.include", topics.include, names),
       ...unmatched("topics.exclude", topics.exclude, names),
@@ -125,15 +126,20 @@ const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<Pla
     ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
     : []
 
-/** Promoted topics are checked too, because the reverse feed writes to them. */
-const checkWritePermission = ({ log, document, source }: OpenMirror, copied: ReadonlyArray<PlannedTopic>) => {
+const OLD_SOURCE = "the source must have Kafka 2.5 or later: upgrade it, or mirror it without `forward` and `reverse`"
+
+/** Checks that the source accepts this cluster's writes. Promoted topics count too, because they are fed back. */
+const checkSourceWrites = Effect.fnUntraced(function* (
+  { log, document, source }: OpenMirror,
+  copied: ReadonlyArray<PlannedTopic>
+): Effect.fn.Return<ReadonlyArray<Problem>, Failure> {
   const path = (["forward", "reverse"] as const).filter((field) => document[field] === true).join(", ")
+  if (path === "") return []
+  if (!(yield* acceptsUnknownProducers(source))) return [{ path, message: OLD_SOURCE }]
   const fedBack = fedBackTopicsOf(log.state, document.name).map(({ promotion }) => promotion.sourceTopic)
-  const topics = path === "" ? [] : [...copied.map((each) => each.source.name), ...fedBack]
-  return Effect.map(findMissingWritePermissions(source, topics), (messages) =>
-    messages.map((message): Problem => ({ path, message }))
-  )
-}
+  const messages = yield* findMissingWritePermissions(source, [...copied.map((each) => each.source.name), ...fedBack])
+  return messages.map((message) => ({ path, message }))
+})
 
 /** Checks patterns of groups or principals. A source may have none at all, so `*` is allowed to match nothing. */
 const unmatchedOptional = (path: string, patterns: Patterns | undefined, names: ReadonlyArray<string>) => [

@@ -9,6 +9,7 @@ import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
+import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
@@ -232,7 +233,10 @@ const offsetsOf = ({ source, nodeId }: SourceBroker, groupId: string, requireSta
 const ALL: ReadonlyArray<Served> = [
   served(ApiVersions, ({ source }) => ({
     errorCode: errorCodes.NONE,
-    apiKeys: advertise(SERVED.filter((api) => !source.lacking.has(api.name)))
+    apiKeys: [
+      ...advertise(SERVED.filter((api) => !source.lacking.has(api.name))),
+      { apiKey: InitProducerId.key, minVersion: 0, maxVersion: source.initProducerIdVersion }
+    ]
   })),
   served(Metadata, metadata),
   served(ListOffsets, listOffsets),

@@ -65,6 +65,8 @@ export class SourceCluster {
   clusterId = "old-kafka"
   /** Brokers before Kafka 2.8 have no topic ids. */
   hasTopicIds = true
+  /** Brokers only advertise this API, by which a mirror recognizes Kafka 2.5. */
+  initProducerIdVersion = 3
   /** Undefined: there is no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
   /** The faults of Produce requests. */
