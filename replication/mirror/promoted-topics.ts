@@ -6,9 +6,10 @@
  * resources, because the size of each resource is limited.
  */
 import { Effect } from "effect"
-import { sizeProblem } from "#core/log/change-configs.ts"
+import { changeConfigs, sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
+import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { lastPromotionsOf, type PromotionRecord, promotionResourceOf, termOf } from "#core/log/state/topic-ownership.ts"
@@ -29,6 +30,8 @@ export interface PromotedTopic {
   readonly aborted: ReadonlyArray<number>
   /** The source's offsets that correspond to `copiedOffsets`. If the field is absent, they are the same. */
   readonly sourceOffsets?: ReadonlyArray<number>
+  /** The topic's id in this cluster. A note from before format level 5 gets it from the first carry-over. */
+  readonly topicId?: Uuid
 }
 
 /** Returns, for each partition, the offset of the first record that a producer writes after the promotion. */
@@ -46,8 +49,9 @@ export const promotedOf = (
   const promoted = new Map<string, PromotedTopic>()
   for (let part = 0; part < PARTS; part++) {
     for (const [sourceTopic, text] of state.configsOf(resourceOf(mirror, part))) {
-      const [topic = "", offsets, aborted] = text.split(" ")
-      promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets: numbersIn(offsets), aborted: numbersIn(aborted) })
+      const [topic = "", offsets, aborted, topicId] = text.split(" ")
+      const ends = { copiedOffsets: numbersIn(offsets), aborted: numbersIn(aborted) }
+      promoted.set(sourceTopic, { topic, sourceTopic, ...ends, ...(topicId !== undefined && { topicId }) })
     }
   }
   for (const { topicId, topic, sourceTopic, term, offsets, sourceOffsets, aborted } of lastPromotionsOf(
@@ -57,7 +61,7 @@ export const promotedOf = (
     const current = state.topicById(topicId)
     const copiedOffsets = offsets.map((offset, partition) => offset - aborted[partition]!)
     if (current !== undefined && termOf(current) > term) promoted.delete(sourceTopic)
-    else promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets, aborted, sourceOffsets })
+    else promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets, aborted, sourceOffsets, topicId })
   }
   return promoted
 }
@@ -93,7 +97,7 @@ export const recordPromoted = (
       // them.
       const isDue = isAnyMirrored(some.map(({ topicId }) => topicId))
       const { errorCode } = yield* changeConfigsWhile(log, isDue, resourceOf(mirror, part), (notes) =>
-        withNotes(notes, some)
+        withNotes(notes, some, log.state)
       )
       if (errorCode === errorCodes.NONE || errorCode === errorCodes.POLICY_VIOLATION) return
       return yield* new MirrorError({
@@ -102,6 +106,25 @@ export const recordPromoted = (
     }),
     { concurrency: "unbounded", discard: true }
   )
+
+/** Adds the topic's id to a note that has none, so that a recreated topic of the same name can be told from it. */
+export const addTopicIdToNote = (
+  log: CommitLog["Service"],
+  mirror: string,
+  { sourceTopic }: PromotedTopic,
+  topicId: Uuid
+): Effect.Effect<void, MirrorError> =>
+  Effect.flatMap(
+    changeConfigs({ log }, resourceOf(mirror, partOf(sourceTopic)), (notes) => {
+      const note = notes.get(sourceTopic)
+      if (note?.split(" ").length !== FIELDS_WITHOUT_ID) return notes
+      const changed = new Map(notes).set(sourceTopic, `${note} ${topicId}`)
+      return sizeProblem(changed) === undefined ? changed : notes
+    }),
+    requireDone
+  )
+
+const FIELDS_WITHOUT_ID = 3
 
 /**
  * Deletes the note and the record of a topic that the source owns again, before its deletion. Otherwise the mirror
@@ -122,20 +145,30 @@ export const forgetPromotions = Effect.fnUntraced(function* (
  * precondition, because it is the only writer of the log.
  */
 export const buildPromotionNote = (
-  state: Pick<LogState, "configsOf">,
+  state: Pick<LogState, "configsOf" | "formatLevel">,
   mirror: string,
   topic: PromotedTopic
 ): Configure => {
   const resource = resourceOf(mirror, partOf(topic.sourceTopic))
   const notes = state.configsOf(resource)
-  return { kind: "configure", resource, before: sortedConfigs(notes), after: sortedConfigs(withNotes(notes, [topic])) }
+  return {
+    kind: "configure",
+    resource,
+    before: sortedConfigs(notes),
+    after: sortedConfigs(withNotes(notes, [topic], state))
+  }
 }
 
-const withNotes = (current: ReadonlyMap<string, string>, topics: ReadonlyArray<PromotedTopic>) => {
+const withNotes = (
+  current: ReadonlyMap<string, string>,
+  topics: ReadonlyArray<PromotedTopic>,
+  { formatLevel }: Pick<LogState, "formatLevel">
+) => {
   const notes = new Map(current)
-  for (const { topic, sourceTopic, copiedOffsets, aborted } of topics) {
+  for (const { topic, sourceTopic, copiedOffsets, aborted, topicId } of topics) {
     if (notes.has(sourceTopic)) continue
-    notes.set(sourceTopic, `${topic} ${numbersText(copiedOffsets)} ${numbersText(aborted)}`)
+    const id = topicId !== undefined && formatLevel >= LEVEL_OF_SOURCE_WRITES ? [topicId] : []
+    notes.set(sourceTopic, [topic, numbersText(copiedOffsets), numbersText(aborted), ...id].join(" "))
     if (sizeProblem(notes) !== undefined) notes.delete(sourceTopic)
   }
   return notes

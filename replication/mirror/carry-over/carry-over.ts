@@ -5,6 +5,7 @@
  * Invariants:
  * - The log stores the source offset at which the last step ended, in the same entry as the step's records. It accepts
  *   only a step that continues from there, so no record is carried over twice, however often a step is repeated.
+ * - That offset is deleted with the topic, so nothing is carried over into a recreated topic of the same name.
  * - The reverse feed resumes only after the steps have passed all of its foreign ranges.
  */
 import { Effect } from "effect"
@@ -22,6 +23,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
+import { addTopicIdToNote } from "../promoted-topics.ts"
 import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
@@ -65,6 +67,8 @@ export const carryOver = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Carried, Failure> {
   const { log, document } = mirror
   const { topic, partition } = late.state
+  if (!isDryRun && late.promoted.topicId === undefined)
+    yield* addTopicIdToNote(log, document.name, late.promoted, topic.topicId)
   const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorCarryMs
   let [counts, nextOffset, isBlocked] = [NOTHING_CARRIED, fromOffset, false]
   const remaining = () => lateRangesOf(log.state, late, { fromOffset: nextOffset, nextOffset: endOffset })

@@ -55,6 +55,9 @@ export const promotedTopicsOf = (
     return topic === undefined || topic.configs.has(MIRROR_CONFIG) ? [] : [{ promoted, topic }]
   })
 
+const isRecreatedHere = ({ topicId }: PromotedTopic, topic: TopicState): boolean =>
+  topicId !== undefined && topicId !== topic.topicId
+
 /** Returns the late ranges between two source offsets that have not been carried over, in ascending order. */
 export const lateRangesOf = (
   log: LogState,
@@ -63,7 +66,7 @@ export const lateRangesOf = (
 ): ReadonlyArray<LateRange> => {
   const { topic, partition } = state
   // The topic may have been rolled back while this agent was waiting.
-  if (topic.configs.has(MIRROR_CONFIG)) return []
+  if (topic.configs.has(MIRROR_CONFIG) || isRecreatedHere(promoted, topic)) return []
   const promotion = promotionOf(log, topic)
   const progress = promotion && progressSince(log, promotion, partition)
   const ranges = (progress?.foreign ?? []).map(({ sourceOffset, count }) => ({
@@ -94,7 +97,7 @@ export const findLatePartitions = Effect.fnUntraced(function* (
   const places = promotedTopicsOf(log.state, document.name).flatMap(({ promoted, topic }) => {
     const found = there.get(promoted.sourceTopic)
     if (found === undefined || !isSelected(patterns, topic.name)) return []
-    const problem = topicProblemOf(log.state, topic, found)
+    const problem = isRecreatedHere(promoted, topic) ? RECREATED_HERE : topicProblemOf(log.state, topic, found)
     if (problem !== undefined) problems.push(`topic ${topic.name}: ${problem}`)
     const states = problem === undefined ? topic.partitions.slice(0, found.partitions) : []
     return states.map((state) => ({ promoted, state, topic: found.name, partition: state.partition }))
@@ -132,6 +135,9 @@ const isChecked = (log: LogState, state: PartitionState, endOffset: number): boo
   if (progress === undefined) return true
   return progress.sourceOffset >= endOffset || progress.foreign.length === logLimits.feedForeignRangesMax
 }
+
+const RECREATED_HERE =
+  "it was deleted and recreated here after the promotion, so late records are not carried over into it: leave it out with --exclude-topic"
 
 const topicProblemOf = (log: LogState, topic: TopicState, { topicId, partitions }: SourceTopic): string | undefined => {
   if (hasNewId(promotionOf(log, topic)?.sourceTopicId, topicId)) {
