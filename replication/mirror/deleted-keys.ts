@@ -14,6 +14,7 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type OffsetRange } from "./compare-batches.ts"
+import { separateStaleWrites } from "./forward/stale-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
@@ -99,8 +100,9 @@ export const readKeys = Effect.fnUntraced(function* (
   if (range.endOffset <= offset)
     return yield* new MirrorError({ message: `offset ${offset} cannot be read: try again` })
   const isCommitted = yield* loadCommitted(mirror, search, batches)
+  const { stale } = separateStaleWrites(mirror.log.state, batches, there)
   const keys = yield* Effect.try({
-    try: () => keysOf({ batches, source: there, range, isCommitted }),
+    try: () => keysOf({ batches, source: there, stale, range, isCommitted }),
     catch: (cause) =>
       new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
   })
@@ -124,11 +126,14 @@ const boundedEndOf = (batches: Buffer): number => {
 const keysOf = ({
   batches,
   source,
+  stale,
   range,
   isCommitted
 }: {
   readonly batches: Buffer
   readonly source: SourceRead
+  /** The source's batches that the mirror has omitted. */
+  readonly stale: Buffer
   readonly range: OffsetRange
   readonly isCommitted: IsCommitted
 }): Pick<RangeKeys, "settled" | "orphaned"> => {
@@ -141,13 +146,26 @@ const keysOf = ({
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
   eachCommittedRecord(batches, isCommitted, (record, isCarried) => {
     if (record.offset < range.offset || record.offset >= range.endOffset || record.key() === null) return
-    const key = hash("sha256", record.key()!, "buffer").readUIntBE(0, HASH_BYTES)
+    const key = hashOf(record.key()!)
     settled.delete(key)
     orphaned.delete(key)
     if (record.value() === null || isCarried || atSource.has(record.offset)) settled.add(key)
     else orphaned.set(key, record.offset)
   })
+  // Compaction at the source removes a key's earlier records in favor of a stale write too.
+  eachCommittedRecord(
+    stale,
+    () => true,
+    (record) => {
+      const key = record.key() === null ? undefined : hashOf(record.key()!)
+      if (key === undefined || (orphaned.get(key) ?? -1) > (source.localOffsetOf(record.offset) ?? -1)) return
+      orphaned.delete(key)
+      settled.add(key)
+    }
+  )
   return { settled: [...settled], orphaned: [...orphaned] }
 }
 
 const HASH_BYTES = 6
+
+const hashOf = (key: Buffer): number => hash("sha256", key, "buffer").readUIntBE(0, HASH_BYTES)

@@ -52,7 +52,7 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly fedBack?: ReadonlyArray<FedTopicStatus>
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
-  /** Offsets that the source had deleted before they were copied. */
+  /** Offsets that the source had deleted before they were copied, and those of stale writes. */
   readonly missed: {
     readonly ranges: ReadonlyArray<Omit<MissedRange, "topicId"> & { readonly topic: string }>
     readonly others: MissedSums

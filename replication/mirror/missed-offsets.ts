@@ -1,5 +1,5 @@
 /**
- * Defines how the log stores the offset ranges that the source deleted before they were copied [pure].
+ * Defines how the log stores the offset ranges that the mirror has not copied [pure].
  *
  * A range is recorded before the mirror skips it, so no range is forgotten. If an agent fails between recording and
  * skipping, the next agent records the range again. Offsets that are already recorded are not counted twice. If there
@@ -13,12 +13,15 @@ export interface MissedRange {
   readonly partition: number
   readonly fromOffset: number
   readonly nextOffset: number
-  /** `expired` means that the records were older than the retention time of the mirror topic. */
+  /**
+   * The source has deleted `lost` and `expired` records. The latter were older than the retention time of the mirror
+   * topic. `stale` records were omitted on purpose (forward/stale-writes.ts), and are not counted in the sums.
+   */
   readonly kind: MissedKind
 }
 
-export type MissedKind = "lost" | "expired"
-export type MissedSums = Readonly<Record<MissedKind, number>>
+export type MissedKind = "lost" | "expired" | "stale"
+export type MissedSums = Readonly<Record<"lost" | "expired", number>>
 
 export interface Missed {
   /** The ranges, in the order in which they were found. */
@@ -30,7 +33,7 @@ export interface Missed {
 type Configs = ReadonlyMap<string, string>
 type Written = readonly [topicId: Uuid, partition: number, fromOffset: number, nextOffset: number]
 
-const KINDS: ReadonlyArray<MissedKind> = ["lost", "expired"]
+const KINDS: ReadonlyArray<MissedKind> = ["lost", "expired", "stale"]
 const NONE: MissedSums = { lost: 0, expired: 0 }
 const OTHERS = "others"
 
@@ -51,7 +54,7 @@ export const missedConfigs = ({ ranges, others }: Missed): Configs => {
     })
     return [kind, values] as const
   }).filter(([, values]) => values.length > 0)
-  const sums = KINDS.some((kind) => others[kind] > 0) ? [[OTHERS, others] as const] : []
+  const sums = others.lost + others.expired > 0 ? [[OTHERS, others] as const] : []
   return new Map([...written, ...sums].map(([name, value]) => [name, JSON.stringify(value)]))
 }
 
@@ -75,7 +78,7 @@ export const withMissed = (
 /** Returns the number of missed offsets of each kind. */
 export const sumsOf = ({ ranges, others }: Missed): MissedSums => {
   const sums = { ...others }
-  for (const { kind, fromOffset, nextOffset } of ranges) sums[kind] += nextOffset - fromOffset
+  for (const { kind, fromOffset, nextOffset } of ranges) if (kind !== "stale") sums[kind] += nextOffset - fromOffset
   return sums
 }
 

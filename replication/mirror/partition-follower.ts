@@ -8,7 +8,8 @@
  *   record at that offset. If they differ, the partition is marked as diverged in the log. Mirroring of the partition
  *   continues only if the source later returns the copied record again, which can happen if the differing response
  *   came from a deposed leader.
- * - An offset range that the source deleted before it was copied is recorded in the log before the mirror skips it.
+ * - An offset range that the source deleted before it was copied, or that holds a stale write, is recorded in the log
+ *   before the mirror skips it.
  * - A partition is marked as unverified before the mirror passes a gap that may hide a tombstone
  *   (missed-tombstones.ts).
  * - A topic is marked as transactional before the first batch of a transaction is written.
@@ -16,7 +17,7 @@
 import { Effect } from "effect"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type Fetched, type PartitionEnds, type PartitionProblem, type Reader } from "#core/client/reader.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf, termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { MIRROR_CONFIG, MIRROR_DIVERGED_CONFIG, MIRROR_TRANSACTIONAL_CONFIG } from "#core/model/mirror-config.ts"
@@ -27,6 +28,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ByteLimit } from "./byte-limit.ts"
 import { hasTransactions, splitBatches } from "./copied-batches.ts"
+import { replaceStaleWrites } from "./forward/stale-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type PartitionReport } from "./mirror-report.ts"
@@ -38,6 +40,7 @@ import {
   isRecreated,
   isSealed,
   isTransactional,
+  sourceNameOf,
   sourcePlaceOf
 } from "./mirrored-topic.ts"
 import { classifyMissed, type MissedNotes } from "./missed-notes.ts"
@@ -167,16 +170,37 @@ export const handleFetched = Effect.fnUntraced(function* (
     yield* changeTopics(log, [state.topic], (configs) => configs.set(MIRROR_TRANSACTIONAL_CONFIG, "true"))
   }
   yield* markIfTombstonesMissed(following, follower, fetched)
+  const copied = follower.term === 0 ? fetched : yield* omitStaleWrites(following, follower, fetched)
   // A partition with little to write waits for the byte limit after it writes, not before, so that its records do not
   // queue behind those of the busy partitions.
-  if (fetched.batches.length <= mirrorLimits.mirrorQuietBytes && follower.isReading) {
-    return yield* Effect.andThen(copier.take(fetched), limit.waitFor(fetched.batches.length))
+  if (copied.batches.length <= mirrorLimits.mirrorQuietBytes && follower.isReading) {
+    return yield* Effect.andThen(copier.take(copied), limit.waitFor(fetched.batches.length))
   }
-  for (const piece of splitBatches(fetched, limit.turnBytes)) {
+  for (const piece of splitBatches(copied, limit.turnBytes)) {
     yield* limit.waitFor(piece.batches.length)
     if (!follower.isReading || copier.failure !== undefined) return
     yield* copier.take(piece)
   }
+})
+
+/** Records the offsets of stale writes in the log (forward/stale-writes.ts), and returns what remains to be copied. */
+const omitStaleWrites = Effect.fnUntraced(function* (
+  { log, missed, document }: Following,
+  { state: { topic, partition }, place, term }: Follower,
+  fetched: Fetched
+): Effect.fn.Return<Fetched, Failure> {
+  const { batches, stale } = replaceStaleWrites(log.state, term, fetched.batches)
+  // Another mirror of the same source topic may still be in an earlier term, and its writes are acknowledged.
+  const isSibling = (other: TopicState): boolean =>
+    other !== topic && other.configs.has(MIRROR_CONFIG) && sourceNameOf(other) === place.topic
+  if (stale.length === 0 || log.state.topics().some(isSibling)) return fetched
+  for (const { offset: fromOffset, endOffset: nextOffset } of stale) {
+    if (!(yield* missed.note({ topicId: topic.topicId, partition, fromOffset, nextOffset, kind: "stale" }))) {
+      return yield* new MirrorError({ message: "the offsets of a stale write could not be recorded in the commit log" })
+    }
+    yield* logEvent("mirror.stale_write_omitted", { mirror: document.name, ...place, fromOffset, nextOffset })
+  }
+  return { ...fetched, batches }
 })
 
 export const handleProblem = Effect.fnUntraced(function* (

@@ -100,16 +100,21 @@ export interface Issuer {
   readonly nextProducerId: number
 }
 
-/** Returns whether this cluster has forwarded writes under this id, in any term. */
-const isForwardedId = ({ clusterId = "", nextProducerId }: Issuer, sourceId: number): boolean => {
+/** The ids of forwarded writes repeat after this number of terms. */
+export const FORWARDED_TERMS = FORWARDED.count / IDS_PER_TERM
+
+/** Returns the term in which this cluster has forwarded writes under this id, or undefined if it never has. */
+export const forwardedTermOf = ({ clusterId = "", nextProducerId }: Issuer, sourceId: number): number | undefined => {
   const distance = distanceIn(FORWARDED, { clusterId, term: 0 }, sourceId)
   return distance !== undefined && distance % IDS_PER_TERM < nextProducerId
+    ? Math.floor(distance / IDS_PER_TERM)
+    : undefined
 }
 
 /** Returns whether this cluster has forwarded a batch that was read from the source, in any term. */
 export const isForwardedBatch = (issuer: Issuer, batches: Buffer, at: number): boolean => {
   const producerId = batchHeader.producerId(batches, at)
-  if (producerId >= 0) return isForwardedId(issuer, producerId)
+  if (producerId >= 0) return forwardedTermOf(issuer, producerId) !== undefined
   return (
     batchHeader.producerEpoch(batches, at) === ANONYMOUS_EPOCH &&
     batchHeader.baseSequence(batches, at) === anonymousMarkOf(issuer.clusterId ?? "")

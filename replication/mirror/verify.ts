@@ -17,6 +17,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type AbortSearch, abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
+import { separateStaleWrites } from "./forward/stale-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
@@ -119,7 +120,8 @@ export const compareRange = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Verified, Failure> {
   const search = offset < translatedEndOf(mirror, state) ? abortSearchOf(state, offset) : undefined
   const { batches, ...here } = yield* readMirrorPartition(mirror, state, { offset, endOffset, bytesMax })
-  const there = yield* readSourcePartition(mirror, state, { offset, bytesMax: batches.length })
+  const read = yield* readSourcePartition(mirror, state, { offset, bytesMax: batches.length })
+  const there = { ...read, batches: separateStaleWrites(mirror.log.state, batches, read).copied }
   const isCommitted = search && (yield* loadCommitted(mirror, search, batches))
   const range = { offset, endOffset: Math.min(here.nextOffset, there.nextOffset, endOffset) }
   const comparison = yield* Effect.try({

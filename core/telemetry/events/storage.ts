@@ -121,6 +121,9 @@ export const STORAGE_EVENTS = {
   "mirror.source_diverged": error("the source cluster has lost records that the mirror has already copied"),
   "mirror.records_missed": error("the source cluster deleted records before the mirror copied them"),
   "mirror.records_expired": warning("records expired in the source cluster before the mirror copied them"),
+  "mirror.stale_write_omitted": warning(
+    "the mirror omitted a forwarded write that reached the source after a rollback"
+  ),
   "mirror.hold_expired": warning("a promotion or rollback did not end in time: this agent ends its hold on writes"),
   "mirror.rolled_back": info("promoted topics are mirror topics again, and their source owns them"),
   "mirror.feed_stopped": warning("the reverse feed of a partition has stopped, so its topic cannot be rolled back"),

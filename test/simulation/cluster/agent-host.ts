@@ -8,6 +8,7 @@
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Cause, Exit, type Fiber } from "effect"
 import { type Settings } from "#core/config/settings.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { loggerTo } from "../../log-collector.ts"
@@ -33,6 +34,7 @@ export interface AgentHostOptions extends Place {
   readonly plan: BucketPlan
   readonly settings: Settings
   readonly roles: ReadonlyArray<Role>
+  readonly agentGroup?: AgentGroup | undefined
   readonly scrub: ScrubPace
   /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
@@ -71,7 +73,7 @@ export class AgentHost implements Place {
   }
 
   get roles(): ReadonlyArray<Role> {
-    return this.#options.roles
+    return this.#options.agentGroup === undefined ? this.#options.roles : ["serve"]
   }
 
   get mustEnd(): boolean {
@@ -122,6 +124,7 @@ export class AgentHost implements Place {
           topology: topologyOf(this.plan),
           settings,
           roles: this.roles,
+          agentGroup: this.#options.agentGroup,
           indexFlusher,
           scrub
         },

@@ -9,6 +9,7 @@ import { type CommandArguments, type CommandRefused } from "#core/agent/cluster-
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Connector } from "#core/ports/connector.ts"
@@ -48,6 +49,7 @@ export interface AgentParts {
   readonly topology: ReturnType<typeof topologyOf>
   readonly settings: Settings
   readonly roles: ReadonlyArray<Role>
+  readonly agentGroup?: AgentGroup | undefined
   readonly scrub: ScrubPace
   /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
@@ -116,6 +118,7 @@ const partsOf = ({
   topology,
   settings,
   roles,
+  agentGroup,
   scrub,
   indexFlusher = INDEX_FLUSHER,
   buckets
@@ -128,6 +131,7 @@ const partsOf = ({
   return {
     agent: { name, region, zone: `${region}a`, peerHost: name, peerPort: PEER_PORT },
     roles,
+    agentGroup,
     host: name,
     peerHost: name,
     listeners: listenersOf(region, name),

@@ -2,6 +2,7 @@
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { preferring, type Role, ROLES } from "#core/model/agent-profile.ts"
+import { type AgentGroup } from "#core/model/agent-group.ts"
 import { limits } from "#core/model/limits.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { activeBucketSets, bucketMembersOf } from "#regions/bucket-members.ts"
@@ -23,6 +24,8 @@ export interface ClusterPlan {
   readonly agentsPerRegion: ReadonlyArray<number>
   /** The roles of each agent, by host name. An agent that is not listed has all roles. */
   readonly roles?: ReadonlyMap<string, ReadonlyArray<Role>> | undefined
+  /** The agent group of each agent that is in one, by host name. */
+  readonly agentGroups?: ReadonlyMap<string, AgentGroup> | undefined
   readonly settings: Partial<Settings>
   readonly scrub: ScrubPace
   /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
@@ -75,6 +78,7 @@ export class Cluster {
           plan: plan.buckets,
           settings,
           roles: plan.roles?.get(name) ?? ROLES,
+          agentGroup: plan.agentGroups?.get(name),
           scrub: plan.scrub,
           indexFlusher: plan.indexFlusher,
           clock,

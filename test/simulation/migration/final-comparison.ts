@@ -8,7 +8,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { backOff } from "../transactions/requests.ts"
 import { type Actor } from "../workload/actor.ts"
 import { call } from "./call.ts"
-import { type Entry, type Ledger, MARKER, nameAt } from "./ledger.ts"
+import { type Entry, type Ledger, MARKER, nameAt, OMITTED } from "./ledger.ts"
 import { type MovedTopic } from "./moved-topic.ts"
 import { type PartitionPair } from "./partition-pair.ts"
 import { type Receipts } from "./receipts.ts"
@@ -62,6 +62,7 @@ export const readPartition = Effect.fnUntraced(function* (actor: Actor, topic: s
     if (errorCode !== errorCodes.NONE) yield* backOff(actor)
     const records = response.responses[0]!.partitions[0]!.records ?? Buffer.alloc(0)
     batchHeader.walkBatches(records, (at) => {
+      while (meridian.entries[offset]?.name === OMITTED) offset++
       for (cursor.open(records, at); cursor.next();) {
         const name = batchHeader.isControl(records, at) ? MARKER : nameAt(cursor)
         if (cursor.offset < offset) continue

@@ -11,7 +11,7 @@ export type Origin = "direct" | "forwarded" | "fed" | "copied" | "own" | "carrie
 
 export interface Entry {
   readonly offset: number
-  /** The name of the record, or `MARKER`. */
+  /** The name of the record, `MARKER` or `OMITTED`. */
   readonly name: string
   readonly origin: Origin
   /** The time at which its producer sent it. */
@@ -20,12 +20,13 @@ export interface Entry {
   isCopied: boolean
   /**
    * True for a forwarded write that was sent before a promotion, and reached the source after the next rollback. The
-   * source cannot recognize it, so it may be a duplicate of its own retry.
+   * source cannot recognize it, so it may be a duplicate of its own retry. The mirror omits it if it has a producer id.
    */
   isStale: boolean
 }
 
 export const MARKER = "a marker"
+export const OMITTED = "an offset without a record"
 
 export class Ledger {
   readonly name: string
@@ -61,9 +62,15 @@ export class Ledger {
     return this.entries.slice(baseOffset)
   }
 
+  /** Appends an offset whose record the mirror has omitted. */
+  omit(): void {
+    const offset = this.endOffset
+    this.entries.push({ offset, name: OMITTED, origin: "copied", timestampMs: -1, isCopied: false, isStale: true })
+  }
+
   /** Returns whether the entry is a record that a read_committed consumer gets, or may still get. */
   readonly isVisible = ({ name, offset }: Entry): boolean =>
-    name !== MARKER && this.#spans.stateAt(offset) !== "aborted"
+    name !== MARKER && name !== OMITTED && this.#spans.stateAt(offset) !== "aborted"
 
   visible(fromOffset = 0, endOffset = this.endOffset): ReadonlyArray<Entry> {
     return this.entries.slice(fromOffset, endOffset).filter(this.isVisible)

@@ -40,8 +40,8 @@ export class PartitionPair {
   #copyOffset = 0
   /** The feed has passed all of Meridian's offsets below this one. */
   #feedOffset = 0
-  /** The source's offset after the last record that was acknowledged through Meridian before it was copied. */
-  #promisedOffset = 0
+  /** The source's offsets of the records that were acknowledged through Meridian before they were copied. */
+  readonly #promisedOffsets = new Set<number>()
 
   constructor(topic: PairTopic, name: string, partition: number) {
     this.#topic = topic
@@ -113,16 +113,32 @@ export class PartitionPair {
     const original = this.#sourceBatches.get(this.#copyOffset)
     const facts = { sourceOffset: this.#copyOffset, offset: this.meridian.endOffset }
     if (this.#topic.owner !== "source") throw this.#failed("one-writer", "the mirror writes to a promoted topic", facts)
+    if (original !== undefined && batchHeader.recordCount(batch, 0) === 0) return this.#addOmitted(original)
     if (original?.bytes.subarray(batchHeader.AT_MAGIC).equals(batch.subarray(batchHeader.AT_MAGIC)) !== true) {
       throw this.#failed("copied", "a copied batch is not the next batch of the source", facts)
     }
     for (const entry of this.meridian.add(batch, "copied")) {
       const atSource = this.source.entries[this.#copyOffset++]!
       atSource.isCopied = true
-      atSource.isStale = entry.isStale = atSource.origin === "forwarded" && entry.timestampMs < this.#topic.promotedAtMs
-      if (entry.isStale) this.#topic.count("forwarded records that have outlived a promotion and a rollback")
-      else this.#checkOnce(entry)
+      atSource.isStale = entry.isStale = batchHeader.producerId(batch, 0) < 0 && this.#mayBeStale(atSource)
+      if (!entry.isStale) this.#checkOnce(entry)
     }
+  }
+
+  #addOmitted({ baseOffset, nextOffset }: SourceBatch): void {
+    for (const entry of this.source.entries.slice(baseOffset, nextOffset)) {
+      if (!this.#mayBeStale(entry) || this.#promisedOffsets.has(entry.offset)) {
+        throw this.#failed("copied", "the mirror omits a record that is not a stale write", { entry })
+      }
+      entry.isCopied = entry.isStale = true
+      this.meridian.omit()
+      this.#topic.count("forwarded records that have outlived a promotion and a rollback")
+    }
+    this.#copyOffset = nextOffset
+  }
+
+  #mayBeStale({ origin, timestampMs }: Entry): boolean {
+    return origin === "forwarded" && timestampMs < this.#topic.promotedAtMs
   }
 
   /** Adds a batch that the mirror did not copy. Only carried records have headers. */
@@ -161,7 +177,7 @@ export class PartitionPair {
     if (found?.name !== name) {
       throw this.#failed("both-logs", "an acknowledged record is not at its offset", { name, offset, found })
     }
-    if (isAhead) this.#promisedOffset = Math.max(this.#promisedOffset, sourceOffset + 1)
+    if (isAhead) this.#promisedOffsets.add(sourceOffset)
   }
 
   hasAccepted(name: string): boolean {
@@ -191,8 +207,8 @@ export class PartitionPair {
   // --- The owner changes ---
 
   promote(): void {
-    if (this.#promisedOffset <= this.#copyOffset) return
-    const lost = this.source.entries[this.#promisedOffset - 1]
+    const lost = this.source.entries.slice(this.#copyOffset).find(({ offset }) => this.#promisedOffsets.has(offset))
+    if (lost === undefined) return
     throw this.#failed("both-logs", "a promotion leaves an acknowledged record behind", { lost })
   }
 

@@ -8,38 +8,17 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { holdOf, promotionOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG, MIRROR_HOLD_CONFIG } from "#core/model/mirror-config.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"
+import { notesOf } from "#replication/mirror/mirrors-in-log.ts"
 import { changeTopics } from "#replication/mirror/topic-changes.ts"
 import { deleteMirror } from "../../../bin/commands/mirror/mirror.ts"
-import { promoteTopics } from "../../../bin/commands/mirror/promote.ts"
-import { rollBackTopics } from "../../../bin/commands/mirror/rollback.ts"
-import { verifyTopics } from "../../../bin/commands/mirror/verify.ts"
 import { beginAsking, holdBack } from "./delayed-commands.ts"
-import { ScriptedMirror } from "./scripted-mirror.ts"
+import { type ScriptedMirror } from "./scripted-mirror.ts"
+import { AT_ONCE, promote, record, rollBack, setUp, setUpPromoted, verify } from "./two-way-mirror.ts"
 
-const FLAGS = { name: "old", topics: [], excludedTopics: [], dryRun: false, verbose: false }
-const AT_ONCE = { allowsActiveClients: true }
-
-const setUp = ({ fields = {}, configs = {}, partitions = 1, settings = {} } = {}) => {
-  const m = new ScriptedMirror(settings)
-  const logs = m.topic("orders", partitions, configs)
-  m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
-  m.write(logs[0], 3)
-  m.apply({ forward: true, reverse: true, ...fields })
-  m.untilCopied()
-  return { m, logs, orders: logs[0], topic: m.state.topicByName("orders") }
-}
-
-const promote = (m: ScriptedMirror, flags = {}) => m.command((send) => promoteTopics(send, { ...FLAGS, ...flags }))
-const rollBack = (m: ScriptedMirror, flags = {}) => m.command((send) => rollBackTopics(send, { ...FLAGS, ...flags }))
-const verify = (m: ScriptedMirror) => m.command((send) => verifyTopics(send, "old", []))
-
-const setUpPromoted = (options = {}) => {
-  const made = setUp(options)
-  assert.lengthOf(made.m.ask("promote", AT_ONCE).promoted, 1)
-  return made
-}
+const NEW_ORDERS = { name: "orders", numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }
 
 /** Repeats an action until the returned function is called. */
 const repeat = (m: ScriptedMirror, act: () => void) => {
@@ -67,10 +46,6 @@ const beginTransaction = (m: ScriptedMirror, { topicId }) => {
   submit({ kind: "extend-transaction", ...producer, partitions: [{ topicId, partition: 0 }], groupIds: [] })
   return () => submit({ kind: "end-transaction", ...producer, outcome: "committed", bumpsEpoch: false })
 }
-
-const record = (key: string, value: string | null) => ({
-  records: [{ key: Buffer.from(key), value: value === null ? null : Buffer.from(value) }]
-})
 
 describe("a promotion with forward", () => {
   it("holds writes for the time of a lease and a few log entries, with 100 partitions and 100 groups", () => {
@@ -174,6 +149,27 @@ describe("a promotion with forward", () => {
     const { output } = promote(setUp().m, { withoutSource: true, dryRun: true })
     assert.match(output, /forwarded writes that the source has acknowledged .* are lost/)
     assert.match(output, /the reverse feed stops/)
+  })
+})
+
+describe("a carry-over", () => {
+  it.for([
+    ["its promotion record", {}, true],
+    ["its note", { forward: false, reverse: false }, true],
+    ["a note from before format level 5", { forward: false, reverse: false }, false]
+  ])("refuses a topic that was recreated here, according to %s", ([, fields, hasId]) => {
+    const { m, orders, topic } = setUpPromoted({ fields })
+    const withoutIds = (notes) =>
+      new Map([...notes].map(([name, text]) => [name, text.replace(` ${topic.topicId}`, "")]))
+    for (const resource of hasId ? [] : notesOf(m.state, "old")) m.run(changeConfigs(m.agent, resource, withoutIds))
+    const request = { topic: "orders", partition: 0, fromOffset: 0, endOffset: 4, isDryRun: false }
+    m.write(orders, 1)
+    if (!hasId) assert.strictEqual(m.ask("carry-over", request).records, 1)
+    m.ask("end-feed")
+    m.run(m.agent.log.submit({ kind: "delete-topic", topicId: topic.topicId, mayBeDone: false }))
+    m.request(CreateTopics, 5, { topics: [NEW_ORDERS], timeoutMs: 30_000 })
+    assert.match(m.ask("late-partitions").problems.join(), /topic orders: it was deleted and recreated here/)
+    assert.deepEqual([m.ask("carry-over", request).records, m.endOf("orders")], [0, 0])
   })
 })
 

@@ -4,6 +4,8 @@ import { assert, onTestFinished, vi } from "vitest"
 import { type Settings } from "#core/config/settings.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
+import { Fetch } from "#core/protocol/api/01-fetch.ts"
+import { eachCommittedRecord } from "#replication/mirror/ownership/translated-ranges.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
@@ -14,7 +16,7 @@ import { CommandFailed } from "../../../bin/process/command-failed.ts"
 import { changeLimits } from "../../limits.ts"
 import { type RunningAgent } from "../cluster/agent.ts"
 import { REGIONAL } from "../cluster/bucket-plan.ts"
-import { Cluster } from "../cluster/cluster.ts"
+import { Cluster, type ClusterPlan } from "../cluster/cluster.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { Process } from "../engine/process.ts"
 import { EPOCH_MS, World } from "../engine/world.ts"
@@ -40,7 +42,7 @@ export class ScriptedMirror {
   readonly source: SourceCluster
   readonly #client: SimClient
 
-  constructor(settings: Partial<Settings> = {}) {
+  constructor(settings: Partial<Settings> = {}, plan: Partial<ClusterPlan> = {}) {
     onTestFinished(changeLimits(KNOBS))
     const { world } = this
     this.cluster = new Cluster(world, {
@@ -51,7 +53,8 @@ export class ScriptedMirror {
       laterBuckets: [],
       isLedAway: false,
       isExpected: (event) => event === "mirror.records_missed" || event === "mirror.source_diverged",
-      clockOf: () => ({ offsetMs: 0, rate: 1 })
+      clockOf: () => ({ offsetMs: 0, rate: 1 }),
+      ...plan
     })
     const { network, agents } = this.cluster
     this.source = new SourceCluster(world, network, ["old-1", "old-2"])
@@ -161,10 +164,42 @@ export class ScriptedMirror {
 
   /** Here, through the agent that is farthest from the sequencer. */
   produce(name: string, batch: Partial<NewBatch> = {}) {
-    const records = buildBatch({ timestampMs: this.#timestampMs, records: [{ key: null, value: null }], ...batch })
-    const body = { acks: -1, timeoutMs: 30_000, topicData: [{ name, partitionData: [{ index: 0, records }] }] }
+    const body = this.#produceRequest(name, batch, -1)
     const { errorCode, errorMessage, baseOffset } = this.request(Produce, 9, body).responses[0]!.partitionResponses[0]!
     return { error: errorName(errorCode), errorMessage, baseOffset }
+  }
+
+  /** Sends each batch with acks=0, and closes the connection right after the last one. */
+  produceAndDisconnect(name: string, batches: ReadonlyArray<Partial<NewBatch>>): void {
+    const client = this.#client
+    const sent = Effect.flatMap(client.session, (session) =>
+      Effect.forEach(batches, (batch) => client.send(session, Produce, 9, this.#produceRequest(name, batch, 0)))
+    )
+    this.run(Effect.andThen(sent, client.close), client.process)
+  }
+
+  #produceRequest(name: string, batch: Partial<NewBatch>, acks: number): RequestInput<typeof Produce> {
+    const records = buildBatch({ timestampMs: this.#timestampMs, records: [{ key: null, value: null }], ...batch })
+    return {
+      transactionalId: null,
+      acks,
+      timeoutMs: 30_000,
+      topicData: [{ name, partitionData: [{ index: 0, records }] }]
+    }
+  }
+
+  /** Returns the values that a consumer gets from partition 0 with one request, by offset. */
+  fetch(topic: string): ReadonlyMap<number, string> {
+    const topics = [{ topic, partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000_000 }] }]
+    this.pass(500)
+    const { responses } = this.request(Fetch, 12, { maxWaitMs: 0, minBytes: 0, topics, forgottenTopicsData: [] })
+    const values = new Map<number, string>()
+    eachCommittedRecord(
+      responses[0]!.partitions[0]!.records!,
+      () => true,
+      (each) => values.set(each.offset, String(each.value()))
+    )
+    return values
   }
 
   /** Sends a request to the agent that is farthest from the sequencer. */

@@ -1,0 +1,52 @@
+/**
+ * Keeps stale writes out of mirror topics [pure].
+ *
+ * A *stale write* is a forwarded batch that reaches the source after a promotion and the next rollback. It was never
+ * acknowledged, so its producer has retried it or will do so. The source accepts both, because each term has its own
+ * producer ids. The mirror copies an empty batch instead of the stale one, so that later records keep their offsets.
+ */
+import * as batchHeader from "#core/records/batch-header.ts"
+import { buildEmptyBatch } from "#core/records/build-batch.ts"
+import { type OffsetRange } from "../compare-batches.ts"
+import { type SourceRead } from "../ownership/translated-ranges.ts"
+import { FORWARDED_TERMS, forwardedTermOf, type Issuer } from "../source-producer-ids.ts"
+
+const lastOffsetOf = (batches: Buffer, at: number): number => batchHeader.nextOffset(batches, at) - 1
+
+/** Returns the batches that the mirror writes in `term`, and the offsets of the stale writes that it has replaced. */
+export const replaceStaleWrites = (
+  issuer: Issuer,
+  term: number,
+  batches: Buffer
+): { readonly batches: Buffer; readonly stale: ReadonlyArray<OffsetRange> } => {
+  const [parts, stale] = [new Array<Buffer>(), new Array<OffsetRange>()]
+  let start = 0
+  batchHeader.walkBatches(batches, (at, length) => {
+    if ((forwardedTermOf(issuer, batchHeader.producerId(batches, at)) ?? term) >= term % FORWARDED_TERMS) return
+    const lastOffset = lastOffsetOf(batches, at)
+    stale.push({ offset: batchHeader.baseOffset(batches, at), endOffset: lastOffset + 1 })
+    parts.push(batches.subarray(start, at), buildEmptyBatch({ baseOffset: lastOffset }))
+    start = at + length
+  })
+  return { batches: stale.length === 0 ? batches : Buffer.concat([...parts, batches.subarray(start)]), stale }
+}
+
+/** Separates the source's batches that `replaceStaleWrites` has replaced in `here`, in any term, from all others. */
+export const separateStaleWrites = (
+  issuer: Issuer,
+  here: Buffer,
+  { batches, localOffsetOf }: SourceRead
+): { readonly copied: Buffer; readonly stale: Buffer } => {
+  const emptyOffsets = new Set<number | undefined>()
+  batchHeader.walkBatches(here, (at) => {
+    if (batchHeader.recordCount(here, at) === 0) emptyOffsets.add(lastOffsetOf(here, at))
+  })
+  if (emptyOffsets.size === 0) return { copied: batches, stale: Buffer.alloc(0) }
+  const [copied, stale] = [new Array<Buffer>(), new Array<Buffer>()]
+  batchHeader.walkBatches(batches, (at, length) => {
+    const isForwarded = forwardedTermOf(issuer, batchHeader.producerId(batches, at)) !== undefined
+    const list = isForwarded && emptyOffsets.has(localOffsetOf(lastOffsetOf(batches, at))) ? stale : copied
+    list.push(batches.subarray(at, at + length))
+  })
+  return { copied: Buffer.concat(copied), stale: Buffer.concat(stale) }
+}
