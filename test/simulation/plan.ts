@@ -11,7 +11,7 @@ import { scrubLimits } from "#replication/scrub/limits.ts"
 import { FREE_SETTINGS } from "./checkers/freed.ts"
 import { type RestorePlan } from "./checkers/restored.ts"
 import { type ScrubPace } from "./cluster/agent.ts"
-import { type BucketPlan, REGIONAL, zonesPlan } from "./cluster/bucket-plan.ts"
+import { type BucketPlan, LOCAL_ZONES, REGIONAL, zonesPlan } from "./cluster/bucket-plan.ts"
 import { drawRoles, POOL_LAYOUTS } from "./cluster/pools.ts"
 import { hostName, REGIONS } from "./cluster/regions.ts"
 import { type ClockError } from "./engine/process.ts"
@@ -19,9 +19,16 @@ import { type Prng, streamOf } from "./engine/prng.ts"
 import { type Schedule } from "./faults/fault.ts"
 import { drawSchedule, type FaultGround } from "./faults/generate.ts"
 import { type Scenario } from "./faults/scenario.ts"
-import { poolsVariantOf, restoreVariantOf, SCENARIOS, type ScenarioName } from "./faults/scenarios.ts"
+import {
+  migrationVariantOf,
+  poolsVariantOf,
+  restoreVariantOf,
+  SCENARIOS,
+  type ScenarioName,
+  sometimesWithLocalZones
+} from "./faults/scenarios.ts"
 import { compactionKnobsOf, flushKnobsOf, jobKnobsOf, type Knobs, knobsOf, mergeKnobsOf, zoneKnobsOf } from "./knobs.ts"
-import { type MigrationPlan, migrationPlanOf, SOURCE_BROKERS } from "./migration/plan.ts"
+import { type MigrationPlan, migrationPlanOf, SOURCE_BROKERS, withMirrorPlacement } from "./migration/plan.ts"
 import {
   outageOf,
   placementKnobsOf,
@@ -97,11 +104,16 @@ export const SELDOM: ScrubPace = { intervalMs: configLimits.scrubIntervalMs, loo
 const SEQUENCER_SHARE = 0.25
 
 const sometimesWithTransactions = (random: Prng, scenario: Scenario): Scenario =>
-  random.chance(0.5) ? { ...scenario, transactions: "also" } : scenario
+  sometimesWithLocalZones(random, random.chance(0.5) ? { ...scenario, transactions: "also" } : scenario)
 
 const VARIANTS: Partial<Record<ScenarioName, typeof restoreVariantOf>> = {
   restore: restoreVariantOf,
   pools: poolsVariantOf,
+  placements: sometimesWithLocalZones,
+  "placements-transactions": sometimesWithLocalZones,
+  "placements-storage": sometimesWithLocalZones,
+  migration: migrationVariantOf,
+  "migration-switches": migrationVariantOf,
   "placements-loss": sometimesWithTransactions,
   "placements-restore": sometimesWithTransactions
 }
@@ -111,7 +123,8 @@ export const makePlan = (seed: number, name: ScenarioName): Plan => {
   const scenario = VARIANTS[name]?.(streamOf(seed, `plan/${name} variant`), named) ?? named
   const general = generalPlanOf(seed, name, scenario)
   if (general.migration !== undefined) {
-    return { ...withoutGeneralWorkload(streamOf(seed, "plan/upkeep"), general), topics: [] }
+    const plan = { ...withoutGeneralWorkload(streamOf(seed, "plan/upkeep"), general), topics: [] }
+    return scenario.placements === undefined ? plan : withPlacedMirror(streamOf(seed, `plan/${name} placements`), plan)
   }
   const plan =
     scenario.placements === undefined
@@ -124,7 +137,7 @@ export const makePlan = (seed: number, name: ScenarioName): Plan => {
 
 /** Replaces the topics by one of each placement, and gives each of them a producer and a fetcher. */
 const withPlacements = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
-  const placements = placementsPlanOf(random, scenario.placements!)
+  const placements = placementsPlanOf(random, scenario.placements!, plan.buckets)
   const topics = placedTopicsOf(random, placements).map((topic) =>
     scenario.deletes ? withBounds(random, topic) : topic
   )
@@ -150,6 +163,12 @@ const withPlacements = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
     probers: plan.probers.slice(0, isOutage ? 0 : 1),
     schedule: isOutage ? outageOf(random, placements) : plan.schedule
   }
+}
+
+const withPlacedMirror = (random: Prng, plan: Plan): Plan => {
+  const placements = placementsPlanOf(random, "changing", plan.buckets)
+  const migration = withMirrorPlacement(random, plan.migration!, placements.region)
+  return { ...plan, placements, migration, knobs: { ...plan.knobs, ...placementKnobsOf(random) } }
 }
 
 const withTransactions = (random: Prng, plan: Plan, scenario: Scenario): Plan => {
@@ -208,9 +227,8 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
     return keepsMs === undefined ? topic : { ...topic, configs: { ...topic.configs, "retention.ms": String(keepsMs) } }
   })
   const activeMs = random.between(...scenario.activeMs)
-  const hasZones = scenario.buckets === "zones"
   const source = scenario.hasMirror === true ? sourceOf(streamOf(seed, "plan/source")) : undefined
-  const buckets = hasZones ? zonesPlan(random.chance(0.7) ? 1 : 2) : REGIONAL
+  const buckets = bucketsOf(random, scenario)
   const ground = {
     agents,
     regions: REGIONS,
@@ -240,7 +258,7 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
       ...knobsOf(random),
       ...flushKnobsOf(streamOf(seed, "plan/flush")),
       ...jobKnobsOf(streamOf(seed, "plan/jobs")),
-      ...(hasZones ? zoneKnobsOf(random) : {}),
+      ...(buckets === REGIONAL ? {} : zoneKnobsOf(random)),
       ...(scenario.compacts === true ? compactionKnobsOf(streamOf(seed, "plan/compaction")) : {}),
       ...(scenario.frees === true ? mergeKnobsOf(streamOf(seed, "plan/merge knobs")) : {}),
       ...scenario.knobs
@@ -288,6 +306,11 @@ const generalPlanOf = (seed: number, name: ScenarioName, scenario: Scenario): Pl
       })
     ]
   }
+}
+
+const bucketsOf = (random: Prng, { buckets }: Scenario): BucketPlan => {
+  if (buckets === "zones") return zonesPlan(random.chance(0.7) ? 1 : 2)
+  return buckets === "local zones" ? LOCAL_ZONES : REGIONAL
 }
 
 const layoutOf = (random: Prng, { hasPools, transactions }: Scenario): Plan["agentsPerRegion"] => {

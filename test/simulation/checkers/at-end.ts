@@ -54,7 +54,7 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined) checkCompacted(simulation)
   if (world.failure === undefined) simulation.placed.checkAtEnd()
   if (world.failure === undefined) readEverything(simulation)
-  if (cluster.bucketSet.moves !== undefined && world.failure === undefined) {
+  if (cluster.tieredSet !== undefined && world.failure === undefined) {
     checkMoved(simulation)
     // Started anew, agents have nothing in memory to answer from.
     for (const agent of cluster.agents) agent.kill("reset")()

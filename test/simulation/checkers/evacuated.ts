@@ -26,7 +26,7 @@ const checkChange = (members: BucketMembers, drained: ReadonlySet<string>): void
 }
 
 export class Evacuated {
-  readonly #simulation: Pick<Simulation, "cluster" | "truth">
+  readonly #simulation: Pick<Simulation, "cluster" | "truth" | "plan">
   #members: BucketMembers = new Map()
   #changedAtMs = 0
   #drained: ReadonlySet<string> = new Set()
@@ -36,7 +36,7 @@ export class Evacuated {
   /** When each bucket last began to count, after it had not. */
   readonly #countsSinceMs = new Map<string, number>()
 
-  constructor(simulation: Pick<Simulation, "cluster" | "truth">) {
+  constructor(simulation: Pick<Simulation, "cluster" | "truth" | "plan">) {
     this.#simulation = simulation
   }
 
@@ -71,7 +71,8 @@ export class Evacuated {
   applied(effect: LogEffect): void {
     if (effect.kind !== "configured" || effect.resource.name !== REGIONS_RESOURCE.name) return
     const configs = new Map(effect.configs)
-    const members = bucketMembersIn(configs)
+    const localZones = this.#simulation.plan.buckets.localZones?.buckets ?? []
+    const members = new Map([...bucketMembersIn(configs)].filter(([bucket]) => !localZones.includes(bucket)))
     checkChange(members, drainedRegions({ configsOf: () => configs }))
     for (const [bucket, { state, sinceMs }] of members) {
       if (sinceMs === 0 && (this.#members.get(bucket)?.sinceMs ?? 0) > 0) {

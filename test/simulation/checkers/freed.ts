@@ -53,7 +53,7 @@ export class Freed {
     for (const key of keys) {
       this.asked(key, name)
       const afterMs = world.nowMs - (this.#livedAtMs.get(parseSegmentKey(key)?.segmentId ?? "") ?? -Infinity)
-      const isZone = cluster.bucketSet.moves?.to.includes(name) === false
+      const isZone = cluster.movesOf(key)?.to.includes(name) === false
       if (isZone || afterMs >= cluster.settings.freeDelayMs - EARLY_MS_MAX) continue
       throw new CheckFailed("freed", "a segment is deleted that a slow reader may still ask for", { key, afterMs })
     }

@@ -89,7 +89,9 @@ export const checkHealed = ({ world, cluster, truth, healing, scrubbing, evacuat
   const living = truth.livingSegments()
   const exists = ({ bucket }: { readonly bucket: string }): boolean =>
     cluster.bucketNamed(bucket).region !== cluster.lostRegion
+  // moved.ts checks the segments that leave their zones.
   const pending = living
+    .filter(({ effect }) => cluster.movesOf(segmentKey(effect)) === undefined)
     .flatMap(({ effect }) =>
       cluster.bucketSetNamed(effect.bucketSet).buckets.map((bucket) => ({ segment: effect, bucket }))
     )
@@ -98,7 +100,7 @@ export const checkHealed = ({ world, cluster, truth, healing, scrubbing, evacuat
   const rows = (): ReadonlyArray<MissingCopy> =>
     cluster.database
       .readTruth(cluster.database.truth.missingCopies({ limit: repairLimits.repairRowsPerPage }))
-      .filter(exists)
+      .filter((row) => exists(row) && cluster.movesOf(row.objectKey) === undefined)
   const isHealed = (): boolean => {
     for (let copy = pending.at(-1); copy !== undefined; copy = pending.at(-1)) {
       if (cluster.bucketNamed(copy.bucket).stored(segmentKey(copy.segment)) === undefined) {

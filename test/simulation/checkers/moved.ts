@@ -24,10 +24,11 @@ const LOOK_MS = 500
 const KEEPER_INDEX = 200
 
 /** At the moment when the keys go. */
-export const checkDeleted = ({ cluster, truth }: Simulation, { name, keys }: ObservedDeletion): void => {
-  const { moves } = cluster.bucketSet
+export const checkDeleted = ({ cluster, truth }: Simulation, { name, keys: all }: ObservedDeletion): void => {
+  const moves = cluster.tieredSet?.moves
   // What scrubs may delete is checked elsewhere: see scrubbed.ts. Old witnesses of the log go as well.
-  if (moves === undefined || keys.every((key) => parseSegmentKey(key) === undefined)) return
+  const keys = moves === undefined ? [] : all.filter((key) => cluster.movesOf(key) !== undefined)
+  if (moves === undefined || keys.length === 0) return
   if (cluster.database.isFirstWindowUnlisted) {
     throw new CheckFailed("moved", "segments are deleted though the lists are not whole", { from: name, keys })
   }
@@ -43,7 +44,7 @@ export const checkDeleted = ({ cluster, truth }: Simulation, { name, keys }: Obs
 
 /** Whether the segment is in all buckets that its set moves to; or nobody can read anything in it. */
 export const hasMoved = ({ cluster, truth }: Simulation, key: string): boolean => {
-  const { moves } = cluster.bucketSet
+  const moves = cluster.movesOf(key)
   if (moves === undefined) return false
   if (!truth.livingSegments().some(({ effect }) => segmentKey(effect) === key)) return true
   return moves.to.every((target) => cluster.bucketNamed(target).stored(key) !== undefined)
@@ -55,7 +56,7 @@ export const hasMoved = ({ cluster, truth }: Simulation, key: string): boolean =
  */
 export const loseMoved = (simulation: Simulation, isOver: () => boolean): void => {
   const { world, cluster, truth } = simulation
-  const { moves, buckets } = cluster.bucketSet
+  const { moves, buckets = [] } = cluster.tieredSet ?? {}
   if (moves === undefined || isOver()) return
   const random = streamOf(world.seed, `lost ${Math.round(world.nowMs)}`)
   world.after(random.between(500, 4_000), undefined, () => {
@@ -76,7 +77,7 @@ const LEAVING_MS = 1_500
 export const checkMoved = (simulation: Simulation): void => {
   const { world, cluster } = simulation
   // Nothing moves there.
-  if (cluster.database.isFirstWindowUnlisted) return
+  if (cluster.database.isFirstWindowUnlisted || cluster.lostRegion === REGIONS[0]) return
   let isOver = false
   const keeper = { ...simulation.actor("keeper", REGIONS[0]), isOver: () => isOver }
   const { name: topic, partitions } = simulation.plan.topics[0]!
@@ -115,31 +116,39 @@ export const checkMoved = (simulation: Simulation): void => {
 
 /** Of what was created by then: what should have left, or should be where it moves to, and rows of copies that are missing. */
 const lateIn = ({ cluster, truth }: Simulation, workedToMs: number): ReadonlyArray<string> => {
-  const { bucketSet, database } = cluster
+  const [bucketSet, { database }] = [cluster.tieredSet!, cluster]
   const { moves, buckets } = bucketSet
   const nowMs = database.clock.currentTimeMillisUnsafe()
   const leftMs = Math.min(
     workedToMs,
     nowMs - moves!.holdMs - limits.zoneGraceMs - limits.segmentListPeriodMs - SLACK_MS
   )
+  const living = new Set(truth.livingSegments().map(({ effect }) => segmentKey(effect)))
+  // An orphan is deleted only when every bucket shows that no later log refers to it. A lost bucket cannot show that.
+  const mustLeave = (key: string): boolean =>
+    cluster.lostRegion === undefined ||
+    living.has(key) ||
+    moves!.to.every((name) => cluster.bucketNamed(name).stored(key))
   const staying = buckets.flatMap((name) =>
     cluster
       .bucketNamed(name)
       .keys(segmentKeyPrefix(bucketSet.name))
-      .filter((key) => parseSegmentKey(key)!.createdAtMs < leftMs)
+      .filter((key) => parseSegmentKey(key)!.createdAtMs < leftMs && mustLeave(key))
       .map((key) => `${key} is in ${name}`)
   )
   const away = truth
     .livingSegments()
     .map(({ effect }) => effect)
-    .filter(({ createdAtMs }) => createdAtMs < leftMs)
+    .filter((segment) => segment.bucketSet === bucketSet.name && segment.createdAtMs < leftMs)
     .flatMap((segment) =>
       moves!.to
         .filter((name) => cluster.bucketNamed(name).stored(segmentKey(segment)) === undefined)
         .map((name) => `${segmentKey(segment)} is not in ${name}`)
     )
   const rows: ReadonlyArray<MissingCopy> = database.readTruth(database.truth.missingCopies({ limit: 100 }))
-  const old = rows.filter(({ objectKey }) => parseSegmentKey(objectKey)!.createdAtMs < leftMs)
+  const old = rows.filter(
+    ({ objectKey }) => cluster.movesOf(objectKey) && parseSegmentKey(objectKey)!.createdAtMs < leftMs
+  )
   return [...staying, ...away, ...old.map(({ objectKey, bucket }) => `a row of ${objectKey} in ${bucket}`)]
 }
 

@@ -242,7 +242,7 @@ export class Restore {
     const { cluster } = this.#simulation
     const segmentId = parseSegmentKey(key)?.segmentId
     if (segmentId === undefined) return
-    const { moves } = cluster.bucketSet
+    const moves = cluster.movesOf(key)
     const isZone = moves?.to.includes(bucket) === false
     if (isZone && moves.to.every((name) => cluster.bucketNamed(name).stored(key) !== undefined)) return
     // A deletion that the lost log has asked for may take its time.

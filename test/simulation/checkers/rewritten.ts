@@ -55,7 +55,7 @@ export class Rewritten {
     const { truth, cluster } = this.#simulation
     const { seq, effect } = truth.references.segments.get(segmentId)!
     const body = truth.durableBody({ seq }, effect)
-    const lacking = cluster.bucketSet.moves?.to.filter((name) => !effect.ackedBuckets.includes(name)) ?? []
+    const lacking = cluster.movesOf(segmentKey(effect))?.to.filter((name) => !effect.ackedBuckets.includes(name)) ?? []
     if (lacking.length > 0) {
       const facts = { key: segmentKey(effect), lacking }
       throw new CheckFailed("moved", "an output is sealed before all buckets of movesTo have it", facts)

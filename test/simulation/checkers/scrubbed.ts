@@ -88,7 +88,7 @@ export class Scrubbing {
       return
     }
     // What leaves a zone is checked elsewhere: see moved.ts.
-    if (cluster.bucketSet.moves !== undefined) return
+    if (cluster.movesOf(key) !== undefined) return
     // Sound or damaged: part of a damaged copy may be all that is left of some records one day.
     const facts = { key, bucket, by: process.name }
     throw new CheckFailed("referred-kept", "a copy is deleted that the log refers to", facts)

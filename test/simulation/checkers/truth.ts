@@ -308,11 +308,11 @@ export class Truth {
     const facts = { seq, partition: partition.name, offset: run.baseOffset }
     const marker = Buffer.from(bytes.subarray(run.byteOffset, run.byteOffset + run.byteLength))
     checkSummary(marker, 0, run.batches[0]!, facts)
+    partition.spans.addMarker(batchHeader.producerId(marker, 0), run.baseOffset, markerOf(marker, 0)!)
     if (partition.topic.isMirrored) return this.#options.copied(partition, { run, bytes: marker })
     if (run.baseOffset !== partition.records.length) {
       throw new CheckFailed("offsets", "a marker is not at the end of its partition", facts)
     }
-    partition.spans.addMarker(batchHeader.producerId(marker, 0), run.baseOffset, markerOf(marker, 0)!)
     partition.keyed?.addMarker()
     partition.records.push({ producer: -1, number: run.baseOffset, attempt: 0 })
     partition.timesMs.push(appendTimeMs)
@@ -427,7 +427,11 @@ export class Truth {
       segmentId: effect.segmentId,
       partition: partition?.name ?? `${run.topicId}/${run.partition}`
     }
-    if (topic?.isMirrored === true && partition !== undefined) return this.#options.copied(partition, { run, bytes })
+    if (topic?.isMirrored === true && partition !== undefined) {
+      // An inline commit stores no bytes for its excluded batches.
+      const stored = effect.kind === "inline-committed" ? { ...run, excluded: [] } : run
+      return this.#options.copied(partition, { run: stored, bytes })
+    }
     if (effect.appendTimeMs > this.#options.latestMs() + AHEAD_MS_MAX) {
       throw new CheckFailed("results", "an entry is of a time that the database's clock has not reached", where)
     }

@@ -6,6 +6,8 @@ import { REGIONS } from "./regions.ts"
 export interface BucketPlan {
   readonly buckets: ReadonlyArray<{ readonly name: string; readonly region: string; readonly zone: string }>
   readonly set: TopologyBucketSet
+  /** A second set, of zonal buckets. Only the topics that are pinned to their region use those. */
+  readonly localZones?: TopologyBucketSet
 }
 
 /** One in each region, with its name. */
@@ -24,18 +26,19 @@ export const REGIONAL = regionalPlan(REGIONS)
 /** As an agent's file says it. */
 export const topologyOf = ({
   buckets,
-  set
+  set,
+  localZones
 }: BucketPlan): Pick<Topology, "cluster" | "regions" | "buckets" | "bucketSets"> => ({
   cluster: "simulated",
   regions: [...new Set([...REGIONS, ...buckets.map(({ region }) => region)])].map((name) => ({ name, zones: [] })),
   buckets: buckets.map((bucket) => ({ ...bucket, location: { kind: "memory" } })),
-  bucketSets: new Map([[set.name, set]])
+  bucketSets: new Map([set, ...(localZones ? [localZones] : [])].map((each) => [each.name, each]))
 })
 
 /** Returns the bucket set of the topics that are pinned to the region: its zones if it has any, or else its regional bucket. */
-export const localSetIn = ({ set }: BucketPlan, region: string): TopologyBucketSet =>
-  set.moves !== undefined && region === HOME
-    ? { ...set, name: localSetOf(region), moves: { ...set.moves, to: [region] } }
+export const localSetIn = ({ localZones }: BucketPlan, region: string): TopologyBucketSet =>
+  localZones !== undefined && region === HOME
+    ? { ...localZones, name: localSetOf(region) }
     : { name: localSetOf(region), buckets: [region], writes: 1, failureDomain: "region" }
 
 const HOME = REGIONS[0]
@@ -54,4 +57,11 @@ export const zonesPlan = (targets: 1 | 2): BucketPlan => {
     ],
     set: { name: QUORUM_SET, buckets: ZONES, writes: 2, failureDomain: "zone", moves: { to, holdMs: HOLD_MS } }
   }
+}
+
+/** A bucket in each region, and three zones in the first region for the topics that are pinned there. */
+export const LOCAL_ZONES: BucketPlan = {
+  buckets: [...REGIONAL.buckets, ...ZONES.map((zone) => ({ name: zone, region: HOME, zone }))],
+  set: REGIONAL.set,
+  localZones: { ...zonesPlan(1).set, name: "express" }
 }

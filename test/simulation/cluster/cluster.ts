@@ -4,7 +4,8 @@ import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { preferring, type Role, ROLES } from "#core/model/agent-profile.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { limits } from "#core/model/limits.ts"
-import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { activeBucketSets, bucketMembersOf } from "#regions/bucket-members.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type ClockError } from "../engine/process.ts"
@@ -100,6 +101,18 @@ export class Cluster {
   bucketSetNamed(name: string): TopologyBucketSet {
     const region = regionOfLocalSet(name)
     return region === undefined ? this.bucketSet : localSetIn(this.agents[0]!.plan, region)
+  }
+
+  /** The bucket set whose segments move from zones to regional buckets. A cluster has at most one. */
+  get tieredSet(): TopologyBucketSet | undefined {
+    const sets = [this.bucketSet, this.bucketSetNamed(localSetOf(REGIONS[0]))]
+    return sets.find(({ moves }) => moves !== undefined)
+  }
+
+  /** Returns where the segment with this key moves to, or undefined if it stays in the buckets of its set. */
+  movesOf(key: string): TopologyBucketSet["moves"] {
+    const segment = parseSegmentKey(key)
+    return segment && this.bucketSetNamed(segment.bucketSet).moves
   }
 
   /** The agents that serve the clients of their regions while all agents are running. */

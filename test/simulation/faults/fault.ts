@@ -36,7 +36,7 @@ export type Fault =
   /** A broker of a mirror's source: as `kill` and `freeze`. */
   | { readonly kind: "source-kill"; readonly broker: string; readonly manner: "reset" | "vanish" }
   | { readonly kind: "source-freeze"; readonly broker: string }
-  /** This share of the Produce requests at the source has the fault. */
+  /** This share of the requests at the source has the fault. */
   | { readonly kind: "source-fault"; readonly fault: SourceFault; readonly chance: number }
   /** The wall clock of a host is set, now. */
   | { readonly kind: "clock-jump"; readonly agent: string; readonly byMs: number }

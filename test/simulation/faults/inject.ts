@@ -9,6 +9,7 @@ import { type Prng, streamOf } from "../engine/prng.ts"
 import { type Place } from "../engine/process.ts"
 import { type Group } from "../network/links.ts"
 import { type SourceCluster } from "../outside/source/source-cluster.ts"
+import { operationOf } from "../outside/source/source-faults.ts"
 import { type Fault, faultText, type Schedule, SEQUENCER } from "./fault.ts"
 
 /** An entry that begins an epoch is smaller, one that commits a segment larger. */
@@ -103,8 +104,10 @@ export class Injector {
         return this.#others.source!.kill(fault.broker, fault.manner)
       case "source-freeze":
         return this.#others.source!.freeze(fault.broker)
-      case "source-fault":
-        return this.#others.source!.faults.add({ kind: fault.fault, chance: fault.chance })
+      case "source-fault": {
+        const { fault: kind, chance } = fault
+        return this.#others.source!.faults.add({ kind, chance, operations: [operationOf(kind)] })
+      }
       case "cut": {
         const there = links.cut({ from: fault.from, to: fault.to })
         const back = fault.ways === "both" ? links.cut({ from: fault.to, to: fault.from }) : () => {}

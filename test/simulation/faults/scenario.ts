@@ -37,8 +37,11 @@ export interface Scenario {
   readonly compacts?: true
   /** Topics keep records for so long, and groups their offsets; nobody else deletes any. */
   readonly keepsMs?: number
-  /** Where segments are written: a bucket a region where nothing is said; or zones of one region, from which they move on. */
-  readonly buckets?: "regions" | "zones"
+  /**
+   * Where segments are written. The default is one bucket in each region. With `zones` they are written to the zones of
+   * one region, and move on from there. With `local zones` that applies only to the topics that are pinned to the region.
+   */
+  readonly buckets?: "regions" | "zones" | "local zones"
   /** In the end the database is put back to what it was so long ago; see checkers/lost-rows.ts. */
   readonly standbyBehindMs?: readonly [min: number, max: number]
   /** The database is restored in the middle of it; see checkers/restored.ts. */

@@ -517,6 +517,18 @@ export const restoreVariantOf = (random: Prng, scenario: Scenario): Scenario => 
   return random.chance(0.5) ? { ...mirrored, transactions: "also" } : mirrored
 }
 
+/** In a third of the seeds, the topics that are pinned to the home region are written to its zones. */
+export const sometimesWithLocalZones = (random: Prng, scenario: Scenario): Scenario =>
+  random.chance(1 / 3)
+    ? { ...scenario, ...ON_ZONES, buckets: "local zones", ...(scenario.restores && { scrub: scenario.scrub }) }
+    : scenario
+
+/** In half of the seeds of a migration, the topics have placements, which administrators change. */
+export const migrationVariantOf = (random: Prng, scenario: Scenario): Scenario =>
+  random.chance(0.5)
+    ? { ...scenario, placements: "changing", knobs: { ...STORAGE_KNOBS, ...scenario.knobs } }
+    : scenario
+
 export type ScenarioName = keyof typeof SCENARIOS
 
 export const SCENARIO_NAMES = Object.keys(SCENARIOS) as ReadonlyArray<ScenarioName>

@@ -4,18 +4,18 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { type CopyChange, type PartitionTruth } from "../checkers/truth.ts"
 import { REGIONS } from "../cluster/regions.ts"
-import { type Schedule } from "../faults/fault.ts"
+import { type Fault, type Schedule } from "../faults/fault.ts"
 import { type Injector } from "../faults/inject.ts"
 import { SourceCluster } from "../outside/source/source-cluster.ts"
 import { type Simulation, type Work } from "../simulation.ts"
 import { backOff } from "../transactions/requests.ts"
 import { type Actor } from "../workload/actor.ts"
-import { runApplication } from "./applications.ts"
+import { runApplication, runForgottenJob } from "./applications.ts"
 import { compareLogs, readPartition } from "./final-comparison.ts"
 import { MovedTopic } from "./moved-topic.ts"
 import { MovingGroup } from "./moving-group.ts"
 import { administer, fixProblems, MIRROR_NAME, type Operator, send, stoppedFeedsOf, switchOwners } from "./operator.ts"
-import { type MigrationPlan, SOURCE_BROKERS } from "./plan.ts"
+import { COMMANDED, type MigrationPlan, SOURCE_BROKERS } from "./plan.ts"
 import { Receipts } from "./receipts.ts"
 import { runTransactional } from "./transactional.ts"
 
@@ -78,7 +78,7 @@ export class Migration {
       const topic = topicOf(effect.resource.name)
       const wasHeld = topic.isHeld
       topic.configured(new Map(effect.configs))
-      if (topic.isHeld && !wasHeld) this.#injectSwitchFaults()
+      if (topic.isHeld && !wasHeld) this.#injectSwitchFaults(topic)
     } else if (effect.kind === "partitions-created") {
       topicOf(effect.topicId).growTo(effect.partitions)
     } else if (effect.kind === "feed-advanced") {
@@ -115,6 +115,7 @@ export class Migration {
       name: MIRROR_NAME,
       source: { bootstrap },
       topics: { include: ["*"] },
+      settings: this.#plan.settings,
       forward: true,
       reverse: true
     }
@@ -141,7 +142,7 @@ export class Migration {
       const actor = { ...created, isOver }
       return { actor, fiber: simulation.start(actor, run(actor)) }
     }
-    return this.#plan.topics.flatMap(({ name, applications, groupRegion }) => {
+    return this.#plan.topics.flatMap(({ name, applications, groupRegion, hasForgottenJob }) => {
       const topic = this.#topics.get(name)!
       const group = new MovingGroup(`readers-of-${name}`, topic, source)
       this.#groups.set(group.groupId, group)
@@ -150,16 +151,19 @@ export class Migration {
         const created = simulation.actor(plan.kind, plan.region, undefined, plan.producer.requestTimeoutMs)
         return start(created, (actor) => run({ actor, plan, topic, source, receipts }))
       })
+      const runJob = (actor: Actor) => runForgottenJob({ actor, plan: applications[0]!, topic, source, receipts })
+      if (hasForgottenJob) writers.push(start(simulation.actor("job", groupRegion), runJob))
       return [...writers, start(simulation.actor("group", groupRegion, undefined, 5_000), group.run)]
     })
   }
 
-  #injectSwitchFaults(): void {
+  #injectSwitchFaults({ commandedAgent: agent }: MovedTopic): void {
     const { nowMs } = this.#simulation.world
     if (nowMs < this.#switchFaultsEndMs) return
     const schedule = this.#switchFaults.shift() ?? []
     this.#switchFaultsEndMs = nowMs + Math.max(0, ...schedule.map(({ atMs, durationMs }) => atMs + durationMs))
-    this.#injector!.schedule(schedule)
+    const aim = (fault: Fault): Fault => ("agent" in fault && fault.agent === COMMANDED ? { ...fault, agent } : fault)
+    this.#injector!.schedule(schedule.map((each) => ({ ...each, fault: aim(each.fault) })))
   }
 
   /**

@@ -22,6 +22,8 @@ export class MovedTopic implements PairTopic {
   isLeaving = false
   /** The number of applications at the source that the operator knows about. */
   directWriters = 0
+  /** The agent that has received the last command to promote or roll back the topic. */
+  commandedAgent = ""
   readonly #source: SourceCluster
 
   constructor(source: SourceCluster, name: string, partitions: number) {

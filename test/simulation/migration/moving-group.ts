@@ -46,7 +46,9 @@ export class MovingGroup {
     const { consumed, committed } = this.#progressOf(pair)
     const ledger = pair[side]
     this.#source.world.trace.add(this.groupId, () => `has offset ${offset} in ${ledger.name}`)
-    const skipped = ledger.visible(0, offset).find((entry) => !consumed.has(entry.name) && !pair.isLeftover(entry))
+    const skipped = ledger
+      .visible(0, offset)
+      .find((entry) => !consumed.has(entry.name) && !pair.isLeftover(entry) && !pair.isAbortedAtSource(entry))
     if (skipped !== undefined || offset > ledger.endOffset) {
       const facts = { group: this.groupId, partition: ledger.name, offset, endOffset: ledger.endOffset, skipped }
       throw new CheckFailed("translated", "a group's offset skips a record that it has not consumed", facts)

@@ -41,6 +41,7 @@ export const send = <A>(
     const hosts = cluster.agents.filter(({ running }) => running !== undefined)
     if (hosts.length === 0) return Effect.as(backOff(actor), undefined)
     const { name, process, running } = random.pick(hosts)
+    if (["promote", "rollback"].includes(request.action)) for (const topic of topics) topic.commandedAgent = name
     const response = Effect.callback<A | undefined>((resume) => {
       const respond = (value: A | undefined): void => world.task(client.process, () => resume(Effect.succeed(value)))
       let fiber: Fiber.Fiber<unknown, unknown> | undefined
@@ -118,7 +119,9 @@ export const fixProblems = Effect.fnUntraced(function* (operator: Operator) {
 const carryOver = Effect.fnUntraced(function* (operator: Operator, topics: ReadonlyArray<string>) {
   const late = yield* send<MirrorResponses["late-partitions"]>(operator, { action: "late-partitions", topics })
   for (const partition of late?.partitions ?? []) {
-    yield* send(operator, { action: "carry-over", ...partition, fromOffset: 0, isDryRun: false })
+    const request = send(operator, { action: "carry-over", ...partition, fromOffset: 0, isDryRun: false })
+    // Sometimes two operators run the command at once.
+    yield* operator.actor.random.chance(0.5) ? Effect.all([request, request], { concurrency: 2 }) : request
   }
 })
 

@@ -71,6 +71,11 @@ export class PartitionPair {
     return entry.isStale || (entry.origin === "forwarded" && this.isLate(entry))
   }
 
+  /** Returns whether the entry is the copy of an aborted record. Meridian may not have its marker yet. */
+  isAbortedAtSource({ origin, name }: Entry): boolean {
+    return origin === "copied" && this.source.entries.some((each) => each.name === name && !this.source.isVisible(each))
+  }
+
   /** Describes what one cluster has and the other does not have yet. */
   missing(): ReadonlyArray<string> {
     const { meridian, source } = this

@@ -98,7 +98,7 @@ const write = Effect.fnUntraced(function* (producer: Producer, partition: number
   if (added !== errorCodes.NONE) return added
   const baseSequence = sequences.get(partition) ?? 0
   sequences.set(partition, baseSequence + names.length)
-  const records = buildBatch({ ...batchOf(actor, names), ...identity, baseSequence, isTransactional: true })
+  const records = buildBatch({ ...batchOf(producer, names), ...identity, baseSequence, isTransactional: true })
   const topicData = [{ name: topic.name, partitionData: [{ index: partition, records }] }]
   const { errorCode, response } = yield* call(actor, {
     api: Produce,

@@ -17,6 +17,30 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["both-logs"]
   },
   {
+    name: "promotion-before-last-copy",
+    doc: "a promotion does not wait until the last forwarded writes are copied",
+    edits: [
+      {
+        file: "replication/mirror/ownership/held-seal.ts",
+        find: "!isCaughtUp(compared.behind); round++",
+        replace: "false; round++"
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 16,
+    caughtBy: ["both-logs"]
+  },
+  {
+    name: "hold-never-lifted",
+    doc: "the hold of an agent that has died stays forever",
+    edits: [
+      { file: "replication/mirror/mirrors.ts", find: "yield* Effect.ignore(endExpiredHolds(services))", replace: "" }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 26,
+    caughtBy: ["liveness"]
+  },
+  {
     name: "forwarded-without-lease",
     doc: "an agent acknowledges a forwarded write after its lease has expired",
     edits: [
@@ -147,6 +171,34 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["feed-stop"]
   },
   {
+    name: "feed-misses-late-writer",
+    doc: "the feed continues although the source has put its batch at an unexpected offset",
+    edits: [
+      {
+        file: "replication/mirror/reverse/fed-partition.ts",
+        find: " || baseOffset !== this.position.sourceOffset",
+        replace: ""
+      }
+    ],
+    scenario: "migration",
+    firstSeed: 16,
+    caughtBy: ["feed-stop", "fed", "translated"]
+  },
+  {
+    name: "first-fed-batch-overtaken",
+    doc: "the feed sends several batches before the source knows its producer",
+    edits: [
+      {
+        file: "replication/mirror/reverse/fed-partition.ts",
+        find: "this.sent < this.#window",
+        replace: "this.sent < feedLimits.batchesInFlight"
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 19,
+    caughtBy: ["fed"]
+  },
+  {
     name: "unfed-records-deleted",
     doc: "records are deleted before they are fed",
     edits: [
@@ -168,6 +220,20 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "migration",
     caughtBy: ["fed"]
+  },
+  {
+    name: "carried-twice",
+    doc: "a step of a carry-over is accepted although another request has already taken it",
+    edits: [
+      {
+        file: "core/log/sequencer/offset-map-rules.ts",
+        find: "overlay.carriedOffset(place) === step.afterOffset",
+        replace: "true"
+      }
+    ],
+    scenario: "migration-switches",
+    firstSeed: 7,
+    caughtBy: ["doubled"]
   },
   {
     name: "offsets-not-translated",

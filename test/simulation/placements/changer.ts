@@ -17,11 +17,13 @@ const TOPIC_RESOURCE = 2
 const SET = 0
 
 export const startChanges = (simulation: Simulation): ReadonlyArray<Work> => {
-  const { placements, topics, keyedTopics } = simulation.plan
+  const { placements, topics, keyedTopics, migration } = simulation.plan
   if (placements?.changePauseMs === undefined) return []
   const { changePauseMs } = placements
-  const names = [...topics, ...keyedTopics].map(({ name }) => name).filter((name) => !isPinned(name))
-  return REGIONS.slice(0, 2).map((region) => {
+  const names = [...topics, ...keyedTopics, ...(migration?.topics ?? [])]
+    .map(({ name }) => name)
+    .filter((name) => !isPinned(name))
+  return REGIONS.slice(0, names.length === 0 ? 0 : 2).map((region) => {
     const created = simulation.actor("admin", region)
     const actor = { ...created, isOver: () => created.isOver() || simulation.regionLoss?.hasHappened === true }
     return { actor, fiber: simulation.start(actor, changePlacements(actor, names, changePauseMs)) }

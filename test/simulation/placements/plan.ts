@@ -1,6 +1,7 @@
 /** What a seed decides about placements: the topics, the changes of their configs, and the failure of a region [pure]. */
 import { limits } from "#core/model/limits.ts"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type BucketPlan } from "../cluster/bucket-plan.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Prng } from "../engine/prng.ts"
 import { type Fault, type Schedule } from "../faults/fault.ts"
@@ -17,7 +18,7 @@ export type PlacementsKind = "changing" | "outage" | "loss"
 
 export interface PlacementsPlan {
   readonly kind: PlacementsKind
-  /** The region that the outage or the loss affects. */
+  /** The region of the first local topic. An outage or a loss affects this region. */
   readonly region: string
   /** What an outage affects: the region's bucket, all of the region, or the buckets of both other regions. */
   readonly failing: "bucket" | "region" | "other buckets" | undefined
@@ -25,9 +26,9 @@ export interface PlacementsPlan {
   readonly changePauseMs: number | undefined
 }
 
-export const placementsPlanOf = (random: Prng, kind: PlacementsKind): PlacementsPlan => ({
+export const placementsPlanOf = (random: Prng, kind: PlacementsKind, { localZones }: BucketPlan): PlacementsPlan => ({
   kind,
-  region: random.pick(REGIONS),
+  region: localZones !== undefined && (kind === "changing" || random.chance(0.5)) ? REGIONS[0] : random.pick(REGIONS),
   failing: kind === "outage" ? random.pick(["bucket", "region", "other buckets"] as const) : undefined,
   changePauseMs:
     kind === "changing" || (kind === "loss" && random.chance(0.4)) ? random.magnitude(500, 8_000) : undefined

@@ -69,7 +69,6 @@ export class SourceCluster {
   initProducerIdVersion = 3
   /** Undefined: there is no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
-  /** The faults of Produce requests. */
   readonly faults = new RandomFaults<SourceFault>()
   /** How often each path has been exercised. */
   readonly counters: Record<string, number> = {}

@@ -1,4 +1,4 @@
-/** The faults of a Produce request at the simulated source. */
+/** The faults of requests at the simulated source. All but the last one affect Produce requests. */
 export const SOURCE_FAULTS = [
   /** The batch is not appended, because too few replicas are in sync. */
   "refused",
@@ -10,6 +10,10 @@ export const SOURCE_FAULTS = [
   "late",
   "slow-replication",
   /** Another broker becomes the leader just before the append. */
-  "leader-moves"
+  "leader-moves",
+  /** The response to a Fetch request is delayed, so the mirror lags behind the writes that it forwards. */
+  "slow-fetch"
 ] as const
 export type SourceFault = (typeof SOURCE_FAULTS)[number]
+
+export const operationOf = (fault: SourceFault): "fetch" | "produce" => (fault === "slow-fetch" ? "fetch" : "produce")

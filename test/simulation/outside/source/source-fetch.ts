@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { type Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { type SourceBroker } from "./source-broker.ts"
+import { type Caller, type SourceBroker } from "./source-broker.ts"
 
 type Request = RequestOf<typeof Fetch>
 type Response = ResponseInput<typeof Fetch>
@@ -32,6 +32,8 @@ const FINAL_EPOCH = -1
 export const READ_COMMITTED = 1
 /** Some brokers have no room for more. */
 const SESSIONS_MAX = 3
+/** The delay exceeds the lease of forwarded writes. */
+const SLOW_FETCH_MS = [1_200, 2_400] as const
 
 export class SourceSessions {
   readonly #sessions = new Map<number, Session>()
@@ -62,17 +64,26 @@ export class SourceSessions {
 }
 
 /** Waits for records, as long as it may. */
-export const fetch = Effect.fnUntraced(function* (broker: SourceBroker, request: Request): Effect.fn.Return<Response> {
+export const fetch = Effect.fnUntraced(function* (
+  broker: SourceBroker,
+  request: Request,
+  { clientId }: Caller
+): Effect.fn.Return<Response> {
   const session = broker.sessions.open(request)
   if (typeof session === "number") return { errorCode: session, sessionId: request.sessionId, responses: [] }
-  const { world } = broker.process
+  const [{ source }, { world, random }] = [broker, broker.process]
   const untilMs = world.nowMs + request.maxWaitMs
   while (true) {
     broker.news.closeUnsafe()
     const answers = answersOf(broker, request, session)
     const isUrgent = answers.some(([, { errorCode, records }]) => errorCode !== errorCodes.NONE || records!.length > 0)
     const waitMs = untilMs - world.nowMs
-    if (isUrgent || waitMs <= 0) return responseOf(session, answers)
+    if (isUrgent || waitMs <= 0) {
+      const response = responseOf(session, answers)
+      if (source.faults.draw(random, { caller: clientId, operation: "fetch" }) === undefined) return response
+      source.count("source: fault slow-fetch")
+      return yield* Effect.as(Effect.sleep(source.drawDelay(...SLOW_FETCH_MS)), response)
+    }
     yield* Effect.timeoutOption(broker.news.await, waitMs)
   }
 })
