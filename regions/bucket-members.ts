@@ -6,11 +6,10 @@
  * when all agents have it in their topology. To remove a bucket, it first leaves the quorum. The bucket is then still
  * needed until the other buckets have all its segments.
  *
- * core/log/state/quorum-members.ts has the stored form. Until the log lists any members, the buckets in the topology file are the members.
+ * core/log/state/quorum-members.ts has the stored form. Until the log lists any members, the buckets in the
+ * topology file are the members.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { type OrProblem } from "#core/model/problem.ts"
-import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"
 import {
   type BucketMember,
   type BucketMembers,
@@ -19,6 +18,8 @@ import {
   MEMBER_PREFIX,
   REGIONS_RESOURCE
 } from "#core/log/state/quorum-members.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"
 
 export { type BucketMember, type BucketMembers, bucketMembersIn }
 
@@ -31,6 +32,7 @@ type Configs = ReadonlyMap<string, string>
  * not a valid region name.
  */
 const NOTED = "time/noted"
+
 export const bucketMembersOf = (state: Pick<LogState, "configsOf">): BucketMembers =>
   bucketMembersIn(state.configsOf(REGIONS_RESOURCE))
 

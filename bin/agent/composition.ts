@@ -6,9 +6,9 @@
  */
 import { Effect, Layer } from "effect"
 import * as Agent from "#core/agent/agent.ts"
+import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { type SequencedLogOptions } from "#core/log/sequenced-log.ts"
-import * as DeferredPacks from "#core/fetch/deferred-packs.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import * as Packer from "#core/log/upkeep/packer.ts"
 import { type Role } from "#core/model/agent-profile.ts"

@@ -3,11 +3,11 @@
  * no bucket has to have them yet. Fetches and rewrites therefore need not know whether a pack has been written.
  */
 import { Effect, Layer } from "effect"
+import { type UnpackedView } from "#core/log/state/inline-runs.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyInto } from "#core/model/copy-bytes.ts"
 import { type SegmentCheck, SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
-import { type UnpackedView } from "#core/log/state/inline-runs.ts"
 
 export const layer: Layer.Layer<SegmentStore, never, SegmentStore | FollowedLog> = Layer.effect(
   SegmentStore,

@@ -1,6 +1,6 @@
 /**
- * Finds the guest listeners that an agent of an agent group lacks [pure]. Only the agents of a region lead the topics that
- * are pinned to it, so the agent group's clients in its other regions must be able to connect to those agents.
+ * Finds the guest listeners that an agent of an agent group lacks [pure]. Only the agents of a region lead the topics
+ * that are pinned to it, so the agent group's clients in its other regions must be able to connect to those agents.
  */
 import { agentGroupOf } from "#core/model/agent-profile.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
@@ -24,8 +24,8 @@ export const guestListenerNotes = (
       .filter((protocol) => addressFor(addresses, { clientsOf, protocol }) === undefined)
       .map(
         (protocol) =>
-          `the ${protocol} clients of agent group ${group.name} in ${clientsOf} cannot reach the topics that are pinned ` +
-          `to ${self.region}: give its agents in ${self.region} a guest listener for ${clientsOf}`
+          `the ${protocol} clients of agent group ${group.name} in ${clientsOf} cannot reach the topics that are ` +
+          `pinned to ${self.region}: give its agents in ${self.region} a guest listener for ${clientsOf}`
       )
   )
 }

@@ -169,7 +169,7 @@ const makeChange = (cluster: Cluster): Change =>
     const { errorCode, errorMessage } = yield* changeConfigs({ log }, REGIONS_RESOURCE, (current) => {
       const servedBy = cluster.cluster.regionsFor(region)
       const service = action === "restore" ? action : "drain"
-      // The sequencer has this change computed again if a topic was pinned to the region meanwhile.
+      // If a topic was pinned to the region meanwhile, the sequencer refuses the change, and this check reports why.
       const drained = whyNeeded() ?? changedRegions(current, { action: service, region, regions, servedBy })
       if (typeof drained === "string") return refusal(errorCodes.INVALID_REQUEST, drained)
       const members = changedMembers(bucketMembersIn(current), cluster, { action, region, nowMs })

@@ -77,7 +77,7 @@ export interface StorageReport {
   readonly backlog: Backlog
   readonly topics: ReadonlyArray<TopicStorage>
   readonly sets: ReadonlyArray<SetStorage>
-  /** False if there were too many lists or pages to read in time. `deletedBytes` and `lostBytes` are then lower bounds. */
+  /** False if not all lists and pages were read in time. `deletedBytes` and `lostBytes` are then lower bounds. */
   readonly areTopicsWhole: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Frees the old copies of a moved topic from the live records of other topics. A segment is deleted only as a whole, so
- * a neighbour with unlimited retention would keep those copies forever.
+ * Finds the live records of other topics in the segments that hold a moved topic's old copies. A segment is deleted only
+ * as a whole, so a topic with unlimited retention would keep those copies forever.
  *
  * 1. One leader reads the footers of the old bucket sets' stored segments, and notes those that contain the topic.
  * 2. It reads the index pages of the other partitions in those footers, to find their runs that are still there.
@@ -10,20 +10,19 @@
  * the move has ended. Records that retention deletes within `rewriteLimits.moveRetentionWaitMs` are not rewritten.
  */
 import { Array as Arr, Effect } from "effect"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { type SharedRange } from "#core/log/format/move.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
+import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type TopicMove } from "#core/log/state/topic-moves.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { decodeList, listReader } from "../garbage-collection/garbage-lists.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
-import { type RewriteContext, runAll } from "../rewrite/rewrite-context.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type SharedRange } from "#core/log/format/move.ts"
-import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { logEvent } from "#core/telemetry/log-events.ts"
-import { walkPages } from "#replication/garbage-collection/page-walk.ts"
+import { type RewriteContext, runAll, type Step } from "../rewrite/rewrite-context.ts"
+import { walkPages } from "../garbage-collection/page-walk.ts"
 import { openSearch, ownCopiedMoves, readFooters, type Search } from "./old-copy-search.ts"
-import { type Step } from "#replication/rewrite/rewrite-context.ts"
 
 /** Segments with old copies, and the partitions of other topics that were written to them. */
 interface SharedSegments {

@@ -3,13 +3,13 @@ import { Effect } from "effect"
 import { findAborted } from "#core/fetch/aborted-transactions.ts"
 import { type IndexPages, type IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { SHARED_SEGMENTS } from "#core/log/state/misplaced-ranges.ts"
 import { joinAdjacent } from "#core/model/copy-bytes.ts"
 import { allBucketsOf } from "../quorum/placement.ts"
 import { type InputSource, readInputs } from "./input-reader.ts"
 import { PlannedSpans } from "./planned-spans.ts"
 import { RewriteFailed, type RewriteTools } from "./rewrite-kind.ts"
 import { loadStoredRuns, type PageSource } from "./stored-runs.ts"
-import { SHARED_SEGMENTS } from "#core/log/state/misplaced-ranges.ts"
 
 export const makeTools = (
   source: InputSource & Pick<PageSource, "store">,

@@ -21,6 +21,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
+import { makeSharedSegmentSearch } from "#replication/move/shared-segments.ts"
 import { makeCompaction, observeCompaction } from "../compaction/compaction.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { mergeBacklogBytes } from "../merge/merge-backlog.ts"
@@ -37,7 +38,6 @@ import { makePlanner, type Planner } from "./rewrite-planning.ts"
 import { makeTools } from "./rewrite-tools.ts"
 import { makeWorker } from "./rewrite-worker.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { makeSharedSegmentSearch } from "#replication/move/shared-segments.ts"
 
 export interface RewriterOptions {
   /** The topology's regions. They are needed only if a region has `agents: false`. */

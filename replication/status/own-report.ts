@@ -8,6 +8,8 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { followPinnedRegions } from "#regions/pinned-topics.ts"
+import { guestListenerNotes } from "#regions/status/guest-listeners.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { Mirrors } from "#replication/mirror/mirrors.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
@@ -24,8 +26,6 @@ import { sharedSettings } from "#regions/status/setting-problems.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { LimitUsage } from "#core/telemetry/limit-usage.ts"
-import { followPinnedRegions } from "#regions/pinned-topics.ts"
-import { guestListenerNotes } from "#regions/status/guest-listeners.ts"
 
 export interface OwnReportParts {
   readonly file: Pick<TopologyFile, "topology" | "changedAtMs">

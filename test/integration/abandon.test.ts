@@ -7,11 +7,11 @@ import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
+import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readExpectations } from "#replication/scrub/expectations.ts"
 import { withLimits } from "../limits.ts"
 import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 import { flushAll } from "./rewritten-cluster.ts"
-import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 
 const { KAFKA_STORAGE_ERROR } = errorCodes
 const LARGEST_TIMESTAMP = -3

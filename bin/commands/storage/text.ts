@@ -89,7 +89,10 @@ const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string
 }
 
 /** Agents of older versions report no shared bytes. */
-const noteLines = ({ topics, sharedBytes = 0 }: StorageStatus): ReadonlyArray<string> => [
+const noteLines = ({
+  topics,
+  sharedBytes = 0
+}: Pick<StorageStatus, "topics"> & Partial<StorageStatus>): ReadonlyArray<string> => [
   ...topics.flatMap(({ name, lostBytes }) =>
     lostBytes === undefined ? [] : `${bytesText(lostBytes)} of ${name} were given up with a region, and are not counted`
   ),

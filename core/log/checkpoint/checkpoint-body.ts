@@ -39,6 +39,7 @@
  * `[x]` is a count followed by that many x. Numbers without a size are varints (entry-bytes.ts). An idle partition
  * takes 2 to 9 bytes.
  */
+import { type StateScalars } from "#core/log/state/state-scalars.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
@@ -72,7 +73,6 @@ import { readTransactionalIds, writeTransactionalIds } from "./transaction-table
 import { list, number, record } from "#core/log/format/field.ts"
 import { type InlineEntry } from "#core/log/state/inline-runs.ts"
 import { type TransactionalProducer } from "#core/log/state/transaction-table.ts"
-import { type StateScalars } from "#core/log/state/state-scalars.ts"
 
 const FLAG_RUNS = 1
 const FLAG_PRODUCERS = 2

@@ -13,8 +13,8 @@ import {
   sequenceCountOf
 } from "#core/log/state/producer-states.ts"
 import { ProducerTable } from "#core/log/state/producer-table.ts"
-import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 import { type StateScalars } from "#core/log/state/state-scalars.ts"
+import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 
 export const writeProducers = (
   writer: EntryWriter,

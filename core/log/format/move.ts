@@ -41,7 +41,7 @@ export interface SharedRange {
   readonly nextPosition: number
 }
 
-/** Requests that the ranges be rewritten, so that their segments become garbage. A repetition only rewrites them again. */
+/** Requests that the ranges be rewritten, so that their segments become garbage. It is safe to repeat. */
 export interface ListSharedRanges {
   readonly kind: "list-shared-ranges"
   readonly ranges: ReadonlyArray<SharedRange>

@@ -45,6 +45,7 @@ import { configDigest } from "#core/log/format/config-digest.ts"
 import { LEVEL_OF_SECURITY, LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type Rewrite } from "#core/log/format/rewrite.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
 import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
@@ -65,7 +66,6 @@ import { advanceFeed } from "./feed-rules.ts"
 import { decideOffsetMapCommand } from "./offset-map-rules.ts"
 import { isPromotionResource } from "#core/log/state/topic-ownership.ts"
 import { conflictsWithEvacuation, endMove, isEvacuated, listSharedRanges } from "./placement-rules.ts"
-import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 

@@ -1,6 +1,6 @@
 /**
- * Lists the segments that in-memory runs, sealed rewrites and deferred packs refer to [pure]. It also returns the time up to which the
- * segment lists in the database are complete.
+ * Lists the segments that in-memory runs, sealed rewrites and deferred packs refer to [pure]. It also returns the
+ * time up to which the segment lists in the database are complete.
  *
  * Every live segment is either in this function's result or in a segment list (segment-list.ts), and is in both while
  * its runs are being flushed. To find all live segments, read the log state first and the database second.

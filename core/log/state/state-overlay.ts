@@ -6,6 +6,7 @@
  * log state, which must not change in the meantime.
  */
 import { logLimits } from "#core/log/limits.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
   ALL_BROKERS,
@@ -35,7 +36,6 @@ import { type FeedProgress, type FeedUpdate } from "#core/log/format/feed.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { feedProgressOf } from "./feed-progress.ts"
 import { residentJumpsOf } from "./offset-maps.ts"
-import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid

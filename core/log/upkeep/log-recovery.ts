@@ -340,7 +340,7 @@ const endTransactions = Effect.fnUntraced(function* (
   if (effects.length > 0) yield* append(parts, effects)
 })
 
-/** Moves all inline runs to the buckets. No agent does so during a recovery, and an index flush cannot pass an inline run. */
+/** Moves all inline runs to the buckets. No agent does so during a recovery, and an index flush waits for them. */
 const packAll = Effect.fnUntraced(function* (parts: RecoveryParts) {
   const { tail, entropy, bucketSet } = parts
   const { state } = tail

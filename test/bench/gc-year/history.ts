@@ -8,6 +8,7 @@
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { NO_REWRITES } from "#core/log/state/rewrites.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -20,7 +21,6 @@ import {
   type ShrunkList
 } from "#core/ports/metadata-store.ts"
 import { EPOCH_MS } from "../../simulation/engine/world.ts"
-import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 export const SCALE = 64
 export const TOPICS = 4

@@ -1,5 +1,6 @@
 /**
- * Goal: the runs of a deferred pack can leave memory and be read, and the pack stays in the log state until it is written.
+ * Goal: the runs of a deferred pack can leave memory and be read, and the log state holds the pack until it is
+ * written.
  * Method: commands are decided and applied directly.
  */
 import { assert, describe, it } from "@effect/vitest"

@@ -3,10 +3,10 @@
  * Method: a log state's shape by hand; between slices its runs move on.
  */
 import { assert, describe, it } from "vitest"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 import { type LogState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 const segmentOf = (name: number, createdAtMs: number): SegmentRef => ({
   segmentId: String(name).padStart(32, "0"),

@@ -9,10 +9,10 @@ import { GiB } from "#core/model/byte-units.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { checked } from "#regions/agent-group-join.ts"
+import { pinnedLeaseOf } from "#regions/pinned-lease.ts"
 import { onLog } from "../../log-collector.ts"
 import { groupMemberOf, memberOf } from "../../profiles.ts"
 import { listenerOf, startAgent } from "./started-agent.ts"
-import { pinnedLeaseOf } from "#regions/pinned-lease.ts"
 
 const R1 = listenerOf("r1")
 

@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { TestClock } from "effect/testing"
+import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import * as faulty from "../../../faulty-object-store.ts"
 import * as memory from "#backends/object/memory.ts"
@@ -28,7 +29,6 @@ import {
 } from "#replication/buckets/bucket-identity.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { make, type OpenedBucket } from "#replication/buckets/ownership.ts"
-import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
 
 const OURS = "0a".repeat(16)
 const THEIRS = "0b".repeat(16)
