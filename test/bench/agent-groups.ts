@@ -2,19 +2,23 @@
  * What a backfill costs the production agents, when it reads through an agent group and when it reads through them.
  *
  * Two production agents carry a fixed load: producers, consumers at the tail, and consumers that lag by 1.6 s and
- * therefore depend on the cache. The backfill reads a backlog that is larger than the caches, over and over. The cases
- * take turns, so that a change of the machine's speed affects them equally.
+ * therefore depend on the cache. The backfill reads a backlog that is larger than the caches, over and over.
  *
  * In a real cluster, an agent group has its own machines. Here the production agents get one half of the cores, and the
- * agent group and the clients share the other half.
+ * agent group and the clients share the other half. Both halves still share the CPU's cache and the memory, so any load
+ * raises the production agents' CPU time. The control is therefore the same backfill in an unrelated cluster. The
+ * benchmark also counts the production agents' I/O, which does not depend on the machine's speed.
+ *
+ * The cases take short turns in a rotating order, and each is compared with the control of the same round.
  */
 import { readFileSync } from "node:fs"
-import { constants, setPriority } from "node:os"
+import { constants, getPriority, setPriority } from "node:os"
+import { join } from "node:path"
 import { delay, run } from "../peers/child-process.ts"
 import { build, bundle, createTopic } from "../system/harness.ts"
-import { type Benchmark, type Figures, isMet, median, printTable, randomBatch, rounded } from "./benchmark.ts"
+import { type Benchmark, type Figures, isMet, median, printTable, quantile, randomBatch, rounded } from "./benchmark.ts"
 import { type ClusterAgent, GrowingCluster } from "./peer-bytes-cluster.ts"
-import { startUsageMeter } from "./process-cost.ts"
+import { readIoCounters, startUsageMeter } from "./process-cost.ts"
 import { checkProduced, fetched, fetchFrame, produceFrame, RawConnection } from "./raw-connection.ts"
 
 const MB = 1_000_000
@@ -24,11 +28,20 @@ const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition)
 const LIVE = { topic: "live", batchRecords: 128, tickMs: 200, lagTicks: 8 }
 const BACKLOG = { topic: "backlog", batchRecords: 240 }
 
-/** The production agents' figures may be this much worse than without a backfill. */
+/** The production agents' figures may be this much worse than in the control. */
 const TOLERANCE = 0.1
+
+const NONE = "none"
+const CONTROL = "in an unrelated cluster"
+const GROUP = "through the agent group"
+const PRODUCTION = "through production"
+
+type Samples = Record<string, Array<Sample>>
 
 interface Sample {
   readonly cpuMsPerMB: number
+  readonly ioCallsPerMB: number
+  readonly ioBytesPerByte: number
   readonly hitRate: number
   readonly liveMBPerSecond: number
   readonly backfillMBPerSecond: number
@@ -117,83 +130,108 @@ const startBackfill = async (leaders: ReadonlyArray<string>, batches: number) =>
   }
 }
 
-const measure = async (cluster: GrowingCluster, quick: boolean): Promise<Record<string, ReadonlyArray<Sample>>> => {
-  const { batches, rounds, ticks } = quick ? { batches: 8, rounds: 1, ticks: 5 } : { batches: 64, rounds: 5, ticks: 15 }
+/** Starts two production agents, writes the backlog, and returns its leaders. */
+const startWithBacklog = async (cluster: GrowingCluster, batches: number): Promise<ReadonlyArray<string>> => {
   await cluster.grow([bundle, bundle])
+  await createTopic(cluster.agents[0]!.address, BACKLOG.topic, PARTITIONS.length, 1)
+  const leaders = await cluster.leadersOf(BACKLOG.topic)
+  const write = await openWriter(BACKLOG.topic, leaders, BACKLOG.batchRecords)
+  for (let batch = 0; batch < batches; batch++) await write()
+  return leaders
+}
+
+/** Measures the production agents while the load runs beside a backfill. */
+const takeSample = async (
+  cluster: GrowingCluster,
+  runLoad: () => Promise<number>,
+  start: () => ReturnType<typeof startBackfill>
+): Promise<Sample> => {
+  const pids = pidsOf(cluster.agents)
+  const before = await cluster.readTraffic()
+  const [startedMs, ioBefore, usage] = [performance.now(), readIoCounters(pids), startUsageMeter(pids)]
+  const stopBackfill = await start()
+  const liveMB = (await runLoad()) / MB
+  const [{ cpuMs }, io, liveEndMs] = [usage(), readIoCounters(pids), performance.now()]
+  const backfillMB = (await stopBackfill()) / MB
+  const backfillEndMs = performance.now()
+  const after = await cluster.readTraffic()
+  const [hits, misses] = [after.cacheHits - before.cacheHits, after.cacheMisses - before.cacheMisses]
+  return {
+    cpuMsPerMB: cpuMs / liveMB,
+    ioCallsPerMB: (io.calls - ioBefore.calls) / liveMB,
+    ioBytesPerByte: (io.bytes - ioBefore.bytes) / MB / liveMB,
+    hitRate: hits / (hits + misses),
+    liveMBPerSecond: (liveMB * 1_000) / (liveEndMs - startedMs),
+    backfillMBPerSecond: (backfillMB * 1_000) / (backfillEndMs - startedMs)
+  }
+}
+
+const measure = async (cluster: GrowingCluster, unrelated: GrowingCluster, quick: boolean): Promise<Samples> => {
+  const { batches, rounds, ticks } = quick ? { batches: 8, rounds: 1, ticks: 5 } : { batches: 64, rounds: 20, ticks: 5 }
   const analysts: Array<ClusterAgent> = []
-  const starting = cluster.grow([bundle, bundle], { agents: analysts, flags: ["--group=analytics", "--read-only"] })
-  for (const { topic } of [LIVE, BACKLOG]) await createTopic(cluster.agents[0]!.address, topic, PARTITIONS.length, 1)
-  const throughProduction = await cluster.leadersOf(BACKLOG.topic)
-  const writeBacklog = await openWriter(BACKLOG.topic, throughProduction, BACKLOG.batchRecords)
-  for (let batch = 0; batch < batches; batch++) await writeBacklog()
-  await starting
-  const cores = allowedCores()
+  const leaders: Record<string, ReadonlyArray<string>> = {
+    [NONE]: [],
+    [PRODUCTION]: await startWithBacklog(cluster, batches),
+    [CONTROL]: await startWithBacklog(unrelated, batches)
+  }
+  await cluster.grow([bundle, bundle], { agents: analysts, flags: ["--group=analytics", "--read-only"] })
+  leaders[GROUP] = await cluster.leadersOf(BACKLOG.topic, analysts[0])
+  await createTopic(cluster.agents[0]!.address, LIVE.topic, PARTITIONS.length, 1)
+  const [cores, others] = [allowedCores(), pidsOf([...analysts, ...unrelated.agents])]
   await pin(pidsOf(cluster.agents), cores.slice(0, cores.length / 2))
-  await pin([...pidsOf(analysts), process.pid], cores.slice(cores.length / 2))
-  // The agent group must not keep the clients from generating the production load.
-  for (const pid of pidsOf(analysts)) setPriority(pid, constants.priority.PRIORITY_BELOW_NORMAL)
-  const cases = {
-    "no backfill": [],
-    "backfill through the agent group": await cluster.leadersOf(BACKLOG.topic, analysts[0]),
-    "backfill through production": throughProduction
-  }
+  await pin([...others, process.pid], cores.slice(cores.length / 2))
+  // A backfill must not keep the clients from generating the production load.
+  for (const pid of others) setPriority(pid, Math.min(getPriority() + 10, constants.priority.PRIORITY_LOW))
   const runLoad = await openLiveLoad(await cluster.leadersOf(LIVE.topic))
-  // This warms up the agents, and lets the backlog become old.
-  await runLoad(3 * ticks)
-  const samples = Object.fromEntries(Object.keys(cases).map((name) => [name, [] as Array<Sample>]))
-  for (let round = 0; round < rounds; round++) {
-    // The lagging consumers get past the records that the previous round's last case has evicted.
-    await runLoad(LIVE.lagTicks)
-    for (const [name, leaders] of Object.entries(cases)) {
-      const before = await cluster.readTraffic()
-      const [startedMs, usage] = [performance.now(), startUsageMeter(pidsOf(cluster.agents))]
-      const stopBackfill = await startBackfill(leaders, batches)
-      const liveBytes = await runLoad(ticks)
-      const backfillBytes = await stopBackfill()
-      const [{ cpuMs }, seconds] = [usage(), (performance.now() - startedMs) / 1_000]
-      const after = await cluster.readTraffic()
-      const [hits, misses] = [after.cacheHits - before.cacheHits, after.cacheMisses - before.cacheMisses]
-      samples[name]!.push({
-        cpuMsPerMB: cpuMs / (liveBytes / MB),
-        hitRate: hits / (hits + misses),
-        liveMBPerSecond: liveBytes / MB / seconds,
-        backfillMBPerSecond: backfillBytes / MB / seconds
-      })
-    }
+  const samples: Samples = { [NONE]: [], [CONTROL]: [], [GROUP]: [], [PRODUCTION]: [] }
+  const sample = async (name: string): Promise<void> => {
+    const start = () => startBackfill(leaders[name]!, batches)
+    samples[name]!.push(await takeSample(cluster, () => runLoad(ticks), start))
   }
+  // This warms up the agents, and lets the backlog become old.
+  await runLoad(10 * ticks)
+  const rotating = [NONE, CONTROL, GROUP]
+  for (let round = 0; round < rounds; round++) {
+    for (const turn of rotating.keys()) await sample(rotating[(round + turn) % rotating.length]!)
+  }
+  // This case comes last, because it evicts the caches and leaves garbage for the next turn to collect.
+  for (let round = 0; round < rounds / 5; round++) await sample(PRODUCTION)
   return samples
 }
 
-const report = (samples: Record<string, ReadonlyArray<Sample>>): Figures => {
-  const medianOf = (own: ReadonlyArray<Sample>, field: keyof Sample): number =>
-    rounded(median(own.map((sample) => sample[field])), 3)
-  const cases = Object.entries(samples).map(([name, own]) => ({
-    name,
-    cpuMsPerMB: medianOf(own, "cpuMsPerMB"),
-    hitRate: medianOf(own, "hitRate"),
-    liveMBPerSecond: Math.round(medianOf(own, "liveMBPerSecond")),
-    backfillMBPerSecond: Math.round(medianOf(own, "backfillMBPerSecond"))
-  }))
-  const alone = cases[0]!
-  printTable([
-    ["production agents", "backfill MB/s", "production MB/s", "CPU ms/MB", "change", "cache hit rate", "within 10 %"],
-    ...cases.map(({ name, cpuMsPerMB, hitRate, liveMBPerSecond, backfillMBPerSecond }) => {
-      const cpuChange = cpuMsPerMB / alone.cpuMsPerMB - 1
-      return [
-        name,
-        String(backfillMBPerSecond),
-        String(liveMBPerSecond),
-        cpuMsPerMB.toFixed(2),
-        `${Math.round(cpuChange * 100)} %`,
-        `${(hitRate * 100).toFixed(1)} %`,
-        isMet(Math.max(cpuChange, 1 - hitRate / alone.hitRate), TOLERANCE)
-      ]
-    })
-  ])
-  for (const [name, own] of Object.entries(samples)) {
-    console.log(`  CPU ms/MB in each round, ${name}: ${own.map(({ cpuMsPerMB }) => cpuMsPerMB.toFixed(2)).join(", ")}`)
+/** Returns the case's medians, and the quartiles of its CPU time relative to the control of the same round. */
+const summarize = (own: ReadonlyArray<Sample>, control: ReadonlyArray<Sample>) => {
+  const fields = Object.keys(own[0]!) as Array<keyof Sample>
+  const medians = fields.map((field) => [field, rounded(median(own.map((sample) => sample[field])), 3)] as const)
+  const changes = own.map(({ cpuMsPerMB }, round) => cpuMsPerMB / control[round]!.cpuMsPerMB - 1)
+  const changeAt = (part: number): number => rounded(quantile(changes, part))
+  return {
+    ...(Object.fromEntries(medians) as Record<keyof Sample, number>),
+    cpuChange: { low: changeAt(0.25), median: changeAt(0.5), high: changeAt(0.75) }
   }
-  return Object.fromEntries(cases.map(({ name, ...figures }) => [name, figures]))
+}
+
+const report = (samples: Samples): Figures => {
+  const cases = Object.entries(samples).map(([name, own]) => [name, summarize(own, samples[CONTROL]!)] as const)
+  const figures = Object.fromEntries(cases)
+  const percent = (part: number): number => Math.round(part * 100)
+  const columns = ["MB/s", "production MB/s", "CPU ms/MB", "% over control", "quartiles", "I/O calls/MB", "I/O bytes"]
+  printTable([
+    ["backfill", ...columns, "cache hits", "within 10 %"],
+    ...cases.map(([name, { cpuChange, hitRate, ...each }]) => [
+      name,
+      each.backfillMBPerSecond.toFixed(0),
+      each.liveMBPerSecond.toFixed(0),
+      each.cpuMsPerMB.toFixed(2),
+      String(percent(cpuChange.median)),
+      `${percent(cpuChange.low)} to ${percent(cpuChange.high)}`,
+      each.ioCallsPerMB.toFixed(1),
+      `${each.ioBytesPerByte.toFixed(3)} x`,
+      `${(hitRate * 100).toFixed(1)} %`,
+      isMet(Math.max(cpuChange.median, 1 - hitRate / figures[CONTROL]!.hitRate), TOLERANCE)
+    ])
+  ])
+  return figures
 }
 
 export const agentGroups: Benchmark = {
@@ -203,12 +241,14 @@ export const agentGroups: Benchmark = {
   run: async ({ dir, quick }) => {
     await build()
     // A merge would add its CPU time to whichever case happens to be running.
-    const cluster = new GrowingCluster(dir, { "merge.delay.ms": 0 })
+    const settings = { "merge.delay.ms": 0 }
+    const cluster = new GrowingCluster(join(dir, "measured"), settings)
+    const unrelated = new GrowingCluster(join(dir, "unrelated"), settings)
     const cores = allowedCores()
     try {
-      return report(await measure(cluster, quick))
+      return report(await measure(cluster, unrelated, quick))
     } finally {
-      await cluster.stop()
+      await Promise.all([cluster.stop(), unrelated.stop()])
       await pin([process.pid], cores)
     }
   }

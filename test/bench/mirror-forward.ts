@@ -22,11 +22,14 @@ const DEADLINE_MS = 120_000
 const PARTITIONS = 4
 const MIRRORED = "mirrored"
 const UNMIRRORED = "unmirrored"
+/** With the playground's own settings, the mirror would write a small segment for each fetch from the source. */
+const DEFAULT_FLUSHES = { "flush.interval.ms": "250", "put.budget.per.second": "4", "segments.in.flight": "8" }
 
 interface Setup {
   readonly sourcePort: number
   readonly agentPort: number
   readonly agentPids: ReadonlyArray<number>
+  readonly sourcePids: ReadonlyArray<number>
   readonly quick: boolean
 }
 
@@ -39,13 +42,13 @@ export const mirrorForward: Benchmark = {
     const source = await startKafka({ dir: join(dir, "source"), port: sourcePort, heapMiB: 1_024, compiled: "fast" })
     try {
       for (const topic of [MIRRORED, UNMIRRORED]) await createTopic(bootstrap, topic, PARTITIONS, 1)
-      const copy = await startPlayground(join(dir, "playground"), { settings: SOON_READY })
+      const copy = await startPlayground(join(dir, "playground"), { settings: { ...SOON_READY, ...DEFAULT_FLUSHES } })
       try {
         await applyMirror(copy, bootstrap, { topics: { include: [MIRRORED] }, forward: true })
         await untilStatus(copy, "the topic is mirrored", ({ topics, lag }) => topics.length === 1 && lag !== undefined)
         const agentPort = Number(copy.bootstrap[0]!.split(":")[1])
         const agentPids = copy.bootstrap.flatMap((_, region) => copy.pidsOf(region))
-        const setup = { sourcePort, agentPort, agentPids, quick }
+        const setup = { sourcePort, agentPort, agentPids, sourcePids: source.pids, quick }
         const throughput = await measureThroughput(setup)
         return { throughput, latency: await measureLatency(setup) }
       } finally {
@@ -65,7 +68,7 @@ async function measureLatency({ sourcePort, agentPort, quick }: Setup) {
   for (let sequence = 0; sequence < count; sequence++) {
     for (const { client, ms } of paths) {
       ms.push(await timeWrite(client, sequence))
-      // The pause lets the mirror copy the record, so that the next write does not compete with it for the CPU.
+      // The pause lets the mirror fetch the record, so that the next write does not compete with it for the CPU.
       await sleep(15)
     }
   }
@@ -93,21 +96,26 @@ async function measureThroughput(setup: Setup) {
     { name: "direct, topic not mirrored", port: setup.sourcePort, topic: UNMIRRORED },
     { name: "direct, topic mirrored", port: setup.sourcePort, topic: MIRRORED },
     { name: "forwarded", port: setup.agentPort, topic: MIRRORED }
-  ].map((path) => ({ ...path, rates: Array<number>(), micros: Array<number>() }))
+  ].map((path) => ({ ...path, rates: Array<number>(), agentsMicros: Array<number>(), sourceMicros: Array<number>() }))
   const records = setup.quick ? 50_000 : 150_000
   // The first write through the agent warms up the broker and the agents.
   await produce(setup, paths[2]!, records / 2)
-  for (let round = 0; round < (setup.quick ? 1 : 2); round++) {
+  for (let round = 0; round < (setup.quick ? 1 : 3); round++) {
     for (const path of paths) {
-      const before = secondsOf(setup.agentPids)
+      const [agentsBefore, sourceBefore] = [secondsOf(setup.agentPids), secondsOf(setup.sourcePids)]
       path.rates.push(await produce(setup, path, records))
-      path.micros.push(((secondsOf(setup.agentPids) - before) * 1e6) / records)
+      path.agentsMicros.push(((secondsOf(setup.agentPids) - agentsBefore) * 1e6) / records)
+      path.sourceMicros.push(((secondsOf(setup.sourcePids) - sourceBefore) * 1e6) / records)
     }
   }
   const [alone, direct, forwarded] = paths.map(({ rates }) => exactMedian(rates)) as [number, number, number]
   printTable([
-    ["1 KiB records", "records/s", "agents' µs a record"],
-    ...paths.map(({ name, rates, micros }) => [name, exactMedian(rates).toFixed(0), exactMedian(micros).toFixed(1)])
+    ["1 KiB records", "records/s", "agents' µs a record", "source's µs a record"],
+    ...paths.map(({ name, rates, agentsMicros, sourceMicros }) => [
+      name,
+      exactMedian(rates).toFixed(0),
+      ...[agentsMicros, sourceMicros].map((micros) => exactMedian(micros).toFixed(1))
+    ])
   ])
   return {
     forwardedPerSecond: Math.round(forwarded),

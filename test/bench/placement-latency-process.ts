@@ -110,8 +110,8 @@ async function startEntryCount({ database }: DistantRegions): Promise<() => Prom
   return async () => {
     const rows = await sql(url, `SELECT entry FROM commit_log WHERE seq > ${Number(end!["seq"])}`)
     const byKinds = Map.groupBy(rows, ({ entry }) => {
-      const kinds = new Set(decodeEntry(entry as Buffer).map(({ kind }) => kind))
-      return [...kinds.difference(TIME_EFFECTS)].sort().join(" + ") || "without an effect"
+      const kinds = new Set(decodeEntry(entry as Buffer).map(({ kind }) => kind)).difference(TIME_EFFECTS)
+      return [...kinds].toSorted((a, b) => a.localeCompare(b)).join(" + ") || "without an effect"
     })
     return Array.from(byKinds, ([kinds, own]) => `${own.length} ${kinds}`).join(", ")
   }

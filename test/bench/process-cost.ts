@@ -39,6 +39,13 @@ export function connectionsTo(pid: number, port: number): number {
     .filter((fields) => Number.parseInt(fields[2]!.split(":")[1]!, 16) === port && own.has(Number(fields[9]))).length
 }
 
+/** Returns the number of the processes' system calls that read or wrote files and sockets, and their bytes. */
+export function readIoCounters(pids: readonly number[]): { readonly calls: number; readonly bytes: number } {
+  const text = pids.map((pid) => readFileSync(`/proc/${pid}/io`, "utf8")).join("")
+  const total = (lines: RegExp): number => sum(Array.from(text.matchAll(lines), ([, count]) => Number(count)))
+  return { calls: total(/^sysc[rw]: (\d+)$/gm), bytes: total(/^[rw]char: (\d+)$/gm) }
+}
+
 /** Makes `peakResidentMiB` start again from the present size. */
 export const resetPeakResident = (pid: number): void => writeFileSync(`/proc/${pid}/clear_refs`, "5")
 
