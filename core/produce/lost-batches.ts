@@ -16,10 +16,9 @@
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
-import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { ImpliedAcks } from "./implied-acks.ts"
 import { produceLimits } from "./limits.ts"
-
-export type ProducedBatch = Pick<SegmentBatch, "topicId" | "partition" | "summary">
+import { keyOf, type ProducedBatch } from "./produced-batch.ts"
 
 interface Lost {
   readonly producerEpoch: number
@@ -28,10 +27,6 @@ interface Lost {
   /** The time of the latest loss. */
   readonly atMs: number
 }
-
-/** Returns the key for a producer in a partition. */
-export const keyOf = ({ topicId, partition, summary }: ProducedBatch): string =>
-  `${summary.producerId}/${topicId}/${partition}`
 
 /** Returns whether the log has all batches before this one, which means that the lost batch was committed after all. */
 const isInOrder = ({ topicId, partition, summary }: ProducedBatch, state: LogState): boolean => {
@@ -47,11 +42,13 @@ const isFenced = ({ summary }: ProducedBatch, state: LogState): boolean => {
 }
 
 export class LostBatches {
+  readonly impliedAcks = new ImpliedAcks()
   readonly #lost = new BoundedMap<string, Lost>(produceLimits.lostBatchesRemembered)
 
   add(batch: ProducedBatch, atMs: number): void {
     const { producerId, producerEpoch, baseSequence } = batch.summary
     if (producerId < 0) return
+    this.impliedAcks.noteFailure(batch)
     const key = keyOf(batch)
     const known = this.#lost.get(key)
     const isEarlier =

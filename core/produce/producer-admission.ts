@@ -13,7 +13,8 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
 import { produceLimits } from "./limits.ts"
-import { LostBatches, type ProducedBatch } from "./lost-batches.ts"
+import { LostBatches } from "./lost-batches.ts"
+import { type ProducedBatch } from "./produced-batch.ts"
 
 export class ProducerAdmission {
   refusedCount = 0

@@ -16,7 +16,7 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { FirstWrites } from "./first-writes.ts"
 import { type InlineOptions, makeInlineRoute } from "./inline-route.ts"
 import { type Lane, LaneRouter } from "./lanes.ts"
-import { type ProducedBatch } from "./lost-batches.ts"
+import { type ProducedBatch } from "./produced-batch.ts"
 import { makeLaneServices, makeSegmentLane, type SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
 import { withForwarding, WriteForwarding } from "./write-forwarding.ts"
 

@@ -23,7 +23,8 @@ import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/top
 import { Entropy } from "#core/ports/entropy.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { type CommitPath, QuorumLanePath, type ReadyToCommit } from "./commit-path.ts"
-import { keyOf, LostBatches } from "./lost-batches.ts"
+import { LostBatches } from "./lost-batches.ts"
+import { keyOf } from "./produced-batch.ts"
 import {
   type BatchFailure,
   type BatchOutcome,
@@ -362,8 +363,9 @@ const flush = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegmen
 export const trackDeferred = (
   state: Pick<LaneServices, "lost" | "log" | "clock">,
   batch: SegmentBatch,
-  outcome: BatchCommitResult
+  decided: BatchCommitResult
 ): BatchOutcome => {
+  const outcome = state.lost.impliedAcks.screen(batch, decided, state.log.state)
   if (isDeferred(outcome.result)) state.lost.add(batch, monotonicMsOf(state.clock))
   if (outcome.result !== "outOfOrderSequence" || batch.summary.transaction === undefined) return outcome
   return state.lost.isBehindLost(batch, state.log.state, monotonicMsOf(state.clock)) ? behindLost() : outcome

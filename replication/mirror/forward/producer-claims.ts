@@ -7,7 +7,7 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
-import { keyOf, type ProducedBatch } from "#core/produce/lost-batches.ts"
+import { keyOf, type ProducedBatch } from "#core/produce/produced-batch.ts"
 import { forwardLimits } from "./limits.ts"
 
 export class ProducerClaims {

@@ -1,0 +1,48 @@
+// librdkafka treats an acknowledgement as one of all earlier batches, so none may follow a retry whose original is at risk.
+import { assert, it } from "@effect/vitest"
+import { Deferred, Effect } from "effect"
+import { LostBatches } from "#core/produce/lost-batches.ts"
+import { commitOf, idempotent, runOf, settle, stateWithTopic } from "../log/log-builders.ts"
+import { pending, setUp } from "./buffer-world.ts"
+
+const batch = (sequence, producerId = 7) => pending(0, "create", producerId, sequence)
+
+/** Each step has a batch, the sequencer's result, and the result that the producer must get. */
+const check = Effect.fnUntraced(function* (...steps) {
+  const world = yield* setUp({ flushIntervalMs: 0, results: steps.map(([, decided]) => decided) })
+  for (const [index, [sent, decided, expected = decided]] of steps.entries()) {
+    const outcome = world.append(sent)
+    yield* world.settle
+    yield* Effect.all([world.written(index), world.settle])
+    yield* Effect.all([Deferred.succeed(world.commits[index].done, undefined), world.settle])
+    assert.equal(outcome.value[0].result, expected, `step ${index}`)
+  }
+})
+
+it.effect("the batches behind a waiting retry are acknowledged only after it", () =>
+  check(
+    [batch(1), "originalAtRisk"],
+    [batch(2, 8), "accepted"],
+    [batch(2), "duplicate", "originalAtRisk"],
+    [batch(3), "accepted", "originalAtRisk"],
+    [batch(1), "duplicate"],
+    [batch(2), "duplicate"],
+    [batch(3), "duplicate"],
+    [batch(4), "accepted"]
+  )
+)
+
+it.effect("a producer whose retry succeeded on another agent repeats only one batch", () =>
+  check([batch(1), "originalAtRisk"], [batch(2), "accepted", "originalAtRisk"], [batch(2), "duplicate"])
+)
+
+it.each([
+  [{}, "accepted"],
+  [{ atRiskIn: "west", ackedBuckets: ["west"] }, "originalAtRisk"]
+])("a retry that did not reach the sequencer matters only while segments are at risk (%o)", (where, expected) => {
+  const state = stateWithTopic()
+  settle(state, [{ kind: "raise-format", level: 5 }, commitOf(1, [runOf([idempotent(7, 0, 0)])], where)])
+  const lost = new LostBatches()
+  lost.add(batch(0), 0)
+  assert.equal(lost.impliedAcks.screen(batch(1), { result: "accepted" }, state).result, expected)
+})
