@@ -8,7 +8,6 @@
 import { strict as assert } from "node:assert"
 import { readdirSync, readFileSync, renameSync } from "node:fs"
 import { join } from "node:path"
-import { type Admin } from "kafkajs"
 import { PLAYGROUND_REGIONS } from "../../bin/commands/playground/plan.ts"
 import { isOutputId } from "#core/log/format/rewrite.ts"
 import { run } from "../peers/child-process.ts"
@@ -75,8 +74,8 @@ export const placements: SystemTest = {
     }
     const cluster = await context.startCluster({ settings })
     const admin = await adminOf(cluster.bootstrap[0]!, context)
-    await until("the cluster accepts placements", deadlineMs, async () => await acceptsPlacements(admin))
-    const streams = await Promise.all(plans.map((plan, index) => startStream(context, cluster, admin, plan, index)))
+    for (const { topic, configs } of plans) await createTopic(admin, topic, configs, partitions)
+    const streams = await Promise.all(plans.map((plan, index) => startStream(context, cluster, plan, index)))
     for (const region of regions) await createTopic(admin, keyedTopicOf(region), { ...EAGER, ...localTo(region) })
     await flowing(streams)
 
@@ -97,22 +96,8 @@ export const placements: SystemTest = {
   }
 }
 
-async function acceptsPlacements(admin: Admin): Promise<boolean> {
-  const configEntries = [{ name: "meridian.placement", value: "async" }]
-  return await admin
-    .createTopics({ validateOnly: true, waitForLeaders: false, topics: [{ topic: "probe", configEntries }] })
-    .catch(() => false)
-}
-
-async function startStream(
-  { dir }: Context,
-  cluster: Cluster,
-  admin: Admin,
-  plan: StreamPlan,
-  index: number
-): Promise<Stream> {
+async function startStream({ dir }: Context, cluster: Cluster, plan: StreamPlan, index: number): Promise<Stream> {
   const { topic, kind, startsIn } = plan
-  await createTopic(admin, topic, plan.configs, partitions)
   const marker = `73182736${index}`
   const first = Number(`${marker}000000`)
   const bootstrap = cluster.bootstrap[startsIn]!
@@ -141,7 +126,8 @@ async function writeKeys({ bootstrapOfAll: bootstrap }: Cluster): Promise<void> 
 
 async function loseForAWhile(cluster: Cluster, streams: readonly Stream[], region: number): Promise<void> {
   const restore = await cluster.takeRegionDown(region)
-  const others = streams.filter(({ pinnedTo }) => pinnedTo !== region)
+  // An async retry waits for the region if only that region has the original. `loseForGood` shows that new writes continue.
+  const others = streams.filter(({ topic, pinnedTo }) => pinnedTo !== region && topic !== "async")
   const { acknowledged } = streams.find(({ pinnedTo }) => pinnedTo === region)!.producer
   await flowing(others)
   const count = acknowledged.length
@@ -196,25 +182,34 @@ function filesWith(directory: string, marker: string): string[] {
     .filter(contains)
 }
 
-/** Ends the stream's producer, and checks that every record is in the topic once and in order. */
-async function checkWhole({ say }: Context, cluster: Cluster, { topic, producer }: Stream): Promise<void> {
+/** Ends the stream's producer, and checks that every record is in the topic once and in order. Returns the records. */
+async function checkWhole({ say }: Context, cluster: Cluster, { topic, producer }: Stream): Promise<Numbered[]> {
   const sent = await producer.end()
   assert.equal(producer.acknowledged.length, sent, `${topic}: records have failed, such as ${producer.failed[0]}`)
-  assert.equal(numberedFault(producer.acknowledged, await readAll(cluster.bootstrap[0]!, topic)), undefined, topic)
+  const records = await readAll(cluster.bootstrap[0]!, topic)
+  assert.equal(numberedFault(producer.acknowledged, records), undefined, topic)
   say(`${topic}: ${sent} acknowledged, none lost or doubled`)
+  return records.map(({ partition, offset, value }) => ({ partition, offset, number: Number(value.toString()) }))
 }
 
 /** The other buckets are offline while the region writes its last async segments, so those segments have one copy. */
 async function loseForGood(context: Context, cluster: Cluster, streams: readonly Stream[]): Promise<void> {
   const [quorum, inline, lossy] = streams as [Stream, Stream, Stream]
+  const safe = await checkWhole(context, cluster, lossy)
+  const writeMore = async (startsIn: number, index: number): Promise<Numbered[]> => {
+    const stream = await startStream(context, cluster, { ...lossy, startsIn }, index)
+    await flowing([stream])
+    await stream.producer.end()
+    return stream.producer.acknowledged
+  }
   const others = regions.filter((region) => region !== doomed).map((region) => bucketDirectory(cluster.dir, region))
   for (const bucket of others) renameSync(bucket, `${bucket}.away`)
-  await flowing([lossy])
+  const risky = await writeMore(doomed, plans.length)
   await cluster.takeRegionDown(doomed)
   for (const bucket of others) renameSync(`${bucket}.away`, bucket)
-  await flowing([quorum, inline, lossy])
+  const acknowledged = [...safe, ...risky, ...(await writeMore(0, plans.length + 1))]
+  await flowing([quorum, inline])
   for (const stream of [quorum, inline]) await checkWhole(context, cluster, stream)
-  await lossy.producer.end()
 
   const consumer = startTailing(context, cluster.bootstrap[0]!, lossy.topic)
   const refused = await regionCommand(cluster, "evacuate", [1, 2])
@@ -229,7 +224,7 @@ async function loseForGood(context: Context, cluster: Cluster, streams: readonly
   assert(ranges.length > 0, "the async topic has lost nothing")
   const isBeforeLoss = ({ partition, offset }: Place) =>
     !ranges.some((range) => range.partition === partition && offset >= range.firstOffset)
-  const readable = lossy.producer.acknowledged.filter(isBeforeLoss).length
+  const readable = acknowledged.filter(isBeforeLoss).length
   await until("the consumer has read up to the lost offsets", deadlineMs, () => consumer.seen.length >= readable)
   assert(consumer.seen.every(isBeforeLoss), "a consumer skips offsets that are not given up")
 
@@ -238,10 +233,10 @@ async function loseForGood(context: Context, cluster: Cluster, streams: readonly
   assert.deepEqual([...lost.keys()], [lossy.topic, keyedTopicOf(doomed), `local-${doomed}`])
   const isLost = ({ partition, offset }: Place): boolean =>
     ranges.some((range) => range.partition === partition && range.firstOffset <= offset && offset <= range.lastOffset)
-  const kept = lossy.producer.acknowledged.filter((record) => !isLost(record))
+  const kept = acknowledged.filter((record) => !isLost(record))
   await until("the consumer has continued", deadlineMs, () => consumer.seen.length >= kept.length)
   assert.deepEqual(linesOf(consumer.seen.map((record) => ({ ...record, number: Number(record.value) }))), linesOf(kept))
-  const lostCount = lossy.producer.acknowledged.length - kept.length
+  const lostCount = acknowledged.length - kept.length
   assert.equal(
     lostCount,
     ranges.reduce((sum, { offsetCount }) => sum + offsetCount, 0)
@@ -250,6 +245,7 @@ async function loseForGood(context: Context, cluster: Cluster, streams: readonly
 }
 
 type Place = Pick<Acknowledgement, "partition" | "offset">
+type Numbered = Omit<Acknowledgement, "atMs">
 
 /** The lost ranges by topic. */
 type LostRanges = ReadonlyMap<string, AbandonResponse["losses"][number]["topics"][number]["ranges"]>
@@ -261,7 +257,7 @@ const lostRangesOf = (json: Buffer): LostRanges =>
     )
   )
 
-const linesOf = (records: ReadonlyArray<Place & { readonly number: number }>): string[] =>
+const linesOf = (records: readonly Numbered[]): string[] =>
   records.map(({ partition, offset, number }) => `${partition}/${offset} ${number}`).sort()
 
 async function regionCommand(cluster: Cluster, action: string, exitCodes: readonly number[], ...flags: string[]) {
