@@ -6,7 +6,8 @@ import threading
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from commands import report, serve
 
-FAILOVER = {"request_timeout_ms": 2_000}
+PRODUCER = {"request_timeout_ms": 2_000}
+CONSUMER = {"request_timeout_ms": 1_000, "heartbeat_interval_ms": 500, "fetch_max_wait_ms": 300}
 
 
 class Actor:
@@ -17,7 +18,7 @@ class Actor:
             self.stopping = asyncio.create_task(self.producer.stop())
         self.results = []
         self.producer = AIOKafkaProducer(
-            bootstrap_servers=bootstrap, enable_idempotence=True, transactional_id=transactional_id, **FAILOVER
+            bootstrap_servers=bootstrap, enable_idempotence=True, transactional_id=transactional_id, **PRODUCER
         )
         await self.producer.start()
 
@@ -41,8 +42,8 @@ class Actor:
         await self.producer.abort_transaction()
 
     async def consume(self, bootstrap, group, topics):
-        settings = {"group_id": group, "auto_offset_reset": "earliest", "isolation_level": "read_committed"} | FAILOVER
-        async with AIOKafkaConsumer(*topics.split(","), bootstrap_servers=bootstrap, heartbeat_interval_ms=1_000, **settings) as consumer:
+        settings = {"group_id": group, "auto_offset_reset": "earliest", "isolation_level": "read_committed"} | CONSUMER
+        async with AIOKafkaConsumer(*topics.split(","), bootstrap_servers=bootstrap, **settings) as consumer:
             async for record in consumer:
                 report(self.name, "read", record.topic, record.partition, record.offset, record.value.decode())
 

@@ -1,5 +1,5 @@
 /**
- * The pauses and errors that defects of client libraries cause. Add a row only if `--against kafka` shows the problem too,
+ * The pauses and errors that defects of client libraries cause. Add a row only if Apache Kafka shows the problem too,
  * and describe it in docs/outages.md. No row excuses a violation that ledger.ts finds.
  */
 import { type FaultName } from "./faults.ts"
@@ -11,8 +11,8 @@ const PAUSES: ReadonlyArray<{ client: RegExp; faults: readonly FaultName[]; acti
 ]
 
 const ERRORS: ReadonlyArray<{ client: RegExp; error: RegExp }> = [
-  // The client never retries EndTxn, and retries other requests only a few times.
-  { client: /^kafkajs/, error: /KafkaJS(ConnectionError|NumberOfRetriesExceeded)/ },
+  // The client never retries EndTxn or AddOffsetsToTxn, and retries other requests only a few times.
+  { client: /^kafkajs/, error: /KafkaJS(Connection(Closed)?Error|NumberOfRetriesExceeded)/ },
   // The client drops a transactional request if it cannot connect, so its calls need a deadline.
   { client: /^kafka-python/, error: /^transactions .*(TimeoutError|RequestTimedOutError)/ }
 ]
