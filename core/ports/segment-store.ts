@@ -53,8 +53,8 @@ export interface SegmentWritten {
   readonly atRisk?: {
     /** The region that has the segment. */
     readonly region: string
-    /** Waits for the other copies, for a limited time, and returns whether they have formed a quorum. */
-    readonly reachesQuorum: Effect.Effect<boolean>
+    /** Waits for the other copies, for a limited time, and returns the buckets of the quorum, if there is one. */
+    readonly quorum: Effect.Effect<ReadonlyArray<string> | undefined>
   }
 }
 

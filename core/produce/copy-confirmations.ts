@@ -3,14 +3,19 @@
  *
  * One confirmation is in flight at a time, and the next one carries all segments that have finished meanwhile. Nothing
  * is retried, because repair confirms every segment that stays at risk (replication/repair/at-risk-repair.ts).
+ *
+ * Invariant: a copy in a bucket that is being evacuated confirms nothing. The writer may have chosen its buckets from
+ * an outdated log state, so it checks them after it has applied the segment's commit. An evacuation that starts later
+ * waits for the segment's copies (replication/buckets/evacuation.ts).
  */
 import { Effect, Fiber, Latch, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_RISKS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { areQuorumMembers, REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type SegmentWritten } from "#core/ports/segment-store.ts"
+import { type SegmentAddress, type SegmentWritten } from "#core/ports/segment-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
 
@@ -19,7 +24,7 @@ export const mayCommitAtRisk = ({ formatLevel, atRisk }: LogState): boolean =>
   formatLevel >= LEVEL_OF_RISKS && atRisk.size < logLimits.segmentsAtRiskMax
 
 interface Services {
-  readonly log: Pick<CommitLog["Service"], "submit">
+  readonly log: Pick<CommitLog["Service"], "state" | "submit">
   readonly metrics: Metrics["Service"]
   readonly scope: Scope.Scope
 }
@@ -40,15 +45,17 @@ export class CopyConfirmations {
    */
   readonly watch = Effect.fnUntraced(function* (
     this: CopyConfirmations,
-    segmentId: Uuid,
-    { reachesQuorum }: NonNullable<SegmentWritten["atRisk"]>
+    { segmentId, bucketSet }: SegmentAddress,
+    { quorum }: NonNullable<SegmentWritten["atRisk"]>
   ): Effect.fn.Return<Effect.Effect<void>> {
-    const { metrics, scope } = this.#services
+    const { log, metrics, scope } = this.#services
     const returnedMs = yield* monotonicMs
     const recordLag = Effect.map(monotonicMs, (nowMs) => metrics.record.copyLagMs(nowMs - returnedMs))
-    const measured = Effect.tap(reachesQuorum, (hasQuorum) => (hasQuorum ? recordLag : Effect.void))
+    const measured = Effect.tap(quorum, (buckets) => (buckets === undefined ? Effect.void : recordLag))
     const copying = yield* Effect.forkIn(measured, scope, { startImmediately: true })
-    const confirm = Effect.map(Fiber.join(copying), (hasQuorum) => {
+    const confirm = Effect.map(Fiber.join(copying), (buckets) => {
+      const configs = log.state.configsOf(REGIONS_RESOURCE)
+      const hasQuorum = buckets !== undefined && areQuorumMembers(configs, buckets, bucketSet)
       if (!hasQuorum) return
       this.#segmentIds.push(segmentId)
       this.#notEmpty.openUnsafe()

@@ -389,7 +389,7 @@ const writeAndCommit = Effect.fnUntraced(function* (
   const write = yield* Effect.exit(path.write(unacked, sealed.chunks, { isAsync }))
   yield* noteEndOfWrite(state, segment, write)
   const { ackedBuckets, atRisk, pendingQuorum } = yield* write
-  const confirm = atRisk === undefined ? Effect.void : yield* state.confirmations.watch(unacked.segmentId, atRisk)
+  const confirm = atRisk === undefined ? Effect.void : yield* state.confirmations.watch(unacked, atRisk)
   state.written.keep({ ...unacked, ackedBuckets }, sealed)
   releaseBuffers(segment)
   const writtenMs = yield* monotonicMs

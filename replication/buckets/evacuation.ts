@@ -14,8 +14,8 @@
  * - A full scrub has finished that started after the leaving bucket was removed from the quorum.
  * - The scrub has checked the segments of all periods up to that removal, and for `evacuationNoticeMs` after it,
  *   because agents that had not seen the removal yet may still have relied on the leaving bucket. The sequencer
- *   refuses later segments that do, but it does not see the background copies of `async` topics. A period is checked
- *   only when none of its segments can be committed any more, so this takes minutes even if nothing is missing.
+ *   refuses later segments that do, and an `async` segment stays at risk if its background copies do. A period is
+ *   checked only when none of its segments can be committed any more, so this takes minutes even if nothing is missing.
  * - No missing copy is waiting for repair. The local sets of other regions do not matter.
  */
 import { Effect } from "effect"

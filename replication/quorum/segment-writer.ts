@@ -183,7 +183,8 @@ const returnEarly = Effect.fnUntraced(function* (
   if (work.phase === "open" && hasRoomForEarly(writer, work)) writer.early.add(work)
   else yield* ended
   if (work.phase === "acknowledged" || !inRegion.isOpen()) return yield* Fiber.join(background)
-  const atRisk = { region: writer.region, reachesQuorum: Effect.map(ended, Exit.isSuccess) }
+  const buckets = Effect.map(ended, (exit) => (Exit.isSuccess(exit) ? exit.value.ackedBuckets : undefined))
+  const atRisk = { region: writer.region, quorum: buckets }
   return { ackedBuckets: namesOf(work, "acknowledged"), atRisk }
 })
 

@@ -47,6 +47,16 @@ export const removedAtMsOf = (
   return member?.sets.includes(set) === true ? member.sinceMs : undefined
 }
 
+/** Returns whether all these buckets are members of the set's quorum. Until the log lists members, every bucket is one. */
+export const areQuorumMembers = (
+  configs: ReadonlyMap<string, string>,
+  buckets: ReadonlyArray<string>,
+  set: string
+): boolean => {
+  const listed = new Map([...bucketMembersIn(configs)].filter(([, { sets }]) => sets.includes(set)))
+  return listed.size === 0 || buckets.every((bucket) => listed.get(bucket)?.state === "counts")
+}
+
 export const encodeMember = ({ state, sinceMs, region, zone, sets }: BucketMember): string =>
   `${state} ${sinceMs} ${region}/${zone} ${sets.join(",")}`
 
