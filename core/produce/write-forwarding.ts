@@ -5,7 +5,6 @@
  * cluster turns out to be the owner, the lane declines them, and the router writes them here in their order.
  */
 import { Context } from "effect"
-import { isDeferred } from "#core/log/format/batch-result.ts"
 import { isHeldForRollback, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
@@ -61,5 +60,5 @@ const decliningHeld = (lane: Lane): Lane => ({
   }
 })
 
-/** Only a hold defers a batch that is not transactional. */
-const isHeld = (outcome: BatchOutcome): boolean => "result" in outcome && isDeferred(outcome.result)
+/** Any other temporary refusal must reach the producer, because the batch would return to the same lane at once. */
+const isHeld = (outcome: BatchOutcome): boolean => "result" in outcome && outcome.result === "held"
