@@ -53,7 +53,9 @@ import { Authorization } from "#core/authorization/authorization.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type InlineCheck } from "#core/produce/inline-route.ts"
+import { type AgentServices } from "./handler.ts"
 import { type PlacementCheck } from "./placement-check.ts"
+import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
 
 interface AgentOptions {
@@ -110,12 +112,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const requestBudget = new RequestBudget(settings.requestBytesInFlight)
   const fetchBudget = new Budget(settings.fetchBytesInFlight)
   const [clock, entropy] = [yield* Clock.Clock, yield* Entropy]
-  const fetchSessions = new FetchSessions({
-    slots: settings.fetchSessionSlots,
-    watches: new PartitionWatches(log),
-    nowMs: () => monotonicMsOf(clock),
-    randomId: () => Number.parseInt(entropy.uuid().slice(0, 8), 16) & 0x7fffffff
-  })
+  const fetchSessions = makeFetchSessions({ settings, log, clock, entropy })
   const { authorizer, denials } = yield* Authorization
   yield* auditDirectChanges(log)
   const traffic = yield* observedTraffic(log, metrics)
@@ -125,6 +122,7 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     coordinator: yield* GroupCoordinator,
     buffer: yield* SegmentBuffer,
     runs: yield* RunReader,
+    segments: yield* SegmentStore,
     pages: yield* IndexPages,
     producerIds: yield* makeProducerIds(log),
     producerAdmission: yield* makeProducerAdmission(log, metrics),
@@ -172,6 +170,19 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
     Effect.forEach(listeners, (listener) => listener.endQuiet(quietMs), { discard: true })
   return Agent.of({ port: listeners[0]!.port, connectionCount, endQuiet, traffic })
 })
+
+const makeFetchSessions = ({
+  settings,
+  log,
+  clock,
+  entropy
+}: Pick<AgentServices, "settings" | "log" | "clock" | "entropy">): FetchSessions =>
+  new FetchSessions({
+    slots: settings.fetchSessionSlots,
+    watches: new PartitionWatches(log),
+    nowMs: () => monotonicMsOf(clock),
+    randomId: () => Number.parseInt(entropy.uuid().slice(0, 8), 16) & 0x7fffffff
+  })
 
 const listenAt = Effect.fnUntraced(function* (
   place: AgentOptions["listeners"][number],

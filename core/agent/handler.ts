@@ -7,6 +7,7 @@ import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ClusterView } from "#core/ports/cluster-view.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
+import { type SegmentStore } from "#core/ports/segment-store.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
@@ -43,6 +44,7 @@ export interface AgentServices {
   readonly coordinator: GroupCoordinator["Service"]
   readonly buffer: SegmentBuffer["Service"]
   readonly runs: RunReader["Service"]
+  readonly segments: Pick<SegmentStore["Service"], "read">
   readonly pages: IndexPages["Service"]
   readonly producerIds: ProducerIds
   readonly producerAdmission: ProducerAdmission

@@ -10,6 +10,7 @@
  * - No command is submitted below format level 5, because the sequencer may be too old to decode it.
  */
 import { Effect, Schedule } from "effect"
+import { type CommitLogError } from "#core/log/commit-log.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import {
   isValidIdentity,
@@ -27,6 +28,7 @@ import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/sch
 import { transactionalIdResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type RequiredPermission } from "./access-rule.ts"
+import { checkCommit } from "./commit-check.ts"
 import { waitForFormatLevel } from "./format-level-wait.ts"
 import { type AgentServices } from "./handler.ts"
 import { isNeverRetried, type ProducerCommand, submitUnlessLate } from "./late-requests/transactions.ts"
@@ -104,7 +106,7 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
   const refusal = refusalBeforeSubmit(log.state, command)
   const submitted =
     refusal === undefined
-      ? submitUnlessLate(services, context, command)
+      ? checkAndSubmit(services, context, command)
       : Effect.succeed({ result: refusal, ...NO_PRODUCER })
   const decided = yield* Effect.result(isLastAttempt ? repeatWhileBusy(submitted) : submitted)
   if (decided._tag === "Failure") return failedReply(errorOfGroupCommand(decided.failure))
@@ -112,6 +114,17 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
   if (result === "too-many-ids") yield* refusals.tooManyTransactionalIds(context, transactionalId)
   if (result === "too-large") yield* refusals.transactionTooLarge(context, transactionalId)
   return replyOf(decided.success)
+})
+
+const checkAndSubmit = Effect.fnUntraced(function* (
+  services: AgentServices,
+  context: RequestContext,
+  command: ProducerCommand
+): Effect.fn.Return<TransactionResult, CommitLogError> {
+  const isCommit = command.kind === "end-transaction" && command.outcome === "committed"
+  const checked = isCommit ? yield* checkCommit(services, command) : command
+  if (checked === undefined) return { result: "busy", ...NO_PRODUCER }
+  return yield* submitUnlessLate(services, context, checked)
 })
 
 const repeatWhileBusy = <E>(submitted: Effect.Effect<TransactionResult, E>): Effect.Effect<TransactionResult, E> =>

@@ -29,8 +29,8 @@ export const fetchLimits = {
   /** How many index pages one timestamp search may read after the first. */
   searchIndexPagesMax: 64,
   /**
-   * How many runs and bytes one timestamp search may read. Only a search among timestamps above `timestampMsMax` reads
-   * more than a few runs.
+   * How many runs and bytes one search for a timestamp, or for the original of a duplicate, may read. A timestamp search
+   * reads more than a few runs only among timestamps above `timestampMsMax`.
    */
   searchRunsMax: 4_096,
   searchBytesMax: 256 * MiB,

@@ -7,7 +7,8 @@
  * 3. In the order of the connection's requests, the batches are admitted (produce-admission.ts) and join the open
  *    segment, without a wait in between. A pending snapshot may first delay a transactional request (snapshot-holds.ts).
  *    The batches of a mirror with `forward` go to its source instead (core/produce/write-forwarding.ts).
- * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts).
+ * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts). If a retry was refused
+ *    because its original may be lost, the handler first looks for that original (refused-retries.ts).
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
  * acks=0 there is no response, and any error closes the connection, as in Kafka.
@@ -38,6 +39,7 @@ import { PER_RESOURCE } from "../access-rule.ts"
 import { defineHandler } from "../handler.ts"
 import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
 import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
+import { mayBeRefusedRetry, reviewRefusal } from "../refused-retries.ts"
 import { delayWhileHeldBack } from "../snapshot-holds.ts"
 import { isProducerOf, transactionalProducerIdsOf } from "../transactional-batches.ts"
 
@@ -121,10 +123,15 @@ const append = (pending: PendingProduce): Effect.Effect<Appended> =>
     }
     // The batches count against the request budget until their outcome is known, even if the client has disconnected.
     const releaseBudget = context.takeBudget()
+    const finish = (outcomes: ReadonlyArray<BatchOutcome>): Appended => {
+      fillInOutcomes(services, accepted, outcomes, context.apiVersion)
+      return { responses, outcomes }
+    }
     services.buffer.append(accepted, (outcomes) => {
       releaseBudget()
-      fillInOutcomes(services, accepted, outcomes, context.apiVersion)
-      resume(Effect.succeed({ responses, outcomes }))
+      if (!outcomes.some(mayBeRefusedRetry)) return resume(Effect.succeed(finish(outcomes)))
+      const reviewed = Effect.forEach(accepted, (batch, index) => reviewRefusal(services, batch, outcomes[index]!))
+      resume(Effect.map(reviewed, finish))
     })
     context.park()
     context.order.leave()

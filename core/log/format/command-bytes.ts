@@ -28,6 +28,7 @@
  *     24      purge-topic            topic id, deleted at ms
  *     29      rewrite                step (rewrite-bytes.ts)
  *     31-36   the commands of transactions (transaction-bytes.ts)
+ *     37      end-transaction        the fields of number 33, and the checked seq
  *     40      commit-inline          id (16 bytes), created at ms, u8 (1: followed by the previous commit's id),
  *                                    length and bytes, [run]
  *     43      commit-segment         the fields of number 1, and the region in which the segment is at risk
@@ -126,6 +127,8 @@ const KINDS: Readonly<Record<SentCommand["kind"], number>> = {
 const COMMIT_AT_RISK = 43
 /** The number of an abandonment with `localIdCount`. Its result has the number of an ordinary abandonment. */
 const ABANDON_LOCAL_IDS = 46
+/** The number of a transaction's end with `checkedSeq`. Its result has the number of an ordinary end. */
+const END_CHECKED = 37
 
 const KIND_BY_NUMBER = new Map(Object.entries(KINDS).map(([kind, id]) => [id, kind as SentCommand["kind"]]))
 
@@ -135,14 +138,21 @@ const KIND_BY_NUMBER = new Map(Object.entries(KINDS).map(([kind, id]) => [id, ki
  */
 export const encodeCommand = (command: SentCommand): Buffer => {
   assertCommand(command)
-  const atRiskIn = command.kind === "commit-segment" ? command.atRiskIn : undefined
-  const localIdCount = command.kind === "abandon-region" ? command.localIdCount : undefined
-  const id = localIdCount === undefined ? KINDS[command.kind] : ABANDON_LOCAL_IDS
-  const writer = startMessage(atRiskIn === undefined ? id : COMMIT_AT_RISK)
+  const [id, added] = variantOf(command)
+  const writer = startMessage(id)
   writeCommand(writer, command)
-  if (atRiskIn !== undefined) writer.string(atRiskIn)
-  if (localIdCount !== undefined) writer.varint(localIdCount)
+  if (typeof added === "string") writer.string(added)
+  if (typeof added === "number") writer.varint(added)
   return finishMessage(writer)
+}
+
+/** Returns the command's number, and the optional field that this number adds to the fields of its kind. */
+const variantOf = (command: SentCommand): readonly [id: number, added?: string | number] => {
+  const { kind } = command
+  if (kind === "commit-segment" && command.atRiskIn !== undefined) return [COMMIT_AT_RISK, command.atRiskIn]
+  if (kind === "abandon-region" && command.localIdCount !== undefined) return [ABANDON_LOCAL_IDS, command.localIdCount]
+  if (kind === "end-transaction" && command.checkedSeq !== undefined) return [END_CHECKED, command.checkedSeq]
+  return [KINDS[kind]]
 }
 
 /** Throws EntryError unless the bytes are exactly one valid command. */
@@ -357,6 +367,10 @@ const readCommand = (reader: EntryReader, id: number): SentCommand => {
   if (id === ABANDON_LOCAL_IDS) {
     const fields = FIELDS["abandon-region"].read(reader, [])
     return { kind: "abandon-region", ...fields, localIdCount: reader.varint("number of local segment ids") }
+  }
+  if (id === END_CHECKED) {
+    const fields = FIELDS["end-transaction"].read(reader, [])
+    return { kind: "end-transaction", ...fields, checkedSeq: reader.varint("checked seq") }
   }
   const kind = KIND_BY_NUMBER.get(id) ?? reader.fail(`kind ${id} is unknown to this release`)
   if (kind === "commit-segment") return readCommit(reader)

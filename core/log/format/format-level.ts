@@ -60,7 +60,10 @@ export const LEVEL_OF_LEADER_EPOCHS = 6
 /** From this level on, producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
 export const LEVEL_OF_SWITCHED_PRODUCERS = 6
 
-/** Level 6 adds the batch result `originalAtRisk`, `LogState.pagedRisks`, and the abandonment of single local segments. */
+/**
+ * Level 6 adds the batch result `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the
+ * abandonment of single local segments.
+ */
 export const LEVEL_OF_LOST_COPIES = 6
 
 /** The effect kinds that require more than level 1. */

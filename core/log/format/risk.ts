@@ -28,7 +28,10 @@ export interface PartitionRange extends OffsetRange {
   readonly partition: number
 }
 
-/** Spans the runs of a partition that left memory while they were at risk in one region. */
+/**
+ * Spans the runs of a partition that left memory while they were at risk in one region. The topic id zero stands for
+ * runs that left it below format level 6, which may be in any index page.
+ */
 export interface PagedRisk extends PartitionRange {
   readonly region: string
   /** The latest creation time of their segments. The risk ends when the region has no segment at risk that is as old. */

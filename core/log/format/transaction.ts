@@ -101,6 +101,11 @@ export interface EndTransaction extends TransactionRequest {
   readonly outcome: TransactionOutcome
   /** True in protocol 2. */
   readonly bumpsEpoch: boolean
+  /**
+   * For a commit, the seq up to which the sender has checked that the transaction's records still exist
+   * (core/agent/commit-check.ts). Requires format level 6.
+   */
+  readonly checkedSeq?: number
 }
 
 /** Aborts an open transaction against its producer's will, for example after its timeout, and bumps the epoch. */

@@ -9,6 +9,9 @@
  *     abandoned                                        outOfOrderSequence
  *     only in a region that did not write the retry    originalAtRisk, until it is copied or abandoned
  *     anywhere else                                    its result as a duplicate
+ *
+ * Where the log state does not show the original's place, the rules refuse, and the agent looks it up
+ * (core/agent/refused-retries.ts).
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type BatchSummary, type CommitBatches, type TopicPartition } from "#core/log/format/command.ts"
@@ -55,13 +58,31 @@ const soleRegionsInEntry = ({ effects }: DecideContext, range: PartitionRange): 
   })
 
 /** Returns whether offsets were abandoned between the first and the last record of the open transaction in a partition. */
-export const mayHaveLostRecords = (overlay: StateOverlay, { producerId, open }: TransactionalProducer): boolean => {
+export const mayHaveLostRecords = (overlay: StateOverlay, producer: TransactionalProducer): boolean => {
   const { abandoned } = overlay.risks
-  if (abandoned.all.length === 0 || open === undefined) return false
-  return open.partitions().some((place) => {
+  if (abandoned.all.length === 0) return false
+  return spansOf(overlay, producer).some((span) => abandoned.lastRangeIn(span) !== undefined)
+}
+
+/** Returns whether an entry after `checkedSeq` may have given the open transaction records that only one region has. */
+export const hasUncheckedRecords = (
+  context: DecideContext,
+  producer: TransactionalProducer,
+  checkedSeq: number
+): boolean => {
+  const { overlay } = context
+  return spansOf(overlay, producer).some((span) => {
+    const unchecked = { ...span, baseOffset: Math.max(span.baseOffset, overlay.endOffsetAt(span, checkedSeq)) }
+    if (unchecked.baseOffset >= unchecked.nextOffset) return false
+    return overlay.soleRegionsOf(unchecked).length + soleRegionsInEntry(context, unchecked).length > 0
+  })
+}
+
+/** Returns the offsets from the first to the last record of the open transaction, for each partition. */
+const spansOf = (overlay: StateOverlay, { producerId, open }: TransactionalProducer): ReadonlyArray<PartitionRange> =>
+  (open?.partitions() ?? []).flatMap((place) => {
     const partition = overlay.storedPartition(place.topicId, place.partition)
     const baseOffset = partition?.transactionStartOf(producerId)
     const nextOffset = endOffsetOf(partition?.producer(producerId))
-    return baseOffset !== undefined && abandoned.lastRangeIn({ ...place, baseOffset, nextOffset }) !== undefined
+    return baseOffset === undefined ? [] : [{ ...place, baseOffset, nextOffset }]
   })
-}

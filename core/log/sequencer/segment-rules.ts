@@ -161,7 +161,11 @@ const exclusionOf = (
   return isOfEarlierTransaction(exclusion, transactionStart) ? refusal("outOfOrderSequence") : exclusion
 }
 
-const sequenceExclusion = (partition: PartitionOverlay, batch: BatchSummary): Exclusion | undefined => {
+/** Returns the reason why the batch's sequences exclude it, or undefined if they are the next ones. */
+export const sequenceExclusion = (
+  partition: Pick<PartitionOverlay, "producer">,
+  batch: BatchSummary
+): Exclusion | undefined => {
   const known = partition.producer(batch.producerId)
   if (known === undefined) return undefined
   const at = duplicateIndexOf(known, batch)

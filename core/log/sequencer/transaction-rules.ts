@@ -50,7 +50,7 @@ import {
 import { type DecideContext } from "./decide-context.ts"
 import { hasRoomForOffsets } from "./group-limits.ts"
 import { hasRoomForMarkers, writeMarkers } from "./inline-rules.ts"
-import { mayHaveLostRecords } from "./lost-copy-rules.ts"
+import { hasUncheckedRecords, mayHaveLostRecords } from "./lost-copy-rules.ts"
 import { isHeldByRollback } from "./mirror-rules.ts"
 import { allocateProducerIds } from "./producer-id-rules.ts"
 
@@ -231,6 +231,7 @@ const endTransaction = (context: DecideContext, command: EndTransaction): Decisi
     // The producer gets the same result as after a timeout.
     return end(context, producer, { outcome: "aborted", bumpsEpoch: true }) === "busy" ? "busy" : "fenced"
   }
+  if (command.checkedSeq !== undefined && hasUncheckedRecords(context, producer, command.checkedSeq)) return "busy"
   // In protocol 2, a producer cannot know whether a failed batch has begun a transaction, so it may abort when none is
   // open.
   return producer.open === undefined && outcome === "committed" ? "invalid-state" : end(context, producer, command)

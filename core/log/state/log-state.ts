@@ -68,7 +68,7 @@ import { claimProducers, expirationMsOf, expireProducers, passProducerTime } fro
 import { OffsetMaps } from "./offset-maps.ts"
 import { promotionIn } from "./topic-ownership.ts"
 import { type StateScalars } from "./state-scalars.ts"
-import { pagedRisksThrough } from "./sole-copies.ts"
+import { pagedRisksAtLevel, pagedRisksThrough } from "./sole-copies.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 
@@ -87,7 +87,7 @@ export interface LogState {
    * The segments that were committed within the last `limits.orphanHorizonMs`. Any other segment that was created at or
    * before `forgottenMs` can no longer be committed.
    */
-  readonly segments: Pick<RememberedSegments, "forgottenMs" | "has" | "size">
+  readonly segments: Pick<RememberedSegments, "forgottenMs" | "has" | "seqOf" | "size">
   readonly topicByName: (name: string) => TopicState | undefined
   readonly topicById: (topicId: Uuid) => TopicState | undefined
   /** Looks up a topic by its collisionKey, which is unique among live topics. */
@@ -432,8 +432,7 @@ export class MutableLogState implements LogState {
       case "time-passed":
         return passProducerTime(this, this.byId.values(), effect.elapsedMs)
       case "format-raised":
-        this.formatLevel = effect.level
-        return
+        return this.raiseFormat(effect.level)
       case "log-start-moved":
         return this.moveLogStart(effect)
       default:
@@ -583,6 +582,11 @@ export class MutableLogState implements LogState {
       this.deletedTopicIds.delete(topicId)
       tooMany -= 1
     }
+  }
+
+  private raiseFormat(level: number): void {
+    this.pagedRisks = pagedRisksAtLevel(this, level)
+    this.formatLevel = level
   }
 
   private noteIndexed(seq: number): void {

@@ -104,6 +104,21 @@ export const originalOffsetsOf = (
   return { baseOffset: offsetOf(batch.baseSequence) ?? firstOffset, nextOffset: lastOffset + 1 }
 }
 
+/** Returns the offsets of each remembered batch, oldest first. */
+export const rememberedRangesOf = ({ batches }: ProducerState): ReadonlyArray<OffsetRange> =>
+  Array.from({ length: batches.length / NUMBERS_PER_BATCH }, (_, index) => {
+    const at = index * NUMBERS_PER_BATCH
+    const baseOffset = batches[at + 2]!
+    return { baseOffset, nextOffset: baseOffset + sequenceCountOf(batches[at]!, batches[at + 1]!) }
+  })
+
+/** Returns ranges that contain all records of the producer from `firstOffset` on. Only the first may contain others. */
+export const rangesSince = (state: ProducerState | undefined, firstOffset: number): ReadonlyArray<OffsetRange> => {
+  const remembered = state === undefined ? [] : rememberedRangesOf(state)
+  const nextOffset = remembered[0]?.baseOffset ?? Infinity
+  return firstOffset < nextOffset ? [{ baseOffset: firstOffset, nextOffset }, ...remembered] : remembered
+}
+
 /** Returns the offset after the producer's last record, or Infinity if the partition has forgotten it. */
 export const endOffsetOf = (state: ProducerState | undefined): number => {
   const [baseSequence, lastSequence, baseOffset] = state?.batches.slice(-NUMBERS_PER_BATCH) ?? []

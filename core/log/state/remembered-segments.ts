@@ -54,6 +54,11 @@ export class RememberedSegments {
     return this.byId.has(segmentId)
   }
 
+  /** Returns the seq of the entry that committed the segment, if the segment is remembered. */
+  seqOf(segmentId: Uuid): number | undefined {
+    return this.byId.get(segmentId)?.seq
+  }
+
   /** Returns the seq of the entry that must be passed to `get`, or undefined if none is needed. */
   entryNeeded(segmentId: Uuid): number | undefined {
     const found = this.byId.get(segmentId)

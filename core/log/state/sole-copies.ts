@@ -7,10 +7,16 @@
 import { LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
 import { type PagedRisk, type PartitionRange } from "#core/log/format/risk.ts"
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type LogState, type PartitionState, type TopicState } from "./log-state.ts"
 import { type MisplacedRanges, withoutSpan } from "./misplaced-ranges.ts"
 import { overlaps } from "./segment-risks.ts"
 import { liveSpanOf } from "./topic-moves.ts"
+
+/** Returns the only region that is known to have the segment, or undefined if the segment has a quorum of regions. */
+export const soleRegionOf = ({ atRisk }: LogState, { segmentId, bucketSet }: SegmentAddress): string | undefined =>
+  atRisk.get(segmentId)?.region ?? regionOfLocalSet(bucketSet)
 
 /** Returns the regions that may have the only copy of some of these offsets. */
 export const soleRegionsOf = (state: LogState, range: PartitionRange): ReadonlyArray<string> => {
@@ -21,7 +27,7 @@ export const soleRegionsOf = (state: LogState, range: PartitionRange): ReadonlyA
   const regions = range.baseOffset < residentOffset ? pagedRegionsOf(state, partition, paged) : []
   for (let offset = Math.max(range.baseOffset, residentOffset); offset < Math.min(range.nextOffset, highWatermark);) {
     const { segment, nextOffset } = partition.run(partition.runIndexOf(offset))
-    const region = state.atRisk.get(segment.segmentId)?.region ?? regionOfLocalSet(segment.bucketSet)
+    const region = soleRegionOf(state, segment)
     if (region !== undefined) regions.push(region)
     offset = nextOffset
   }
@@ -29,8 +35,10 @@ export const soleRegionsOf = (state: LogState, range: PartitionRange): ReadonlyA
 }
 
 const pagedRegionsOf = (state: LogState, partition: PartitionState, range: PartitionRange): Array<string> => {
-  const risks = state.pagedRisks.filter(
-    (risk) => risk.partition === range.partition && risk.topicId === range.topicId && overlaps(risk, range)
+  const risks = pagedRisksOf(state).filter(
+    (risk) =>
+      risk.topicId === ANYWHERE.topicId ||
+      (risk.partition === range.partition && risk.topicId === range.topicId && overlaps(risk, range))
   )
   const sets = storedRangesOf(state, partition).flatMap((stored) => (overlaps(stored, range) ? stored.bucketSets : []))
   return [
@@ -38,6 +46,23 @@ const pagedRegionsOf = (state: LogState, partition: PartitionState, range: Parti
     ...sets.flatMap((set) => regionOfLocalSet(set) ?? [])
   ]
 }
+
+const ANYWHERE: PartitionRange = { topicId: UUID_ZERO, partition: 0, baseOffset: 0, nextOffset: 0 }
+
+/** Below format level 6, checkpoints cannot hold `pagedRisks`, so a paged segment at risk may have runs anywhere. */
+const pagedRisksOf = (state: LogState): ReadonlyArray<PagedRisk> => {
+  if (state.formatLevel >= LEVEL_OF_LOST_COPIES) return state.pagedRisks
+  const newest = new Map<string, number>()
+  for (const { segmentId, region, createdAtMs } of state.atRisk.values()) {
+    const mayBePaged = (state.segments.seqOf(segmentId) ?? 0) <= state.indexedSeq
+    if (mayBePaged) newest.set(region, Math.max(createdAtMs, newest.get(region) ?? 0))
+  }
+  return Array.from(newest, ([region, newestMs]) => ({ ...ANYWHERE, region, newestMs }))
+}
+
+/** Returns the next `pagedRisks`. It must be called before the format level is raised to `level`. */
+export const pagedRisksAtLevel = (state: LogState, level: number): ReadonlyArray<PagedRisk> =>
+  level < LEVEL_OF_LOST_COPIES ? [] : pagedRisksOf(state)
 
 /** Returns all live offsets of the partition, with the bucket sets that may hold them. */
 const storedRangesOf = ({ moves }: LogState, partition: PartitionState): MisplacedRanges => {

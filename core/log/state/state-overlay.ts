@@ -281,6 +281,14 @@ export class StateOverlay {
     return soleRegionsOf(this.state, range)
   }
 
+  /** Returns the partition's high watermark after an earlier entry, or 0 if the runs in memory do not show it. */
+  endOffsetAt({ topicId, partition: index }: TopicPartition, seq: number): number {
+    const partition = this.state.storedTopicById(topicId)?.partitions[index]
+    if (partition === undefined || seq < this.state.indexedSeq) return 0
+    const count = partition.countThrough(seq)
+    return count < partition.runCount ? partition.run(count).baseOffset : partition.highWatermark
+  }
+
   /** Returns the progress of a partition's feed. A topic that is promoted in this entry has none yet. */
   feedProgress(topicId: Uuid, index: number): FeedProgress | undefined {
     const partition = this.state.topicById(topicId)?.partitions[index]

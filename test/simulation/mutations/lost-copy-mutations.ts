@@ -23,7 +23,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "abandoned-transaction-committed",
     doc: "a transaction commits after some of its records were given up",
-    edits: [{ file: RULES, find: "abandoned.all.length === 0 || open === undefined", replace: "true" }],
+    edits: [{ file: RULES, find: "abandoned.all.length === 0", replace: "true" }],
     scenario: "placements-loss",
     firstSeed: 7,
     caughtBy: ["torn"]

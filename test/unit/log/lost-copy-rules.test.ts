@@ -86,6 +86,45 @@ it("at format level 5, a waiting retry gets a retriable result that older agents
   assert.isEmpty(flushAndRestart(state).pagedRisks)
 })
 
+it("a retry waits for an original that was paged at format level 5, also after the level is raised", () => {
+  let state = stateWithTopic()
+  settle(state, [{ kind: "raise-format", level: 5 }, write(0)])
+  state = flushAndRestart(state)
+  settle(state, [write(1, AT_RISK)])
+  assert.equal(lastResult(state, write(0)), "duplicate", "a risk in memory does not affect index pages")
+  state = flushAndRestart(state)
+  assert.equal(lastResult(state, write(1)), "snapshotPending")
+  settle(state, [{ kind: "raise-format", level: 6 }])
+  state = flushAndRestart(state)
+  assert.equal(lastResult(state, write(1)), "originalAtRisk")
+  settle(state, [{ kind: "confirm-copies", segmentIds: [...state.atRisk.keys()] }])
+  assert.equal(lastResult(state, write(1)), "duplicate")
+})
+
+describe("a commit from an agent that has not seen the transaction's last batch", () => {
+  const commitNow = ({ state, commands }) =>
+    decodeCommand(encodeCommand(commands.end("committed", { checkedSeq: state.seq })))
+
+  it.each([AT_RISK, LOCAL])("must be checked again if only one region has the batch (%o)", (where) => {
+    const producer = producerOf(2)
+    const { state, commands } = producer
+    const outdated = commitNow(producer)
+    assert.deepEqual(producer.sendAll([{ ...commands.produce(0), ...where }, outdated]), ["accepted", "busy"])
+    assert.equal(producer.send(outdated), "busy")
+    const current = commitNow(producer)
+    settle(state, [write(0, where), { kind: "indexed", throughSeq: state.seq }])
+    assert.equal(producer.send(outdated), "busy")
+    assert.match(producer.send(current), /done/)
+  })
+
+  it("succeeds if the batch has a quorum", () => {
+    const producer = producerOf(2)
+    const outdated = commitNow(producer)
+    producer.sendAll([write(0, AT_RISK), producer.commands.produce(0)])
+    assert.match(producer.send(outdated), /done/)
+  })
+})
+
 describe.each([1, 2] as const)("the commit of a transaction at offset 1, in protocol %i", (protocol) => {
   it.each([
     [0, "committed"],

@@ -1,0 +1,113 @@
+// Retries and commits succeed if their records still exist, and only then.
+// The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { Produce } from "#core/protocol/api/00-produce.ts"
+import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
+import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
+import { errorName } from "#core/protocol/error-codes.ts"
+import { buildBatch } from "../build-batch.ts"
+import { withLimits } from "../limits.ts"
+import { eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
+import { flushAll } from "./rewritten-cluster.ts"
+
+const WAITS = "NOT_ENOUGH_REPLICAS_AFTER_APPEND"
+const DUPLICATE = "DUPLICATE_SEQUENCE_NUMBER"
+
+/** The requests of the returned producer yield the name of their error code. */
+const startProducer = Effect.fnUntraced(function* ({ east, baseMs }, transactionalId = null) {
+  const send = (client, ...request) => Effect.promise(() => client.request(...request))
+  const init = { transactionalId, transactionTimeoutMs: 600_000 }
+  const { producerId, producerEpoch } = yield* send(east, InitProducerId, 4, init)
+  const producer = { transactionalId, producerId, producerEpoch, isTransactional: transactionalId !== null }
+  const write = (client, name, baseSequence) => {
+    const records = buildBatch({ ...producer, baseSequence, timestampMs: baseMs, records: [{ key: null, value: null }] })
+    const topicData = [{ name, partitionData: [{ index: 0, records }] }]
+    const sent = send(client, Produce, 12, { transactionalId, acks: -1, timeoutMs: 1_000, topicData })
+    return Effect.map(sent, ({ responses }) => errorName(responses[0].partitionResponses[0].errorCode))
+  }
+  const end = (committed) =>
+    Effect.map(send(east, EndTxn, 5, { ...producer, committed }), ({ errorCode }) => errorName(errorCode))
+  return { write, end }
+})
+
+it.effect.each([
+  { placement: "async", level: 6, isPaged: false },
+  { placement: "async", level: 5, isPaged: true },
+  { placement: `local:${WEST}`, level: 6, isPaged: true }
+])("a commit waits while the only copy of its records is unreachable (%o)", ({ placement, level, isPaged }) =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ formatLevel: level })
+    const { east, west, create, isolated, lose, abandon } = cluster
+    yield* Effect.all([create("debits", "quorum"), create("credits", placement)])
+    const producers = yield* Effect.forEach(["a", "b", "c", "d"], (id) => startProducer(cluster, id))
+    const [unaffected, patient, impatient, unlucky] = producers
+    for (const { write } of producers) assert.equal(yield* write(east, "debits", 0), "NONE")
+    for (const { write } of producers.slice(1)) assert.equal(yield* isolated(write(west, "credits", 0)), "NONE")
+    if (isPaged) yield* flushAll(cluster)
+
+    const bringBack = lose(WEST)
+    assert.equal(yield* patient.end(true), "CONCURRENT_TRANSACTIONS")
+    assert.deepEqual([yield* unaffected.end(true), yield* impatient.end(false)], ["NONE", "NONE"])
+    bringBack()
+    assert.equal(yield* patient.end(true), "NONE")
+    lose(WEST)
+    yield* abandon()
+    assert.equal(yield* unlucky.end(true), "PRODUCER_FENCED")
+  })
+)
+
+it.effect("at format level 5, a retry waits only if its paged original is at risk", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ formatLevel: 5 })
+    const { east, west, create, isolated, lose } = cluster
+    yield* Effect.all([create("orders", "quorum"), create("clicks", "async")])
+    const { write } = yield* startProducer(cluster)
+    yield* Effect.all([write(east, "orders", 0), isolated(write(west, "clicks", 0)), write(east, "clicks", 1)])
+    yield* eventually("one segment is at risk", () => cluster.log.state.atRisk.size === 1)
+    yield* flushAll(cluster)
+    lose(WEST)
+    assert.equal(yield* write(east, "orders", 0), "NONE")
+    assert.match(yield* write(east, "clicks", 0), /^NOT_ENOUGH_REPLICAS/)
+    assert.match(yield* write(east, "clicks", 1), /^NOT_ENOUGH_REPLICAS/, "it would vouch for its predecessor")
+  })
+)
+
+it.effect("a duplicate that is older than five batches fails only if its own original is lost", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster()
+    const { log, east, west, create, produce, isolated, lose, abandon } = cluster
+    yield* create("clicks", "async")
+    const { write } = yield* startProducer(cluster)
+    yield* produce(east, "clicks", 0)
+    for (let sequence = 0; sequence < 9; sequence++) {
+      yield* sequence === 1 ? isolated(write(west, "clicks", sequence)) : write(east, "clicks", sequence)
+    }
+    yield* eventually("one segment is at risk", () => log.state.atRisk.size === 1)
+    lose(WEST)
+    const retries = Effect.forEach([2, 1, 0], (sequence) => write(east, "clicks", sequence))
+    assert.deepEqual(yield* retries, [DUPLICATE, WAITS, DUPLICATE])
+    yield* abandon()
+    for (const step of ["in memory", "in index pages"]) {
+      if (step === "in index pages") yield* flushAll(cluster, 3)
+      assert.deepEqual(yield* retries, [DUPLICATE, "OUT_OF_ORDER_SEQUENCE_NUMBER", DUPLICATE], step)
+    }
+    yield* withLimits({ searchRunsMax: 2 })
+    assert.deepEqual(yield* retries, [DUPLICATE, WAITS, WAITS], "a search that reaches its limit decides nothing")
+  })
+)
+
+it.effect("an intact original within a joined range of lost offsets is acknowledged", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ lostRangesMax: 1 })
+    const cluster = yield* startAsyncCluster()
+    const { east, west, create, produce, isolated, lose, abandon } = cluster
+    yield* create("clicks", "async")
+    const { write } = yield* startProducer(cluster)
+    const doomed = isolated(produce(west, "clicks", 0))
+    yield* Effect.all([doomed, write(east, "clicks", 0), doomed])
+    lose(WEST)
+    assert.isFalse((yield* abandon()).losses[0].isExact)
+    assert.equal(yield* write(east, "clicks", 0), "NONE")
+  })
+)
