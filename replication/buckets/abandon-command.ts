@@ -92,10 +92,11 @@ export const abandonRegion = Effect.fnUntraced(function* (
     return yield* invalid("an agent group cannot abandon a region: send the command to a production agent")
   }
   let restored: Restorable = new Map()
+  const partlyUsable = new Set<Uuid>()
   for (let attempt = 1; attempt <= bucketLimits.abandonAttemptsMax; attempt++) {
     if (attempt > 1) yield* Effect.sleep(bucketLimits.abandonRetryMs)
     yield* Effect.mapError(log.barrier, unavailable)
-    const finding = yield* findLoss(parts, region, restored.size > 0)
+    const finding = yield* findLoss(parts, region, { hasRestored: restored.size > 0, partlyUsable })
     if (finding === "changed") continue
     if (isDryRun) return responseOf(log.state, region, finding)
     const { command, loss, restorable } = finding
@@ -123,7 +124,7 @@ const TOO_MANY = "the log has no room for the list of lost offsets: delete and p
 const findLoss = Effect.fnUntraced(function* (
   parts: AbandonParts,
   region: string,
-  hasRestored: boolean
+  { hasRestored, partlyUsable }: Pick<Loss, "partlyUsable"> & { readonly hasRestored: boolean }
 ): Effect.fn.Return<Finding | "changed", CommandRefused> {
   const { state } = parts.log
   const wasAbandoned = state.abandoned.all.some((each) => each.region === region)
@@ -142,6 +143,7 @@ const findLoss = Effect.fnUntraced(function* (
   const ids = new Set(segmentIds)
   const loss = makeLoss({
     region,
+    partlyUsable,
     buckets: withoutEvacuated(parts).filter((bucket) => bucket.region !== region || contents.responding.length > 0),
     isLost: (segment) =>
       ids.has(segment.segmentId) ||
@@ -268,6 +270,7 @@ const responseOf = (
   const moved = [...recorded, ...pending]
     .flatMap(({ topics }) => topics)
     .filter((topic) => mayHaveOldCopies(state, region, topic))
+    .filter(({ name, topicId }) => loss.partlyUsable.has(topicId) || !restored.some((each) => each.name === name))
     .map(({ name }) => name)
   const isResponding = loss.buckets.some((bucket) => bucket.region === region)
   return {
@@ -276,7 +279,7 @@ const responseOf = (
     keptSegments,
     isResponding,
     restored,
-    unusableOldCopies: [...new Set(moved)].filter((name) => !restored.some((each) => each.name === name)),
+    unusableOldCopies: [...new Set(moved)],
     pinnedTopics: pinnedTopicsOf(state, region)
   }
 }

@@ -95,13 +95,7 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
   const others = withoutEvacuated(access).filter(
     (bucket) => bucket.region !== region && sets.some((set) => allBucketsOf(set).includes(bucket.name))
   )
-  for (const bucket of others) {
-    const isOurs = yield* Effect.timeoutOrElse(access.isOurs(bucket), {
-      duration: access.getTimeoutMs,
-      orElse: () => Effect.succeed(false)
-    })
-    if (!isOurs) return yield* cannotCheck(bucket, "it does not respond with this cluster's identity")
-  }
+  yield* checkIdentities(access, others)
   const isLost = Effect.fnUntraced(function* (address: SizedSegment) {
     const expected = { address, objectKey: segmentKey(address), segmentBytes: address.segmentBytes }
     for (const bucket of [...responding, ...others]) {
@@ -114,6 +108,20 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
     return true
   })
   return yield* Effect.filter(segments, isLost, { concurrency: limits.repairsPerBucket })
+})
+
+/** Fails with a message unless each bucket is this cluster's. An unmounted or wrong bucket reports every copy as absent. */
+export const checkIdentities = Effect.fnUntraced(function* (
+  access: Pick<BucketAccess, "isOurs" | "getTimeoutMs">,
+  buckets: ReadonlyArray<Bucket>
+): Effect.fn.Return<void, string> {
+  for (const bucket of buckets) {
+    const isOurs = yield* Effect.timeoutOrElse(access.isOurs(bucket), {
+      duration: access.getTimeoutMs,
+      orElse: () => Effect.succeed(false)
+    })
+    if (!isOurs) return yield* cannotCheck(bucket, "it does not respond with this cluster's identity")
+  }
 })
 
 const cannotCheck = ({ name }: Bucket, why: string): Effect.Effect<never, string> =>

@@ -27,7 +27,7 @@ import { allBucketsOf } from "../quorum/placement.ts"
 import { readFooter, readRunBatches } from "../recovery/later-outputs.ts"
 import { bucketLimits } from "./limits.ts"
 import { type IsLost } from "./lost-offsets.ts"
-import { type BucketAccess } from "./remaining-copies.ts"
+import { type BucketAccess, checkIdentities } from "./remaining-copies.ts"
 
 export interface Loss {
   readonly region: string
@@ -36,6 +36,8 @@ export interface Loss {
   readonly buckets: ReadonlyArray<Bucket>
   /** Caches whether an old segment still exists, because many partitions share one. */
   readonly existing: BoundedMap<Uuid, boolean>
+  /** Collects the topics whose old copies have transactional batches that cannot be restored. */
+  readonly partlyUsable: Set<Uuid>
 }
 
 export const makeLoss = (loss: Omit<Loss, "existing">): Loss => ({
@@ -52,7 +54,7 @@ export interface RestorablePartition {
 
 export type Restorable = ReadonlyMap<PartitionState, RestorablePartition>
 
-type Source = IndexSource & Pick<BucketAccess, "bucketSets">
+type Source = IndexSource & Omit<BucketAccess, "buckets">
 
 /** Searches the live topics whose moves have not ended. */
 export const findRestorable = Effect.fnUntraced(function* (
@@ -118,6 +120,8 @@ export const findOldCopies = Effect.fnUntraced(function* (
       batches === undefined ? [] : withoutTransactions(run, batches)
     )
   )
+  const isPartial = (run: RunRef, index: number): boolean => gapsOf(run, parts[index]!).length > 0
+  if (copies.some(isPartial)) loss.partlyUsable.add(partition.topic.topicId)
   return parts.flat().filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
 })
 
@@ -146,7 +150,9 @@ const checkExists = Effect.fnUntraced(function* (source: Source, loss: Loss, run
   if (loss.isLost(segment) || source.state.abandoned.has(segment)) return false
   const known = loss.existing.get(segment.segmentId)
   if (known !== undefined) return known
-  const footer = yield* readTwice(readFooter(holdersOf(source, loss, run), segmentKey(segment), SEGMENT_TRAILER_BYTES))
+  const footer = yield* readCopy(source, loss, run, (holders) =>
+    readFooter(holders, segmentKey(segment), SEGMENT_TRAILER_BYTES)
+  )
   loss.existing.set(segment.segmentId, footer !== undefined)
   return footer !== undefined
 })
@@ -156,7 +162,22 @@ export const readBatches = (
   source: Source,
   loss: Loss,
   run: RunRef
-): Effect.Effect<Buffer | undefined, CommandRefused> => readTwice(readRunBatches(holdersOf(source, loss, run), run))
+): Effect.Effect<Buffer | undefined, CommandRefused> =>
+  readCopy(source, loss, run, (holders) => readRunBatches(holders, run))
+
+/** Returns undefined only if the buckets that lack a valid copy are really this cluster's. */
+const readCopy = Effect.fnUntraced(function* <A>(
+  source: Source,
+  loss: Loss,
+  run: RunRef,
+  read: (holders: ReadonlyArray<Bucket>) => Effect.Effect<A | undefined, ObjectStoreError>
+): Effect.fn.Return<A | undefined, CommandRefused> {
+  const holders = holdersOf(source, loss, run)
+  const found = yield* readTwice(read(holders))
+  const others = holders.filter(({ region }) => region !== loss.region)
+  if (found === undefined) yield* Effect.mapError(checkIdentities(source, others), unavailable)
+  return found
+})
 
 const holdersOf = ({ bucketSets }: Source, { buckets }: Loss, { segment }: RunRef): ReadonlyArray<Bucket> => {
   const set = bucketSets.get(segment.bucketSet)

@@ -264,6 +264,7 @@ it.effect("records are restored from the old copies of a move, and only the othe
     const bringBack = lose(EUROPE)
     assert.include(yield* refusalOf(abandon()), "may have an old copy")
     bringBack()
+    assert.include(yield* refusalOf(abandon({ isOurs: false })), "this cluster's identity")
     const expected = [["eu/0 1-1 (1)", "eu/0 3-3 (1)"], [{ name: "eu", offsetCount: 2 }]]
     const summaryOf = (response) => [rangesOf(response).flat(), response.restored]
     assert.deepEqual(summaryOf(yield* abandon({ isDryRun: true })), expected)

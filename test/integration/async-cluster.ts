@@ -30,7 +30,11 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
     atRiskDelayMs: 200
   })
   const nowMs = yield* steppedClock
-  const cluster = yield* startCluster({ startsAtOldestFormat: formatLevel !== undefined, ...options, settings: { "merge.delay.ms": 0, ...options.settings } })
+  const cluster = yield* startCluster({
+    startsAtOldestFormat: formatLevel !== undefined,
+    ...options,
+    settings: { "merge.delay.ms": 0, ...options.settings }
+  })
   const { agents, faults, stores, metadata } = cluster
   if (formatLevel !== undefined) yield* agents[0].log.submit({ kind: "raise-format", level: formatLevel })
   yield* eventually("all agents are at format level 5, and know each other", () =>
@@ -89,12 +93,13 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       pinnedOnly = [],
       buckets = stores,
       regions = REGIONS,
+      isOurs = true,
       agentGroup
     } = {}) => {
       const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
       const directory = { self, allMembers: () => liveAgents, allPinnedOnly: () => pinnedOnly }
       const topology = { regions: regions.map((name) => ({ name })) }
-      const access = { buckets, bucketSets, isOurs: () => Effect.succeed(true), getTimeoutMs: 1_000 }
+      const access = { buckets, bucketSets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }
       return Effect.tap(
         abandonRegion({ ...access, topology, log, store: metadata, directory, entropy }, { region, isDryRun }),
         catchUp

@@ -2,6 +2,8 @@
 // The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
@@ -21,7 +23,12 @@ const startProducer = Effect.fnUntraced(function* ({ east, baseMs }, transaction
   const { producerId, producerEpoch } = yield* send(east, InitProducerId, 4, init)
   const producer = { transactionalId, producerId, producerEpoch, isTransactional: transactionalId !== null }
   const write = (client, name, baseSequence) => {
-    const records = buildBatch({ ...producer, baseSequence, timestampMs: baseMs, records: [{ key: null, value: null }] })
+    const records = buildBatch({
+      ...producer,
+      baseSequence,
+      timestampMs: baseMs,
+      records: [{ key: null, value: null }]
+    })
     const topicData = [{ name, partitionData: [{ index: 0, records }] }]
     const sent = send(client, Produce, 12, { transactionalId, acks: -1, timeoutMs: 1_000, topicData })
     return Effect.map(sent, ({ responses }) => errorName(responses[0].partitionResponses[0].errorCode))
@@ -109,5 +116,26 @@ it.effect("an intact original within a joined range of lost offsets is acknowled
     lose(WEST)
     assert.isFalse((yield* abandon()).losses[0].isExact)
     assert.equal(yield* write(east, "clicks", 0), "NONE")
+  })
+)
+
+it.effect("the command warns of transactional old copies that it cannot use, although it restores other records", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, east, create, produce, lose, abandon } = cluster
+    const resource = { type: "topic", name: yield* create("eu", "quorum") }
+    const configure = (...added) => changeConfigs({ log }, resource, (configs) => new Map([...configs, ...added]))
+    const { write, end } = yield* startProducer(cluster, "payments")
+    yield* Effect.all([produce(east, "eu", 0), write(east, "eu", 0), end(true), produce(east, "eu", 1)])
+    const [partition] = log.state.topicByName("eu").partitions
+    yield* configure(["meridian.placement", `local:${WEST}`])
+    yield* eventually("the marker is packed", () => partition.run(2).segment.inlineBytes === undefined)
+    yield* flushAll(cluster)
+    yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
+    yield* configure(["cleanup.policy", "compact"], ["max.compaction.lag.ms", "1"])
+    yield* eventually("they are compacted", () => partition.rewrittenRanges[0].generation > LAST_MERGE_GENERATION)
+    lose(WEST)
+    const expected = { restored: [{ name: "eu", offsetCount: 2 }], unusableOldCopies: ["eu"] }
+    assert.deepInclude(yield* abandon({ isDryRun: true }), expected)
   })
 )
