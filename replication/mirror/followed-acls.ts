@@ -63,6 +63,8 @@ export const translateAcl = (
  * never allows too much. The ACLs of `promoted` topics are left unchanged, because after a promotion operators lock
  * clients out of the source and clean up there. For the same reason, the principals that may use those topics lose no
  * permission on groups, transactional ids or the cluster. The ACLs of such changes are returned as `withheld`.
+ *
+ * Invariant: the changes grant no permission that the source does not grant.
  */
 export const aclChanges = (
   rows: ReadonlyMap<string, string>,
@@ -85,14 +87,13 @@ export const aclChanges = (
       typeof acl === "object" && acl.permissionType === "Allow" && isOfPromoted(acl) ? [acl.principal] : []
     )
   )
-  const due: ReadonlyArray<Change> = [...added, ...removed].filter(({ acl }) => !isOfPromoted(acl))
-  const lockOuts = new Set(
-    due.filter((each) => each.acl.resourceType !== "Topic" && !allowsMore(each) && affects(each.acl, moved))
+  const { frozen = [], due = [] } = Object.groupBy([...added, ...removed], ({ acl }) =>
+    isOfPromoted(acl) ? "frozen" : "due"
   )
-  // Without its `Deny` ACL, a new permission could allow more here than at the source.
-  const denied = new Set([...lockOuts].flatMap(({ acl }) => (acl.permissionType === "Deny" ? [acl.principal] : [])))
-  const isWithheld = (each: Change): boolean =>
-    lockOuts.has(each) || (each.acl.resourceType !== "Topic" && allowsMore(each) && affects(each.acl, denied))
+  const isLockOut = (each: Change): boolean =>
+    each.acl.resourceType !== "Topic" && !allowsMore(each) && affects(each.acl, moved)
+  const mayExceedSource = dependsOnAnyOf([...frozen.filter((each) => !allowsMore(each)), ...due.filter(isLockOut)])
+  const isWithheld = (each: Change): boolean => (allowsMore(each) ? mayExceedSource(each) : isLockOut(each))
   return {
     changes: due
       .filter((each) => !isWithheld(each))
@@ -105,6 +106,25 @@ export const aclChanges = (
 type Change = ChangeSecurity["changes"][number] & { readonly acl: Acl }
 
 const allowsMore = ({ acl, after }: Change): boolean => (acl.permissionType === "Allow") === (after !== undefined)
+
+/**
+ * Returns a test for the grants that are safe only together with one of these restrictions. A new `Allow` may need a new
+ * `Deny`. The removal of a `Deny` may also need the removal of an `Allow`.
+ */
+const dependsOnAnyOf = (restrictions: ReadonlyArray<Change>): ((grant: Change) => boolean) => {
+  const all = restrictions.map(({ acl }) => acl)
+  const byPrincipal = Map.groupBy(all, ({ principal }) => principal)
+  return ({ acl }) => {
+    const isNeeded = (other: Acl): boolean =>
+      (acl.permissionType === "Deny" || other.permissionType === "Deny") && shareResource(acl, other)
+    if (acl.principal === EVERYBODY) return all.some(isNeeded)
+    return [acl.principal, EVERYBODY].some((principal) => byPrincipal.get(principal)?.some(isNeeded))
+  }
+}
+
+const shareResource = (left: Acl, right: Acl): boolean =>
+  left.resourceType === right.resourceType &&
+  (coversName(left, right.resourceName) || coversName(right, left.resourceName))
 
 const affects = ({ principal }: Acl, principals: ReadonlySet<string>): boolean =>
   principal === EVERYBODY ? principals.size > 0 : principals.has(principal) || principals.has(EVERYBODY)

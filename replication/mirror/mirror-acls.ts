@@ -78,7 +78,7 @@ export const syncAcls = Effect.fnUntraced(function* (
 })
 
 const withheldText = (acls: ReadonlyArray<Acl>): string =>
-  `changes to ACLs of ${namesText([...new Set(acls.map(({ principal }) => principal))])}, because they could lock clients of promoted topics out: change those ACLs in this cluster if that is intended`
+  `changes to ACLs of ${namesText([...new Set(acls.map(({ principal }) => principal))])}, because they could lock clients of promoted topics out, or depend on such a change: change those ACLs in this cluster if that is intended`
 
 /**
  * An administrator of the source controls these ACLs, so their changes are audited like the ACL changes that a client

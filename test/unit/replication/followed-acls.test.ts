@@ -99,6 +99,23 @@ describe("after the promotion of an application's topic", () => {
     assert.deepEqual(changedKeys(others, []), others.map(aclKey))
   })
 
+  it.for(["Topic", "Group"])("a clean-up at the source does not open a denied %s", (resourceType) => {
+    const all = acl({ resourceType, resourceName: "*" })
+    const deny = acl({ resourceType, resourceName: "salaries", permissionType: "Deny" })
+    assert.isEmpty(changedKeys([all, deny], []))
+    assert.isEmpty(changedKeys([{ ...all, principal: "User:*" }, deny], []))
+    assert.isEmpty(changedKeys([all, { ...deny, principal: "User:*" }], []))
+    assert.deepEqual(changedKeys([all, deny], [all]), [aclKey(deny)])
+    const narrower = acl({ resourceType, resourceName: "payments" })
+    assert.deepEqual(changedKeys([all], [narrower]), [aclKey(narrower)])
+  })
+
+  it("a topic stays closed if its new Deny also covers the promoted topic", () => {
+    const deny = acl({ patternType: "Prefixed", resourceName: "ord", permissionType: "Deny" })
+    const [covered, other] = ["orders-eu", "payments"].map((resourceName) => acl({ resourceName }))
+    assert.deepEqual(changedKeys([], [deny, covered, other]), [aclKey(other)])
+  })
+
   it("the application gets a new permission, unless a withheld Deny may limit it", () => {
     const all = { ...group, resourceName: "*" }
     assert.deepEqual(changedKeys([], [all]), [aclKey(all)])
