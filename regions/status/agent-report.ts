@@ -41,7 +41,7 @@ export const BucketReport = Schema.Struct({
 /** The lost segments of one region's local set. Without `region`, they belong to the other bucket sets. */
 export const LostRecordsReport = Schema.Struct({
   region: Schema.optionalKey(Schema.String),
-  /** The topics that have records in those segments. The field is absent until the index has been searched. */
+  /** The topics that have records in those segments. An entry without this field stands for unknown topics. */
   topics: Schema.optionalKey(Schema.Array(Schema.String))
 })
 export type LostRecordsReport = typeof LostRecordsReport.Type

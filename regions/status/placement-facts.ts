@@ -26,10 +26,9 @@ export const findUnmoved = (
     const topic = state.topicById(topicId)
     if (topic === undefined) return []
     const sets = [...misplaced].flatMap(([partition, ranges]) =>
-      ranges.flatMap(({ baseOffset, nextOffset, bucketSets }) => {
-        const gap = state.abandoned.gapAt({ topic, partition }, baseOffset)
-        return gap !== undefined && gap.nextOffset >= nextOffset ? [] : bucketSets
-      })
+      ranges.flatMap(({ baseOffset, nextOffset, bucketSets }) =>
+        state.abandoned.skipGaps({ topic, partition }, baseOffset) >= nextOffset ? [] : bucketSets
+      )
     )
     return [...new Set(sets)]
       .flatMap((set) => regionOfLocalSet(set) ?? [])

@@ -35,13 +35,16 @@ export interface TopicProblem {
 /** Returns the problems, most severe first. */
 export const topicProblemsOf = (known: Known): ReadonlyArray<TopicProblem> => {
   const regions = known.topology.regions.map(({ name }) => name)
+  // After a recovery, records can be in a region that has left the topology.
+  const holders = [...new Set([...regions, ...known.unmoved.map(({ region }) => region)])]
   const lost = lostRecords(known)
   const lostTopics = new Set(lost.flatMap(({ topics }) => topics))
   const writes = known.whyNoCommits === null ? known.placements.flatMap((each) => refusedWrites(known, each)) : []
   return [
     ...lost,
     ...writes.filter(({ state }) => state === "unavailable"),
-    ...regions.flatMap((region) => unreachableRecords(known, region)),
+    ...holders.flatMap((region) => unreachableRecords(known, region)),
+    ...unsearchedRecords(known, lostTopics),
     ...regions.flatMap((region) => doubtfulRecords(known, region, lostTopics)),
     ...writes.filter(({ state }) => state !== "unavailable"),
     ...recordsAtRisk(known)
@@ -55,7 +58,10 @@ export const topicStatesOf = (
 ): ((topic: TopicFacts) => TopicCondition) => {
   const states = new Map(problems.toReversed().flatMap(({ topics, state }) => topics.map((name) => [name, state])))
   const stopped = new Set(placements.flatMap(({ placement, writes }) => (writes.goOn ? [] : placement)))
-  return ({ name, placement = "quorum" }) => states.get(name) ?? (stopped.has(placement) ? "not-writable" : "available")
+  return ({ name, placement = "quorum" }) => {
+    const state = states.get(name) ?? "available"
+    return stopped.has(placement) && (state === "available" || state === "at-risk") ? "not-writable" : state
+  }
 }
 
 const topicProblem = (
@@ -103,17 +109,28 @@ const lostRecords = ({ reports, topics: all }: Known): ReadonlyArray<TopicProble
   return [...Map.groupBy(losses, ({ region }) => region)].flatMap(([region, own]) => {
     const reported = new Set(own.flatMap((loss) => loss.topics ?? []))
     const topics = distinct(all.flatMap(({ name }) => (reported.has(name) ? name : [])))
-    if (topics.length === 0 && own.every((loss) => loss.topics !== undefined)) return []
+    if (topics.length === 0) return []
     const giveUp = region === undefined ? "" : `, or give the offsets up: ${abandonCommand(region)}`
     return topicProblem("records-lost", topics, {
       kind: "records",
       name: region ?? "",
-      text:
-        topics.length > 0
-          ? `records of ${named(topics)} are lost`
-          : "segments are lost, whose topics are not known yet",
+      text: `records of ${named(topics)} are lost`,
       why: `No bucket has an intact copy, so consumers stop there. Restore the objects that \`meridian scrub\` lists${giveUp}.`
     })
+  })
+}
+
+/** Until the topics of a lost segment are known, any topic in its bucket set may be affected. */
+const unsearchedRecords = (known: Known, lostTopics: ReadonlySet<string>): ReadonlyArray<TopicProblem> => {
+  const losses = known.reports.flatMap(({ report }) => report.lostRecords ?? [])
+  const regions = new Set(losses.filter(({ topics }) => topics === undefined).map(({ region }) => region))
+  return [...regions].flatMap((region) => {
+    const stored = region === undefined ? distinct(known.topics.map(({ name }) => name)) : storedIn(known, region)
+    const topics = stored.filter((name) => !lostTopics.has(name))
+    if (topics.length === 0) return []
+    const text = "segments are lost, whose topics are not known yet"
+    const why = "No bucket has an intact copy. `meridian scrub` lists the objects."
+    return topicProblem("unknown", topics, { kind: "records", name: region ?? "", text, why })
   })
 }
 
@@ -129,10 +146,11 @@ const refusedWrites = (known: Known, { placement, writes }: PlacementStatus): Re
   return [topicProblem(state, topics, { kind: "placement", name: placement, text, why })]
 }
 
-/** A pinned topic whose recent records are unreachable cannot be written either, and is reported for that. */
+/** While the log accepts entries, `refusedWrites` reports the pinned topics whose recent records are unreachable. */
 const unreachableRecords = (known: Known, region: string): ReadonlyArray<TopicProblem> => {
   const { recent, old } = failedTiers(known, region, ({ isInAckPath }) => !isInAckPath)
-  const topics = old ? storedIn(known, region) : recent ? unmovedIn(known, region) : []
+  if (!recent && !old) return []
+  const topics = old || known.whyNoCommits !== null ? storedIn(known, region) : unmovedIn(known, region)
   if (topics.length === 0) return []
   const text = `records of ${named(topics)} cannot be read`
   const why = `They are stored only in buckets of ${region} that are down. If these are lost for good, run ${abandonCommand(region)}.`

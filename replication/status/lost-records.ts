@@ -45,10 +45,13 @@ export const watchLostRecords = Effect.fnUntraced(function* (
     failureEvent: "repair.loss_search_failed"
   })
   return () =>
-    Array.from(lostByRegion(), ([region, segments]) => {
+    [...lostByRegion()].flatMap(([region, segments]): ReadonlyArray<LostRecordsReport> => {
       const { segmentIds, topics = [] } = results.get(region) ?? {}
-      const isKnown = topics.length > 0 || segments.every(({ segmentId }) => segmentIds?.has(segmentId))
-      return { ...(region === undefined ? {} : { region }), ...(isKnown ? { topics } : {}) }
+      const unknown = region === undefined ? {} : { region }
+      const listed = { ...unknown, topics: topics.slice(0, statusLimits.statusListedMax) }
+      const isSearched = segments.every(({ segmentId }) => segmentIds?.has(segmentId))
+      if (isSearched && listed.topics.length === topics.length) return [listed]
+      return topics.length === 0 ? [unknown] : [listed, unknown]
     })
 })
 
@@ -77,5 +80,5 @@ const search = Effect.fnUntraced(function* (
     isDone: () => affected.size === candidates.length
   })
   const topics = [...affected].flatMap(({ topicId }) => state.topicById(topicId)?.name ?? [])
-  return { segmentIds, topics: topics.slice(0, statusLimits.statusListedMax) }
+  return { segmentIds, topics }
 })

@@ -31,6 +31,9 @@ it.effect(
       assert.deepEqual(report(), [{ region: "west" }])
       yield* TestClock.adjust(statusLimits.lostSearchMs)
       assert.deepEqual(report(), [{ region: "west", topics: [name] }])
+      lost.push(second)
+      assert.deepEqual(report(), [{ region: "west", topics: [name] }, { region: "west" }])
+      lost.pop()
       const starts = [{ topicId: TOPIC, partition: 0, offset: 2, position: partition.bytePositionOf(2) }]
       settle(state, [{ kind: "delete-records", starts }])
       yield* TestClock.adjust(statusLimits.lostSearchMs)
@@ -42,11 +45,13 @@ it.effect(
 
 it("a quorum topic depends on a region until all of its records there are given up", () => {
   const { state, name } = start()
-  const unmovedAfter = (nextOffset: number) => {
-    const topics = [{ topicId: TOPIC, ranges: [{ partition: 0, baseOffset: 0, nextOffset }] }]
+  const unmovedAfter = (...ends: Array<number>) => {
+    const ranges = ends.map((nextOffset, index) => ({ partition: 0, baseOffset: ends[index - 1] ?? 0, nextOffset }))
+    const topics = [{ topicId: TOPIC, ranges }]
     state.abandoned = new Abandoned([{ region: "west", segmentIds: [], localThroughMs: NOW_MS, topics }])
     return findUnmoved(state)
   }
   assert.deepEqual(unmovedAfter(2), [{ topic: name, region: "west" }])
   assert.isEmpty(unmovedAfter(4))
+  assert.isEmpty(unmovedAfter(2, 4))
 })

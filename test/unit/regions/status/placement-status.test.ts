@@ -148,6 +148,23 @@ describe("the status of records that only one region has", () => {
     assert.isFalse(claimsAllReads(status))
   })
 
+  it("names that topic if the region has left the topology", () => {
+    const status = placed({ topics: QUORUM, unmoved: [{ topic: "payments", region: "removed" }] })
+    assert.deepEqual(problemsOf(status), ["records removed records of topic payments cannot be read"])
+    assert.isFalse(claimsAllReads(status))
+  })
+
+  it("reports unreadable pinned topics and unwritable async topics while there is no sequencer", () => {
+    const risks = [{ region: EUROPE, segments: 1, bytes: 10, oldestAgeMs: 900 }]
+    const status = placed({ risks, answers: { ...withoutEurope, [EAST]: withoutEurope[WEST] } })
+    assert.deepEqual(statesOf(status), ["logs not-writable", "payments not-writable", "people records-unreachable"])
+  })
+
+  it("calls no topic available that may have records in a lost segment", () => {
+    assert.deepEqual(statesOf(inEurope({}, [{ region: EUROPE }])), ["people unknown", "payments available"])
+    assert.deepEqual(statesOf(inEurope({}, [{ topics: ["people"] }, {}])), ["payments unknown", "people records-lost"])
+  })
+
   it("reports the segments at risk of a failed region at once, even if no topic is async any more", () => {
     const risks = [{ region: EUROPE, segments: 1, bytes: 10, oldestAgeMs: 900 }]
     assert.isFalse(claimsAllReads(placed({ topics: QUORUM, risks, answers: withoutEurope })))
