@@ -22,10 +22,11 @@ import { buildStatus, type TopicStatus } from "../mirror-status.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
 import { formatLevelRefusals } from "../open-transactions.ts"
 import { recordRefusals } from "../ownership/promotion-records.ts"
+import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
 import { groupProblemsOf } from "../problems.ts"
 import { type PromotedTopic, promotedOf } from "../promoted-topics.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
-import { isSelected } from "../topic-patterns.ts"
+import { isIncluded, isSelected, namesBeforeRenaming } from "../topic-patterns.ts"
 import {
   conclude,
   type Finding,
@@ -53,13 +54,23 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
   const isChosen = ({ topic }: { readonly topic: string }): boolean => isSelected(options.patterns, topic)
   const fed = new Set(fedBack.map(({ topic }) => topic))
   const mirrored = new Set(topics.map(({ topic }) => topic))
-  const promoted = [...promotedOf(input.state, name).values()].filter(
+  const promoted = [...facts.promoted.values()].filter(
     ({ topic }) => !fed.has(topic) && !mirrored.has(topic) && input.state.topicByName(topic) !== undefined
   )
+  const unconfirmed = unconfirmedTopicsOf(input.state, name)
+  // A topic that the mirror created after a backup is held by the recovery without a note of a promotion.
+  const noted = new Set(promoted.map(({ topic }) => topic))
+  const unnoted = unconfirmed.flatMap(({ name: topic }) => {
+    if (noted.has(topic)) return []
+    const { topics: patterns } = mirror.document
+    const sourceTopic = namesBeforeRenaming(patterns.rename, topic).findLast((each) => isIncluded(patterns, each))
+    return [{ topic, sourceTopic: sourceTopic ?? topic }]
+  })
+  const isMirrorDone = fed.size + mirrored.size + unconfirmed.length === 0
   const plans = [
     ...topics.filter(isChosen).map((each) => planMirrored(facts, each)),
     ...fedBack.filter(isChosen).map((each) => planFedBack(facts, each)),
-    ...promoted.filter(isChosen).map((each) => planPromoted(facts, each, fed.size + mirrored.size === 0))
+    ...[...promoted, ...unnoted].filter(isChosen).map((each) => planPromoted(facts, each, isMirrorDone))
   ].toSorted(
     (left, right) => STEPS.indexOf(left.step) - STEPS.indexOf(right.step) || (left.topic < right.topic ? -1 : 1)
   )
@@ -101,6 +112,7 @@ const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptio
     partitions: byTopic(reports.flatMap(({ partitions }) => partitions)),
     writers: byTopic([...input.reports.values()].flatMap(({ forwarded }) => forwarded?.writers ?? [])),
     isSwitched: findSwitched(input.reports),
+    promoted: promotedOf(input.state, mirror.document.name),
     readers: readersByTopic(input.state),
     activeGroups: activeGroups && new Map(activeGroups.map((each) => [each.group, each])),
     wayBack: byTopic(ifFresh(observed?.wayBack)?.topics ?? []),
@@ -199,13 +211,18 @@ const planFedBack = (facts: Facts, status: FedTopicStatus): TopicPlan => {
   })
 }
 
-const planPromoted = (facts: Facts, { topic, sourceTopic }: PromotedTopic, isMirrorDone: boolean): TopicPlan => {
+const planPromoted = (
+  facts: Facts,
+  { topic, sourceTopic }: Pick<PromotedTopic, "topic" | "sourceTopic">,
+  isMirrorDone: boolean
+): TopicPlan => {
   const state = facts.state.topicByName(topic)!
+  const isWatched = facts.promoted.has(sourceTopic)
   return planTopic(facts, {
     topic: state,
     sourceTopic,
     stage: unconfirmedMirrorOf(state) === undefined ? "promoted" : "unconfirmed",
-    sourceProducers: lateProducersOf(facts, sourceTopic),
+    sourceProducers: isWatched ? lateProducersOf(facts, sourceTopic) : null,
     movedProducers: [],
     findingsOf: (situation) => promotedFindings(situation, isMirrorDone)
   })

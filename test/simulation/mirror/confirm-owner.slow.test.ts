@@ -43,6 +43,22 @@ it("refuses writes and reports the topic until Meridian is confirmed as the owne
   assert.strictEqual(m.endOf("orders"), 4)
 })
 
+it("the plan lists a held topic that was never promoted, and does not advise deleting the mirror", () => {
+  const { m } = setUpHeld()
+  m.ask("confirm-owner", { owner: "meridian" })
+  const topicId = m.agent.mirrors.services.entropy.uuid()
+  m.run(m.agent.log.submit({ kind: "create-topic", topicId, name: "later", partitions: 1, configs: [] }))
+  const later = m.state.topicById(topicId)
+  m.run(changeOwnership(m.agent.log, [later], () => ({ kind: "recover", mirror: "old", mayHaveReturned: true })))
+  m.pass(10_000)
+  const { shown } = m.ask("plan").topics
+  assert.deepEqual(
+    shown.map(({ topic, step }) => `${topic} ${step}`),
+    ["later confirm-owner", "orders none"]
+  )
+  assert.isNull(shown[0].sourceProducers)
+})
+
 it("mirrors the topic again, and forwards its writes, if the source is confirmed as the owner", () => {
   const { m, orders, topic } = setUpHeld()
   m.write(orders, 2)
