@@ -11,6 +11,7 @@ import { Effect } from "effect"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isSwitching } from "#core/log/state/topic-ownership.ts"
+import { abandonedCopyWarnings } from "./abandoned-copies.ts"
 import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
@@ -234,7 +235,10 @@ const checkTopics = Effect.fnUntraced(function* (
   const incomplete = mayChange ? [] : uncopiedOf(name, survey).filter(({ topic }) => !reasons.has(topic))
   const linesOf = (all: Iterable<readonly [string, string]>): ReadonlyArray<string> =>
     [...all].flatMap(([topic, why]) => (isSelected(patterns, topic) ? [`topic ${topic}: ${why}`] : []))
-  const warnings = linesOf(incomplete.map(({ topic, why }) => [topic, `${why}, so its lag is unknown`]))
+  const warnings = [
+    ...abandonedCopyWarnings(mirror.log.state, name, comparable),
+    ...linesOf(incomplete.map(({ topic, why }) => [topic, `${why}, so its lag is unknown`]))
+  ]
   const incompleteNames = new Set(incomplete.map(({ topic }) => topic))
   for (const topic of comparable) if (incompleteNames.has(topic.name)) behind.delete(topic)
   return { topics, comparable, ends, behind, refusals: [...linesOf(reasons), ...unwritable], warnings }

@@ -3,6 +3,7 @@
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isSwitching, unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
+import { abandonedCopyWarnings } from "./abandoned-copies.ts"
 import { mirrorLimits } from "./limits.ts"
 import { aclsOfMirror } from "./mirror-acls.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
@@ -101,7 +102,11 @@ export const buildStatus = (
     ...(control?.fedGroups && { fedGroups: control.fedGroups }),
     lateWrites: control?.lateWrites ?? [],
     skipped: control?.skipped ?? [],
-    warnings: [...unfedTopicWarnings(state, document), ...(control?.warnings ?? [])],
+    warnings: [
+      ...abandonedCopyWarnings(state, name, topicsOfMirror(state, name)),
+      ...unfedTopicWarnings(state, document),
+      ...(control?.warnings ?? [])
+    ],
     troubles: [
       ...unconfirmedTopicsOf(state, name)
         .slice(0, mirrorLimits.mirrorProblemsShown)

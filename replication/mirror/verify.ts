@@ -24,6 +24,7 @@ import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { hasNewId, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
 import { missedOf } from "./mirrors-in-log.ts"
+import { type MissedRange } from "./missed-offsets.ts"
 import { toLocalOffset } from "./offsets/translation.ts"
 import { sourceTopicOf } from "./offsets/two-way-topics.ts"
 import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "./ownership/translated-ranges.ts"
@@ -74,11 +75,15 @@ export const verifyPartition = Effect.fnUntraced(function* (
   const uncopied = Math.max(0, sourceEnd - Math.max(state.highWatermark, mirrorStartOf(state)))
   const sourceStart = yield* readSourceOffset(mirror, state, "earliest")
   const deletedAtSource = Math.max(0, Math.min(sourceStart, translatedEndOf(mirror, state)) - mirrorStartOf(state))
-  const uncompared = { uncopied, deletedAtSource, staleRecords: staleRecordsOf(mirror, state) }
+  const stale = staleRangesOf(mirror, state)
+  const staleRecords = stale.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
+  const uncompared = { uncopied, deletedAtSource, staleRecords }
   const offset = Math.max(range.offset, mirrorStartOf(state), sourceStart)
   if (offset >= endOffset) return { ...nothing, ...uncompared }
   const bytesMax = mirrorLimits.mirrorVerifyBytes
-  const compared = yield* compareRange(mirror, state, { offset, endOffset, bytesMax })
+  // An abandoned batch is empty too, so only the stale writes that the result counts are left out.
+  const isCounted = (at: number): boolean => stale.some((each) => each.fromOffset <= at && at < each.nextOffset)
+  const compared = yield* compareRange(mirror, state, { offset, endOffset, bytesMax }, isCounted)
   // The command searches for missed tombstones if the source lacks records. A promoted topic has written its own.
   return { ...compared, ...uncompared, ...(fed && { goneAtSource: 0 }) }
 })
@@ -88,10 +93,13 @@ const isOtherTopic = ({ log, source }: OpenMirror, { topic }: PartitionState): b
   return hasNewId((linkOf(topic) ?? promotionOf(log.state, topic))?.sourceTopicId, topicId)
 }
 
-const staleRecordsOf = ({ log, document }: OpenMirror, { topic, partition }: PartitionState): number =>
-  missedOf(log.state, document.name)
-    .ranges.filter((each) => each.kind === "stale" && each.topicId === topic.topicId && each.partition === partition)
-    .reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
+const staleRangesOf = (
+  { log, document }: OpenMirror,
+  { topic, partition }: PartitionState
+): ReadonlyArray<MissedRange> =>
+  missedOf(log.state, document.name).ranges.filter(
+    (each) => each.kind === "stale" && each.topicId === topic.topicId && each.partition === partition
+  )
 
 export const mirrorStartOf = ({ topic, partition, logStartOffset }: PartitionState): number =>
   Math.max(logStartOffset, startOffsetsOf(topic)[partition] ?? 0)
@@ -137,12 +145,13 @@ export const readSourcePartition = Effect.fnUntraced(function* (
 export const compareRange = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   state: PartitionState,
-  { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
+  { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number },
+  mayBeStale?: (offset: number) => boolean
 ): Effect.fn.Return<Verified, Failure> {
   const search = offset < translatedEndOf(mirror, state) ? abortSearchOf(state, offset) : undefined
   const { batches, ...here } = yield* readMirrorPartition(mirror, state, { offset, endOffset, bytesMax })
   const read = yield* readSourcePartition(mirror, state, { offset, bytesMax: batches.length })
-  const there = { ...read, batches: separateStaleWrites(batches, read).copied }
+  const there = { ...read, batches: separateStaleWrites(batches, read, mayBeStale).copied }
   const isCommitted = search && (yield* loadCommitted(mirror, search, batches))
   const range = { offset, endOffset: Math.min(here.nextOffset, there.nextOffset, endOffset) }
   const comparison = yield* Effect.try({

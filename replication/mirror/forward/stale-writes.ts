@@ -40,11 +40,13 @@ export const replaceStaleWrites = (
 /** Separates the source's batches that `replaceStaleWrites` has replaced in `here`, in any term, from all others. */
 export const separateStaleWrites = (
   here: Buffer,
-  { batches, localOffsetOf }: SourceRead
+  { batches, localOffsetOf }: SourceRead,
+  mayBeReplaced: (offset: number) => boolean = () => true
 ): { readonly copied: Buffer; readonly stale: Buffer } => {
   const emptyOffsets = new Set<number | undefined>()
   batchHeader.walkBatches(here, (at) => {
-    if (batchHeader.recordCount(here, at) === 0) emptyOffsets.add(lastOffsetOf(here, at))
+    const offset = lastOffsetOf(here, at)
+    if (batchHeader.recordCount(here, at) === 0 && mayBeReplaced(offset)) emptyOffsets.add(offset)
   })
   if (emptyOffsets.size === 0) return { copied: batches, stale: Buffer.alloc(0) }
   const [copied, stale] = [new Array<Buffer>(), new Array<Buffer>()]

@@ -79,7 +79,7 @@ export const eachCommittedRecord = (
  */
 export const compareTranslated = (
   { log }: Pick<OpenMirror, "log">,
-  { topic }: PartitionState,
+  { topic, partition }: PartitionState,
   { here, there }: { readonly here: { batches: Buffer; isCommitted: IsCommitted }; readonly there: SourceRead },
   { offset, endOffset }: OffsetRange
 ): Comparison => {
@@ -92,13 +92,17 @@ export const compareTranslated = (
   eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
     if (isWithin(record.offset) && !isCarried) unmatched.set(record.offset, digestOf(record))
   })
+  const mayBeCompacted = (local: number): boolean =>
+    isCompacted &&
+    log.state.abandoned.lastRangeIn({ topicId: topic.topicId, partition, baseOffset: local, nextOffset: local + 1 }) ===
+      undefined
   let [records, differsAt] = [0, Infinity]
   eachCommittedRecord(
     there.batches,
     () => true,
     (record) => {
       const local = there.localOffsetOf(record.offset)
-      if (local === undefined || !isWithin(local) || (isCompacted && !unmatched.has(local))) return
+      if (local === undefined || !isWithin(local) || (!unmatched.has(local) && mayBeCompacted(local))) return
       if (unmatched.get(local) === digestOf(record)) records += 1
       else differsAt = Math.min(differsAt, local)
       unmatched.delete(local)
