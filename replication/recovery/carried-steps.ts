@@ -1,65 +1,160 @@
 /**
- * Restores the progress of `meridian mirror carry-over` together with its records [pure].
+ * Restores the records of `meridian mirror carry-over` once each, together with its progress.
  *
  * The lost log stored the source offset that each step had reached. Without it, the next carry-over would append the
  * same records again. The records' headers have their source offsets, so the steps can be derived from the segments.
+ *
+ * The buckets also have what the lost log refused: other attempts of a step, and the copies that a promotion cut off.
+ * If the log has only some records of a carried batch, the *remainder* is committed in a new segment:
+ *
+ *     refused copy     20 21
+ *     carried batch    20 21 22 23
+ *     remainder              22 23
+ *
+ * Invariant: a remainder is committed before its original, so an interruption loses none.
  */
+import { hash } from "node:crypto"
+import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
+import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/rewrite.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
-import { isMirrored, termOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { withVersion } from "#core/model/uuid.ts"
+import { SegmentBuilder } from "#core/segment/segment-builder.ts"
+import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { type LateRange } from "../mirror/carry-over/late-ranges.ts"
-import { type FoundSegment, nextOffsetOf } from "./found-segment.ts"
+import { filterLateBatch } from "../mirror/carry-over/late-records.ts"
+import { recordFingerprintOf } from "./batch-fingerprints.ts"
+import { bytesOfRun, type FoundSegment, foundSegmentOf, nextOffsetOf } from "./found-segment.ts"
+import { type CopyParts } from "./mirror-copies.ts"
+import { makeDurable, readAgain } from "./segment-loader.ts"
+import { type Checking } from "./sequence-check.ts"
+import { copiedOffsetOf, lastShiftOf, readCarriedRanges, readCopiedRecords } from "./source-records.ts"
+import { storedPartitionOf } from "./transaction-progress.ts"
 
-export class CarriedSteps {
-  readonly #state: Pick<LogState, "offsetMaps" | "topicById">
-  /** The source offsets whose records the log has, by `partitionKeyOf`. Clock errors can change the order of steps. */
-  readonly #carried = new Map<string, Array<LateRange>>()
-  /** The last consecutive source offsets that were restored from the copies of a mirror, by `partitionKeyOf`. */
-  readonly #copied = new Map<string, LateRange>()
-
-  constructor(state: Pick<LogState, "offsetMaps" | "topicById">) {
-    this.#state = state
-  }
-
-  /**
-   * Adds the steps to a segment that is committed next. A repeated step is given a precondition that the log rejects.
-   * `isLate` means that an earlier recovery has skipped the segment, so the log's progress proves nothing about it.
-   */
-  addTo(segment: FoundSegment, isLate: boolean): FoundSegment {
-    const { lateRanges } = segment
-    if (lateRanges === undefined) return segment
-    return { ...segment, runs: segment.runs.map((run, index) => this.#withStep(run, lateRanges[index], isLate)) }
-  }
-
-  /**
-   * Notes a restored run. The lost log may have refused a mirror's last copies because of `promote --without-source`,
-   * and then carried the same records over. Only in the first term are a copy's offsets surely those of the source.
-   */
-  noteRestored(run: RunSummary): void {
-    const topic = this.#state.topicById(run.topicId)
-    if (run.copied === undefined || topic === undefined || !isMirrored(topic) || termOf(topic) > 0) return
-    const [{ expectedOffset }, last] = [run.copied, this.#copied.get(partitionKeyOf(run))]
-    const fromOffset = last !== undefined && expectedOffset <= last.nextOffset ? last.fromOffset : expectedOffset
-    this.#copied.set(partitionKeyOf(run), { fromOffset, nextOffset: nextOffsetOf(run) })
-  }
-
-  #withStep(run: RunSummary, range: LateRange | undefined, isLate: boolean): RunSummary {
-    if (range === undefined) return run
-    const { fromOffset, nextOffset } = range
-    const { carriedOffset } = this.#state.offsetMaps.get(run.topicId, run.partition)
-    const known = this.#carried.get(partitionKeyOf(run)) ?? [{ fromOffset: 0, nextOffset: isLate ? 0 : carriedOffset }]
-    this.#carried.set(partitionKeyOf(run), known)
-    const present = known.concat(this.#copied.get(partitionKeyOf(run)) ?? [])
-    if (present.some((each) => each.fromOffset <= fromOffset && nextOffset <= each.nextOffset)) {
-      const wrong = carriedOffset + 1
-      return { ...run, carried: { afterOffset: wrong, fromOffset: wrong, nextOffset: wrong + 1 } }
-    }
-    known.push(range)
-    if (nextOffset <= carriedOffset) return run
-    return {
-      ...run,
-      carried: { afterOffset: carriedOffset, fromOffset: Math.max(fromOffset, carriedOffset), nextOffset }
-    }
-  }
+export interface CarryParts extends CopyParts {
+  /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */
+  readonly carriedRanges: Map<string, Array<LateRange>>
+  /** Whether an earlier recovery may have skipped segments. */
+  readonly hasEarlierGaps: boolean
 }
+
+interface Steps {
+  /** The segments that must be committed first. */
+  readonly remainders: ReadonlyArray<FoundSegment>
+  readonly segment: FoundSegment
+}
+
+/** Adds the steps to a segment that is committed next. */
+export const planCarriedSteps = Effect.fnUntraced(function* (
+  parts: CarryParts,
+  segment: FoundSegment
+): Checking<Steps> {
+  const { lateRanges } = segment
+  if (lateRanges === undefined) return { remainders: [], segment }
+  const bytes = yield* readAgain(segment.stored)
+  const [runs, remainders] = [[...segment.runs], Array<FoundSegment>()]
+  for (const [index, run] of segment.runs.entries()) {
+    const range = lateRanges[index]
+    if (range === undefined) continue
+    const batch = bytesOfRun(bytes, run)
+    const missing = yield* takeMissing(parts, run, range, batch)
+    // The other runs of a mirror's segment are copies, which are committed by other rules.
+    const isWhole = missing === batch && segment.author !== "mirror"
+    runs[index] = isWhole ? withStep(parts, run, range) : { ...run, carried: REJECTED_STEP }
+    if (isWhole || missing === undefined) continue
+    const remainder = yield* writeRemainder(parts, segment, run, missing)
+    remainders.push({ ...remainder, runs: [withStep(parts, remainder.runs[0]!, range)] })
+  }
+  return { remainders, segment: { ...segment, runs } }
+})
+
+/** No carry-over reaches this offset, so the log rejects a run with this step. */
+const REJECTED_STEP = { afterOffset: 2 ** 52, fromOffset: 2 ** 52, nextOffset: 2 ** 52 + 1 }
+
+/**
+ * Adds a step to each copy that extends the last copies of a topic that is already promoted. The promotion does not
+ * cover its records, so the next carry-over would append them again.
+ */
+export const withStepsOfCopies = Effect.fnUntraced(function* (
+  parts: CarryParts,
+  segment: FoundSegment
+): Checking<FoundSegment> {
+  const { state } = parts
+  if (state.formatLevel < LEVEL_OF_SOURCE_WRITES) return segment
+  const runs = [...segment.runs]
+  for (const [index, run] of segment.runs.entries()) {
+    const partition = storedPartitionOf(state, run)
+    if (partition === undefined || isMirrored(partition.topic) || run.carried !== undefined) continue
+    if (segment.promotionRuns?.some((markers) => partitionKeyOf(markers) === partitionKeyOf(run)) === true) continue
+    const [copiedOffset, shift] = [copiedOffsetOf(state, partition), lastShiftOf(state, partition)]
+    const fromOffset = run.copied!.expectedOffset - shift
+    if (copiedOffset === undefined || fromOffset !== Math.max(copiedOffset - shift, carriedOffsetOf(parts, run)))
+      continue
+    // The ranges must be loaded before this step, because the copy's open transactions will be aborted.
+    yield* loadCarriedRanges(parts, run)
+    runs[index] = withStep(parts, run, { fromOffset, nextOffset: nextOffsetOf(run) - shift })
+  }
+  return { ...segment, runs }
+})
+
+const carriedOffsetOf = ({ state }: CarryParts, { topicId, partition }: RunSummary): number =>
+  state.offsetMaps.get(topicId, partition).carriedOffset
+
+/** Clock errors can change the order of steps, so the log's progress may have passed the range already. */
+const withStep = (parts: CarryParts, run: RunSummary, { fromOffset, nextOffset }: LateRange): RunSummary => {
+  const afterOffset = carriedOffsetOf(parts, run)
+  if (nextOffset <= afterOffset) return run
+  return { ...run, carried: { afterOffset, fromOffset: Math.max(fromOffset, afterOffset), nextOffset } }
+}
+
+/** The log has all records below its progress, unless an earlier recovery has advanced that progress. */
+const loadCarriedRanges = Effect.fnUntraced(function* (parts: CarryParts, run: RunSummary): Checking<Array<LateRange>> {
+  const { state, recovery, carriedRanges, hasEarlierGaps } = parts
+  const [key, nextOffset] = [partitionKeyOf(run), carriedOffsetOf(parts, run)]
+  if (!carriedRanges.has(key)) {
+    const mayHaveHoles = nextOffset > 0 && (recovery.isResumed || hasEarlierGaps)
+    const ranges = mayHaveHoles
+      ? yield* readCarriedRanges(parts, storedPartitionOf(state, run)!)
+      : [{ fromOffset: 0, nextOffset }]
+    carriedRanges.set(key, [...ranges])
+  }
+  return carriedRanges.get(key)!
+})
+
+/** Returns the part of the carried batch that the log lacks, and notes that the log will have the whole range. */
+const takeMissing = Effect.fnUntraced(function* (
+  parts: CarryParts,
+  run: RunSummary,
+  range: LateRange,
+  batch: Buffer
+): Checking<Buffer | undefined> {
+  const partition = storedPartitionOf(parts.state, run)
+  const copied = partition && (yield* readCopiedRecords(parts, partition, range))
+  const ranges = yield* loadCarriedRanges(parts, run)
+  const carried = ranges.filter((each) => each.fromOffset < range.nextOffset && range.fromOffset < each.nextOffset)
+  ranges.push(range)
+  return filterLateBatch(
+    batch,
+    (offset, record) =>
+      !carried.some(({ fromOffset, nextOffset }) => fromOffset <= offset && offset < nextOffset) &&
+      copied?.get(offset) !== recordFingerprintOf(record)
+  )
+})
+
+/** The new segment has the time and the bucket set of the original. A repeated invocation gives it the same id. */
+const writeRemainder = Effect.fnUntraced(function* (
+  parts: CarryParts,
+  { segmentId, createdAtMs, stored }: FoundSegment,
+  { topicId, partition }: RunSummary,
+  batch: Buffer
+): Checking<FoundSegment> {
+  const digits = hash("sha256", `${segmentId} ${topicId} ${partition} ${hash("sha256", batch)}`)
+  const address = { ...stored.address, segmentId: withVersion(digits.slice(0, 32), "4"), createdAtMs }
+  const builder = new SegmentBuilder()
+  builder.add({ topicId, partition, timestampType: "create", batch, summary: summarizeBatch(batch, 0, "create") })
+  const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
+  const ackedBuckets = yield* makeDurable(parts, { address, bytes: chunks[0], validBuckets: [] })
+  const command = { kind: "commit-segment", ...address, ackedBuckets, segmentBytes, blockOffsets, runs } as const
+  return foundSegmentOf(command, stored, chunks[0])
+})

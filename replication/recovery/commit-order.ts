@@ -7,6 +7,9 @@
  * previous batches, or their batches of older epochs. In the same way, the batches that a mirror copied must be
  * committed in the order of their offsets, and the batches of a transaction before those of its producer's next one.
  *
+ * Only the order of creation shows the order of batches without sequences. A segment that is needed early therefore
+ * does not overtake older segments with such batches in its partitions, unless those have to wait for it.
+ *
  * Two segments can depend on each other, because a segment also contains the batches that the lost log rejected. In
  * that case the older segment is committed first.
  *
@@ -163,7 +166,30 @@ export class CommitOrder<S extends Ordered = Ordered> {
       if (tried.has(other)) continue
       if (other.createdAtMs < segment.createdAtMs || !this.#needs(other, segment)) return other
     }
-    return undefined
+    if (tried.size === 1) return undefined
+    return this.#overtaken(segment).find((other) => this.#continuesAll(other) && !this.#followsAny(other, tried))
+  }
+
+  /** Yields the older waiting segments whose order relative to this one matters, although no sequence shows it. */
+  *#overtaken(segment: S): Generator<S> {
+    for (const other of this.#waiting) {
+      if (other === segment) return
+      const precedes = (run: RunSummary): boolean => {
+        const earlier = findRun(other.runs, run)
+        return earlier !== undefined && (earlier.copied !== undefined || (hasPlainBatch(earlier) && hasPlainBatch(run)))
+      }
+      if (segment.runs.some(precedes)) yield other
+    }
+  }
+
+  /** Returns whether the segment is one of `others`, or should be committed after one of them. */
+  #followsAny(segment: S, others: ReadonlySet<S>): boolean {
+    const reached = new Set([segment])
+    for (const each of reached) {
+      if (others.has(each)) return true
+      for (const earlier of [...this.#predecessors(each), ...this.#overtaken(each)]) reached.add(earlier)
+    }
+    return false
   }
 
   /** Returns whether `other` is a direct or indirect predecessor of the segment. */
@@ -232,6 +258,8 @@ export class CommitOrder<S extends Ordered = Ordered> {
 
 const isOldEnough = ({ createdAtMs }: CommitBatches, addedBeforeMs: number): boolean =>
   createdAtMs + limits.commandResolveMs < addedBeforeMs
+
+const hasPlainBatch = ({ batches }: RunSummary): boolean => batches.some(({ producerId }) => producerId < 0)
 
 const producersOf = ({ runs }: CommitBatches): ReadonlySet<number> => {
   const ids = new Set<number>()

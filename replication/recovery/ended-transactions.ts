@@ -10,11 +10,14 @@ import { partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "#core/log/format/transaction.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
+import { isMarkedReplicated, markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
 import { bytesOfRun } from "./found-segment.ts"
 
 /** The batches of a transaction in one partition. */
-export interface TransactionPart extends TopicPartition, SequenceRange {}
+export interface TransactionPart extends TopicPartition, SequenceRange {
+  /** Whether the marker states that a quorum had all of these batches. */
+  readonly isReplicated: boolean
+}
 
 /** The identity is that of the markers. */
 export interface EndedTransaction extends ProducerIdentity {
@@ -49,7 +52,8 @@ export const transactionsInPack = (
       const parts = new Map<string, TransactionPart>()
       if (!found.has(key))
         found.set(key, { producerId, producerEpoch, outcome, endedAtMs, packedAtMs, parts, isAmbiguous: false })
-      addPart(found.get(key)!, { topicId: run.topicId, partition: run.partition, ...range })
+      const isReplicated = isMarkedReplicated(markers, at)
+      addPart(found.get(key)!, { topicId: run.topicId, partition: run.partition, ...range, isReplicated })
     })
   }
   return [...found.values()]

@@ -5,7 +5,8 @@
  * A segment contains either batches of producers or batches that a mirror copied, because mirrors have their own
  * segment buffer. The segment format does not record which kind it is, but the batch headers show it. A producer's
  * batch has base offset 0, has records, and is not a control batch. A copied batch has the offset and the leader epoch of
- * its source. Only the first copied batch of a partition can look like a producer's batch.
+ * its source. Only the first copied batch of a partition can look like a producer's batch. The batches of a carry-over
+ * look like those of producers, but can share a segment with copies.
  */
 import {
   batchCountOf,
@@ -42,6 +43,8 @@ export type FoundSegment = CommitBatches & {
   readonly forwarded: ReadonlyArray<ReadonlyArray<ForwardedBatch>>
   /** For each run of a carry-over, the source offsets of its records. Undefined if there is no such run. */
   readonly lateRanges?: ReadonlyArray<LateRange | undefined>
+  /** The batches that the log gets from stand-ins instead (replaced-originals.ts). */
+  readonly replaced?: ReadonlySet<BatchSummary>
   /** For each run, the CRC in the header of its first batch. */
   readonly firstCrcs: ReadonlyArray<number>
   /**
@@ -71,17 +74,17 @@ export const foundSegmentOf = (command: CommitBatches, stored: StoredSegment, by
     })
   })
   const firstCrcs = command.runs.map(({ byteOffset }) => batchHeader.crc(bytes, byteOffset))
+  const lateRanges = command.runs.map(({ byteOffset: at }) =>
+    batchHeader.leaderEpoch(bytes, at) < 0 && !cannotBeProduced(bytes, at) ? readLateRange(bytes, at) : undefined
+  )
+  const hasCarried = lateRanges.some((range) => range !== undefined)
+  isCopy ||= hasCarried && lateRanges.includes(undefined)
   const sourceIdOf = (id: number) => (isInForwardedRange(id) ? { producerId: id } : undefined)
   const forwarded =
     isCopy || !isProduced ? command.runs.map((run) => findForwarded(bytesOfRun(bytes, run), sourceIdOf)) : []
-  const found = { ...command, stored, firstCrcs, recordCrcs, forwarded }
-  if (!isCopy) {
-    const runs = withRoles(command.runs, transactional)
-    const lateRanges = runs.map(({ byteOffset }) => readLateRange(bytes, byteOffset))
-    if (isProduced && lateRanges.some((range) => range !== undefined))
-      return { ...found, author: "producers", runs, lateRanges }
-    return { ...found, author: isProduced ? "producers" : "either", runs }
-  }
+  const found = { ...command, stored, firstCrcs, recordCrcs, forwarded, ...(hasCarried && { lateRanges }) }
+  if (!isCopy)
+    return { ...found, author: isProduced ? "producers" : "either", runs: withRoles(command.runs, transactional) }
   const index = indexOf(bytes)
   const runs = command.runs.map((run, number) => {
     const nextOffset = nextOffsetOf(copiedRunFrom(bytes, run, 0))

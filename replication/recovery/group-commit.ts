@@ -55,9 +55,13 @@ const nextGroupOf = (parts: GroupParts, addedBeforeMs: number): ReadonlyArray<Fo
 }
 
 /** Returns whether producers wrote the segment outside of transactions, and the log knows its partitions and the next sequence of each of its producers. */
-const isOrdinary = (parts: GroupParts, { author, runs, stored, firstCrcs, lateRanges }: FoundSegment): boolean =>
+const isOrdinary = (
+  parts: GroupParts,
+  { author, runs, stored, firstCrcs, lateRanges, replaced }: FoundSegment
+): boolean =>
   author !== "mirror" &&
   lateRanges === undefined &&
+  replaced === undefined &&
   runs.every(({ topicId, partition: index, batches }, run) => {
     const partition = parts.state.topicById(topicId)?.partitions[index]
     if (partition === undefined || isMirrored(partition.topic)) return false

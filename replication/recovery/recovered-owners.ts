@@ -9,7 +9,7 @@
  *     | mirrored                | none                  | It is mirrored, so the source owns it   |
  *     | mirrored                | some                  | It is promoted, and held                |
  *     | sealed, or fed back     | none or some          | It is promoted without a feed, and held |
- *     | absent, but matched     | none or some          | It is held, if a mirror wrote to it     |
+ *     | absent, but matched     | none or some          | It is held, if it may have copies       |
  *     | promoted without a feed | none or some          | It is unchanged: it had no way back     |
  *
  * Only an operator ends the hold (mirror/ownership/confirm-owner.ts). The mirror's document does not matter, because
@@ -62,9 +62,8 @@ export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topi
   ledger.topicPromoted(topic.topicId, mirror)
 })
 
-/** Holds a topic that a mirror created after the backup, if it is restored under a name that the source may still own. */
+/** Holds a topic that a mirror may have created after the backup, if it is restored under a name that the source may still own. */
 export const holdCopiedTopic = Effect.fnUntraced(function* (parts: OwnerParts, topic: TopicState): Changing {
-  parts.ledger.topicCopied(topic.topicId)
   if (!parts.topicNames.has(topic.topicId) || ownershipOf(topic).kind !== "local" || !allowsRollbacks(parts)) return
   const mirror = claimsOn(parts.state, topic.name)[0]?.document.name
   if (mirror === undefined) return

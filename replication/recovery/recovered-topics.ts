@@ -123,21 +123,19 @@ export const ensurePartition = Effect.fnUntraced(function* (
 })
 
 /**
- * Pins a topic that has records in this segment of a local set. Otherwise the agents would move those records out of
- * their region. A segment of another set does not unpin the topic, because it may be older than the topic's
- * placement. Returns undefined if the placement stays.
+ * Returns the region to which a topic with records in this segment must be pinned, or undefined if its placement stays.
+ * Without the pin, the agents would move those records out of their region. A segment of another set does not unpin the
+ * topic, because it may be older than the topic's placement.
  */
-export const ensurePinned = Effect.fnUntraced(function* (
-  parts: Pick<TopicParts, "state" | "recovery">,
-  topicId: Uuid,
+export const regionToPinOf = (
+  state: MutableLogState,
+  topic: TopicState,
   address: SegmentAddress
-): Effect.fn.Return<Pinned | undefined, RecoveryFailed> {
-  const { state } = parts
-  const [topic, region] = [state.topicById(topicId), regionOfLocalSet(address.bucketSet)]
-  if (topic === undefined || region === undefined || pinnedRegionOf(topic.configs) === region) return undefined
-  // Pinning the topic again would move its newer records to a region that it has left.
-  return isOldCopy(state, topicId, address) ? undefined : yield* setPin(parts, topic, region)
-})
+): string | undefined => {
+  const region = regionOfLocalSet(address.bucketSet)
+  // Pinning the topic for an old copy would move its newer records to a region that it has left.
+  return pinnedRegionOf(topic.configs) === region || isOldCopy(state, topic.topicId, address) ? undefined : region
+}
 
 /** Returns whether the topic has left the segment's bucket set since the segment was created. */
 export const isOldCopy = (

@@ -41,7 +41,7 @@ import { type IndexPart, makeIndexWalker, type OffsetRange, overlap } from "./in
 import { pinnedText } from "./ledger.ts"
 import { readRunBatches, type LaterRun } from "./later-outputs.ts"
 import { isAnyCompacted, type Source, sourcesOf } from "./output-search.ts"
-import { ensurePinned, isOldCopy, setPin } from "./recovered-topics.ts"
+import { isOldCopy, regionToPinOf, setPin } from "./recovered-topics.ts"
 import { putOrReplace } from "./segment-loader.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
 
@@ -311,8 +311,9 @@ export const restorePins = Effect.fnUntraced(function* (
     const [newest] = outputs.sort((left, right) => right.createdAtMs - left.createdAtMs)
     if (topic === undefined || newest === undefined || isOldCopy(state, topicId, newest)) continue
     const wasUnpinned = newest.bucketSet === QUORUM_SET && lostSets.has(bucketSetOfTopic(topic.configs))
-    const pinned = yield* wasUnpinned ? setPin(parts, topic, undefined) : ensurePinned(parts, topicId, newest)
-    if (pinned !== undefined) yield* parts.report(`${pinnedText(pinned, isDryRun)}\n`)
+    const region = regionToPinOf(state, topic, newest)
+    if (wasUnpinned || region !== undefined)
+      yield* parts.report(`${pinnedText(yield* setPin(parts, topic, region), isDryRun)}\n`)
   }
 })
 

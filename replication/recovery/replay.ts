@@ -18,21 +18,23 @@
 import { Effect } from "effect"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type BatchSummary, type CommitSegmentResult, type RunSummary } from "#core/log/format/command.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
-import { CarriedSteps } from "./carried-steps.ts"
+import { type CarryParts, planCarriedSteps, withStepsOfCopies } from "./carried-steps.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { isInGap, lateAddressOf, type LeftOutParts, listLeftOut, noteGap, noteSettled } from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
 import { makeIndexWalker, type PartsAt } from "./index-walk.ts"
+import { makePlacementSearch, type WasPlacedAfter } from "./later-placements.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
 import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -47,7 +49,7 @@ import {
 } from "./mirror-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
 import { endWaysBack, holdCopiedTopic, promoteTopic } from "./recovered-owners.ts"
-import { ensurePartition, ensurePinned, type TopicParts } from "./recovered-topics.ts"
+import { ensurePartition, regionToPinOf, setPin, type TopicParts } from "./recovered-topics.ts"
 import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
@@ -70,6 +72,7 @@ export interface ReplayParts
     Omit<CopyParts, "firstCrcs" | "copiedTopics" | "order" | "partsAt">,
     Omit<TopicParts, "ledger">,
     Pick<TransactionParts, "lostSets" | "lacksBucket" | "listsAllDurable">,
+    Pick<CarryParts, "hasEarlierGaps">,
     Pick<LeftOutParts, "notedGaps"> {
   readonly store: MetadataStore["Service"]
   readonly acceptsGaps: boolean
@@ -86,11 +89,11 @@ export interface ReplayParts
 
 export type ReplayError = RecoveryFailed | MetadataError | ObjectStoreError | CommitLogError
 
-interface Replay extends ReplayParts, CopyParts, TopicParts, Omit<TransactionParts, "passedGaps"> {
+interface Replay extends ReplayParts, CarryParts, TopicParts, Omit<TransactionParts, "passedGaps"> {
   readonly order: CommitOrder<FoundSegment>
   readonly queue: SegmentQueue
   readonly retries: Retries
-  readonly carriedSteps: CarriedSteps
+  readonly wasPlacedAfter: WasPlacedAfter
   readonly history: ProducerHistory
   /** A segment that was created at or after this time may be in the time range of a recorded gap. */
   gapFromMs: number
@@ -122,7 +125,8 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     requireConsent: Effect.suspend(() => requireConsent(replay)),
     queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => retries.add(found)),
     retries,
-    carriedSteps: new CarriedSteps(state),
+    carriedRanges: new Map(),
+    wasPlacedAfter: makePlacementSearch(buckets),
     history: new ProducerHistory(),
     ledger,
     partsAt: makeReportingWalker(parts, ledger),
@@ -230,9 +234,21 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
 })
 
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {
+  // The listing can include a remainder that has been committed since.
+  if (found.lateRanges !== undefined && replay.state.segments.has(found.segmentId)) return replay.retries.remove(found)
+  const { remainders, segment } = yield* planCarriedSteps(replay, found)
+  for (const remainder of remainders) yield* commitPlanned(replay, remainder, remainder)
+  yield* commitPlanned(replay, found, segment)
+})
+
+const commitPlanned = Effect.fnUntraced(function* (
+  replay: Replay,
+  found: FoundSegment,
+  planned: FoundSegment
+): Replaying {
   const { store, recovery, retries, ledger, report, isDryRun } = replay
   const isLate = isInGap(replay.passedGaps, found.stored.address)
-  const { segment, displaced } = yield* prepare(replay, replay.carriedSteps.addTo(found, isLate))
+  const { segment, displaced } = yield* prepare(replay, planned)
   yield* endTransactionsBefore(replay, segment)
   retries.remove(found)
   const isOfFenced = ({ transaction, producerId }: BatchSummary): boolean =>
@@ -250,11 +266,6 @@ const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment)
       verdictOf(replay, { run, result, isPassed: isLate || displaced.has(run) })
     )
   )
-  for (const [index, run] of segment.runs.entries()) {
-    // A fitted run may include a gap, so the run of the original segment is preferred.
-    const original = found.author === "mirror" ? found.runs[index]! : run
-    if (verdicts[index]!.includes("restored")) replay.carriedSteps.noteRestored(original)
-  }
   const listed = ledger.committed(found.stored.key, segment, verdicts)
   if (listed !== "") yield* report(listed)
   // If the log refers to no part of this segment, mark it as settled. Otherwise a later recovery would mistake it for a
@@ -289,10 +300,12 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     if (topic !== undefined && isMirrored(topic)) yield* promoteTopic(replay, topic)
   }
   for (const { topicId } of segment.runs) {
-    const pinned = yield* ensurePinned(replay, topicId, found.stored.address)
-    if (pinned !== undefined) replay.ledger.topicPinned(topicId, pinned)
     const topic = state.topicById(topicId)
-    if (segment.author === "mirror" && topic !== undefined && !isMirrored(topic)) yield* holdCopiedTopic(replay, topic)
+    if (topic === undefined) continue
+    yield* restorePin(replay, topic, found.stored)
+    if (found.author === "producers" || isMirrored(topic)) continue
+    if (segment.author === "mirror") replay.ledger.topicCopied(topicId)
+    yield* holdCopiedTopic(replay, topic)
   }
   if (segment.author === "producers") return { segment, displaced: new Set() }
   const displaced = yield* findDisplaced(replay, segment)
@@ -309,7 +322,20 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     yield* requireConsent(replay)
   }
   if (order.wasTakenEarly) yield* requireNoCopyAhead(replay, fitted)
-  return { segment: fitted, displaced }
+  return { segment: yield* withStepsOfCopies(replay, fitted), displaced }
+})
+
+/** Pins the topic to the region of a local segment, unless the topic has left that region since. */
+const restorePin = Effect.fnUntraced(function* (
+  replay: Replay,
+  topic: TopicState,
+  { address }: StoredSegment
+): Replaying {
+  const region = regionToPinOf(replay.state, topic, address)
+  if (region === undefined || (yield* replay.wasPlacedAfter(topic, address.createdAtMs))) return
+  // The proof may be in a bucket that the earlier recovery could read, and that is unavailable now.
+  if (isInGap(replay.passedGaps, address) && replay.lostSets.has(bucketSetOfTopic(topic.configs))) return
+  replay.ledger.topicPinned(topic.topicId, yield* setPin(replay, topic, region))
 })
 
 /** Returns whether the mirror wrote the partition's next offsets again, as it does after a failed write. */

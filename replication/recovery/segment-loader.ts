@@ -25,7 +25,11 @@ export interface LoaderParts {
   readonly buckets: ReadonlyArray<Bucket>
   /** A dry run writes nothing. */
   readonly isDryRun: boolean
+  readonly omitReplaced?: OmitReplaced
 }
+
+/** Marks the batches of a segment that stand-ins have replaced (replaced-originals.ts). Call it once for each segment. */
+export type OmitReplaced = (segment: FoundSegment, bytes: Buffer) => FoundSegment
 
 type Loading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
 
@@ -47,7 +51,8 @@ export const loadSegment = Effect.fnUntraced(function* (
   const bytes = as === undefined ? read.bytes : withAddress(read.bytes, as)
   const ackedBuckets = yield* makeDurable(parts, { address, bytes, validBuckets: as === undefined ? validBuckets : [] })
   const command = { kind: "commit-segment", ...address, ackedBuckets, ...summary } as const
-  return foundSegmentOf(command, stored, bytes)
+  const found = foundSegmentOf(command, stored, bytes)
+  return parts.omitReplaced?.(found, bytes) ?? found
 })
 
 const readOrBuild = Effect.fnUntraced(function* (stored: StoredSegment) {

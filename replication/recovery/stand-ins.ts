@@ -14,6 +14,7 @@
  *   has not copied the offsets before it, that original is unknown, and the batch's timestamp is used where it is plausible.
  * - A stand-in is in the bucket set of its output, so its records reach no further region.
  * - Stand-ins are written in order, before the recovery's first entry. After an interruption they count as originals.
+ * - If the region returns, its originals are not restored a second time (replaced-originals.ts).
  */
 import { hash } from "node:crypto"
 import { Effect } from "effect"
@@ -22,9 +23,10 @@ import { isPackId } from "#core/log/format/inline.ts"
 import { isMovedOutId, partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { hasOwnRange, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { withVersion } from "#core/model/uuid.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -35,27 +37,39 @@ import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { buildCopy } from "../mirror/copied-batches.ts"
-import { bytesOfRun, recordCrcOf } from "./found-segment.ts"
+import { fingerprintOf, MovedBatches } from "./batch-fingerprints.ts"
+import { bytesOfRun } from "./found-segment.ts"
+import { type OffsetRange } from "./index-walk.ts"
 import { readRunBytes, type RunPlace } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
 import { locateAll, type OutputSearch, readCoveringRuns, type Source, sourcesOf } from "./output-search.ts"
 import { isPurged } from "./recovered-topics.ts"
+import { receiptIdOf, standInIdOf } from "./replaced-originals.ts"
 import { groupLengthOf, type LoaderParts, makeDurable, readValidCopy } from "./segment-loader.ts"
 import { storedPartitionOf } from "./transaction-progress.ts"
-import { committableRange, listSegments, segmentStatusOf, type StoredSegment } from "./unknown-segments.ts"
+import {
+  committableRange,
+  listSegments,
+  segmentStatusOf,
+  type StoredSegment,
+  type TimeRange
+} from "./unknown-segments.ts"
 
 interface StandInParts extends Omit<LoaderParts, "isDryRun">, Pick<OutputSearch, "report"> {
   readonly state: MutableLogState
 }
 
-export type StandIn = Required<StoredSegment>
+export interface StandIn extends Required<StoredSegment> {
+  readonly receipt: Required<StoredSegment>
+}
 
 /** A partition that a move has copied beyond the backup's high watermark. */
 interface Moved extends TopicPartition {
   readonly sources: ReadonlyArray<Source>
+  readonly batches: MovedBatches
   /** The creation times of the original segments that have a batch. A mirror's batches are keyed by their offsets. */
   readonly originals: Map<string | number, Array<number>>
-  /** The last offset at which an original has a mirror's batch. An output does not show who wrote its batches. */
+  /** The last offset that is known to have a mirror's batch. An output does not show who wrote its batches. */
   copiedOffset: number
 }
 
@@ -71,11 +85,18 @@ interface Draft extends Pick<RunPlace, "segment" | "byteOffset"> {
 
 type Reading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
 
-/** Changes nothing. The log must end where the backup does, and `bucketSets` must be the available sets. */
-export const findStandIns = Effect.fnUntraced(function* (parts: StandInParts): Reading<ReadonlyArray<StandIn>> {
-  const moved = yield* findMoved(parts)
+/**
+ * Changes nothing. The log must end where the backup does, and `bucketSets` must be the available sets. Outputs up to
+ * the end of `earlierGaps` are ignored, because they have the offsets of a log that an earlier recovery has replaced.
+ */
+export const findStandIns = Effect.fnUntraced(function* (
+  parts: StandInParts,
+  earlierGaps: ReadonlyArray<TimeRange>
+): Reading<ReadonlyArray<StandIn>> {
+  const moved = yield* findMoved(parts, Math.max(parts.state.timeMs, ...earlierGaps.map(({ untilMs }) => untilMs)))
   if (moved.size === 0) return []
   yield* parts.report(`comparing ${moved.size} moved partitions with the segments that the log does not know\n`)
+  for (const partition of moved.values()) yield* addMovedBatches(parts, partition)
   yield* listSegments(parts.buckets, committableRange(parts.state), (some) => addOriginals(parts, moved, some))
   const standIns: Array<StandIn> = []
   for (const partition of moved.values()) {
@@ -88,14 +109,14 @@ export const writeStandIns = Effect.fnUntraced(function* (
   parts: StandInParts,
   standIns: ReadonlyArray<StandIn>
 ): Reading<void> {
-  for (const { address, unwritten } of standIns) {
+  for (const { address, unwritten } of standIns.flatMap((standIn) => [standIn, standIn.receipt])) {
     yield* makeDurable({ ...parts, isDryRun: false }, { address, bytes: yield* unwritten.build, validBuckets: [] })
   }
 })
 
-const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, report }: StandInParts) {
+const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, report }: StandInParts, fromMs: number) {
   const outputs: Array<SegmentAddress> = []
-  yield* listSegments(buckets, { fromMs: state.timeMs, untilMs: Infinity }, (some) =>
+  yield* listSegments(buckets, { fromMs, untilMs: Infinity }, (some) =>
     Effect.sync(() => {
       for (const { address } of some) {
         if (isMovedOutId(address.segmentId) && bucketSets.get(address.bucketSet) !== undefined) outputs.push(address)
@@ -111,10 +132,29 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
     const range = { baseOffset, nextOffset: Infinity }
     const later = yield* readCoveringRuns(search, runs, [range])
     if (later.length === 0) continue
-    moved.set(key, { topicId, partition, sources: sourcesOf(later, range), originals: new Map(), copiedOffset: -1 })
+    const sources = sourcesOf(later, range)
+    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), copiedOffset: -1 })
   }
   return moved
 })
+
+const addMovedBatches = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<void> {
+  const { state } = parts
+  for (const { run, ...range } of moved.sources) {
+    if (run === undefined) continue
+    const bytes = yield* readOutput(parts, run)
+    batchHeader.walkBatches(bytes, (at) => {
+      if (!endsIn(range, bytes, at)) return
+      moved.batches.add(bytes, at)
+      // Only a mirror writes the transactions of another cluster's producers.
+      const isForeign = hasOwnRange(state) && producerIdKindOf(state, batchHeader.producerId(bytes, at)) === "foreign"
+      if (isForeign && batchHeader.isTransactional(bytes, at)) moved.copiedOffset = batchHeader.baseOffset(bytes, at)
+    })
+  }
+})
+
+const endsIn = ({ baseOffset, nextOffset }: OffsetRange, bytes: Buffer, at: number): boolean =>
+  baseOffset < batchHeader.nextOffset(bytes, at) && batchHeader.nextOffset(bytes, at) <= nextOffset
 
 const addOriginals = Effect.fnUntraced(function* (
   { state }: StandInParts,
@@ -136,22 +176,15 @@ const addOriginals = Effect.fnUntraced(function* (
 
 const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): void => {
   const isPack = isPackId(address.segmentId)
-  batchHeader.walkBatches(bytes, (at, length) => {
+  batchHeader.walkBatches(bytes, (at) => {
     if (isPack && batchHeader.isControl(bytes, at)) return
     const offset = isPack ? 0 : batchHeader.baseOffset(bytes, at)
     if (offset > 0) moved.copiedOffset = Math.max(moved.copiedOffset, offset)
-    const key = offset > 0 ? offset : fingerprintOf(bytes, at, length)
+    const key = offset > 0 ? offset : moved.batches.match(bytes, at)
+    if (key === undefined) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address
     moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
   })
-}
-
-/** The fingerprint of an idempotent producer's batch does not depend on its records, which compaction may remove. */
-const fingerprintOf = (bytes: Buffer, at: number, length: number): string => {
-  const { producerId, producerEpoch, baseSequence, offsetCount } = summarizeBatch(bytes, at, "create")
-  return producerId < 0
-    ? `${batchHeader.baseTimestamp(bytes, at)} ${recordCrcOf(bytes, at, length)}`
-    : `${producerId} ${producerEpoch} ${baseSequence} ${offsetCount}`
 }
 
 const draftStandIns = Effect.fnUntraced(function* (
@@ -170,10 +203,10 @@ const draftStandIns = Effect.fnUntraced(function* (
     let open: Draft | undefined
     batchHeader.walkBatches(bytes, (at, length) => {
       const [offset, nextOffset] = [batchHeader.baseOffset(bytes, at), batchHeader.nextOffset(bytes, at)]
-      if (nextOffset <= range.baseOffset || nextOffset > range.nextOffset) return
-      const isCopy = offset < copiedOffset
+      if (!endsIn(range, bytes, at)) return
+      const isCopy = offset <= copiedOffset
       const passedMs =
-        (originals.get(offset) ?? originals.get(fingerprintOf(bytes, at, length)))?.shift() ??
+        (originals.get(offset) ?? originals.get(fingerprintOf(bytes, at)))?.shift() ??
         (isCopy ? undefined : timeOfRecordless(bytes, at))
       // The batch of a carry-over needs a run of its own.
       const isAlone = passedMs !== undefined || isCarriedBatch(bytes, at)
@@ -202,11 +235,23 @@ const timeOfRecordless = (bytes: Buffer, at: number): number | undefined => {
   return batchHeader.isControl(bytes, at) ? batchHeader.maxTimestamp(bytes, at) : undefined
 }
 
-const standInOf = (parts: StandInParts, { topicId, partition }: Moved, draft: Draft): StandIn => {
-  const { segment, createdAtMs, baseOffset, byteLength } = draft
+const standInOf = (parts: StandInParts, moved: Moved, draft: Draft): StandIn => {
   // Segments of the same millisecond are committed in the order of their ids, so the id starts with the offset.
-  const digits = baseOffset.toString(16).padStart(12, "0") + hash("sha256", JSON.stringify(draft))
-  const address = { segmentId: withVersion(digits.slice(0, 32), "4"), createdAtMs, bucketSet: segment.bucketSet }
+  const digits = draft.baseOffset.toString(16).padStart(12, "0") + hash("sha256", JSON.stringify(draft))
+  const segmentId = standInIdOf(digits.slice(0, 32))
+  // Like every output, the receipt has the offsets of the lost log.
+  const receipt = unwrittenOf(parts, moved, { ...draft, isCopy: true }, receiptIdOf(segmentId))
+  return { ...unwrittenOf(parts, moved, draft, segmentId), receipt }
+}
+
+const unwrittenOf = (
+  parts: StandInParts,
+  { topicId, partition }: Moved,
+  draft: Draft,
+  segmentId: Uuid
+): Required<StoredSegment> => {
+  const { segment, createdAtMs, baseOffset, byteLength } = draft
+  const address = { segmentId, createdAtMs, bucketSet: segment.bucketSet }
   const seal = (bytes: Buffer): Buffer => {
     const builder = new SegmentBuilder()
     if (draft.isCopy) builder.add(buildCopy({ topicId, partition, expectedOffset: baseOffset }, bytes).batch)

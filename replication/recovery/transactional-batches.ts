@@ -62,7 +62,7 @@ export const planTransactionalBatches = Effect.fnUntraced(function* (
   parts: SequenceParts,
   segment: FoundSegment
 ): Checking<TransactionalPlan> {
-  const plan: TransactionalPlan = { before: [], after: [], omitted: new Set() }
+  const plan: TransactionalPlan = { before: [], after: [], omitted: new Set(segment.replaced) }
   for (const [number, run] of segment.runs.entries()) {
     const partition = parts.state.topicById(run.topicId)?.partitions[run.partition]
     if (partition === undefined) continue

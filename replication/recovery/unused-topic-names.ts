@@ -29,7 +29,7 @@ export const findUnusedTopicNames = Effect.fnUntraced(function* (parts: SearchPa
   const { state, buckets } = parts
   const unused = new Map(namesWithoutTopic(parts))
   if (unused.size === 0) return unused
-  const reader = { ...parts, isDryRun: true }
+  const reader = { state, buckets, bucketSets: parts.bucketSets, isDryRun: true }
   const note = (found: OrProblem<FoundSegment>): void => {
     if (typeof found === "string") return
     for (const { topicId } of found.runs) if (!isPurged(state, topicId)) unused.delete(topicId)

@@ -31,11 +31,17 @@ import { deleteLostLists } from "#replication/recovery/lost-lists.ts"
 import { findBackupFacts } from "#replication/recovery/backup-facts.ts"
 import { parseTopicNames, type TopicNames } from "#replication/recovery/recovered-topics.ts"
 import { refillAll, restorePins } from "#replication/recovery/refill.ts"
+import { readReplaced } from "#replication/recovery/replaced-originals.ts"
 import { type ReplayError, type ReplayParts, replaySegments } from "#replication/recovery/replay.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { findStandIns, type StandIn, writeStandIns } from "#replication/recovery/stand-ins.ts"
 import { isLossy, type Losses, survey, type SurveyParts } from "#replication/recovery/survey.ts"
-import { committableRange, countSegments, type SegmentCounts } from "#replication/recovery/unknown-segments.ts"
+import {
+  committableRange,
+  countSegments,
+  type SegmentCounts,
+  type TimeRange
+} from "#replication/recovery/unknown-segments.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import { type Visibility, visibilityOf } from "#replication/recovery/visibility.ts"
 import { findAbsences } from "#replication/recovery/witnesses.ts"
@@ -110,19 +116,20 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   const counts = yield* countLacking(buckets, state, report)
   const collectedUntilMs = nowMs - parts.freeDelayMs
   const search = { ...parts, bucketSets, lostSets, state, collectedUntilMs, report }
-  const { surveyed, standIns } = yield* searchRewrites(search)
+  const earlierGaps = yield* readGaps(store, SHARD, ALL_GAP_KINDS)
+  const { surveyed, standIns } = yield* searchRewrites(search, earlierGaps)
   // The lost rows may have done nothing but end transactions.
   const mayLackMarkers = counts.lastPackMs > state.timeMs && state.transactions.openValues().length > 0
   const isBehind =
     isLost ||
     later !== undefined ||
     mayLackMarkers ||
-    // All later segments may be in the missing bucket. Their producer ids must not be allocated again.
+    // All later segments may be in the missing bucket.
     (visibility.lacksBucket && !endsWithRecovery(state)) ||
     counts.mayLackRecords ||
     counts.unknown + standIns.length + surveyed.known.length + surveyed.added.length > 0
-  const notedGaps = yield* readGaps(store, SHARD, flags.searchAgain === true ? ALL_GAP_KINDS : ["gap"])
-  if (!isBehind && notedGaps.length === 0) return yield* requireAllUsed(namesWithoutTopic({ topicNames, state }))
+  const notedGaps = flags.searchAgain === true ? earlierGaps : yield* readGaps(store, SHARD, ["gap"])
+  if (!isBehind && notedGaps.length === 0) yield* report(NOTHING_MISSING)
   if (isBehind) yield* report(blindSpotsText(visibility))
   const unseen = isBehind ? visibility : { ...visibility, blindSpots: [], unsearched: undefined }
   const acceptsGaps = flags.acceptGaps === true
@@ -134,6 +141,8 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     acceptsGaps,
     ...unseen,
     notedGaps,
+    hasEarlierGaps: earlierGaps.length > 0,
+    omitReplaced: yield* readReplaced(buckets, [...earlierGaps, committableRange(state)]),
     collectedUntilMs,
     standIns,
     listsAllDurable: visibility.seesAllQuorums && state.timeMs > collectedUntilMs,
@@ -153,6 +162,10 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     return yield* failed("acknowledged rows are lost. Agents cannot start until you run this command with --accept")
 })
 
+/** Rows that allocated producer ids or rolled a topic back leave no trace in the buckets, so the recovery runs anyway. */
+const NOTHING_MISSING =
+  "no records are missing. A database that was restored or has lost rows must still be recovered, so that no producer id is issued twice\n"
+
 /** Returns whether the database itself shows that rows are lost. */
 const reportLogEnd = Effect.fnUntraced(function* ({ store, log: { tail, hole } }: RecoverParts, report: Report) {
   const losses = yield* readLosses(store, SHARD)
@@ -170,12 +183,15 @@ const blindSpotsText = ({ blindSpots, warning }: Visibility): string =>
     .join("")
 
 /** Finds and reports the records whose original segments cannot be read, and the outputs that have them. */
-const searchRewrites = Effect.fnUntraced(function* (parts: Omit<SurveyParts, "backupSeq">) {
+const searchRewrites = Effect.fnUntraced(function* (
+  parts: Omit<SurveyParts, "backupSeq">,
+  earlierGaps: ReadonlyArray<TimeRange>
+) {
   const { state, lostSets, report } = parts
   const { backupSeq } = yield* findBackupFacts(parts, true)
   const surveyed = yield* survey({ ...parts, backupSeq })
   yield* report(lossesText(surveyed, state))
-  const standIns = lostSets.size > 0 && state.seq === backupSeq ? yield* findStandIns(parts) : []
+  const standIns = lostSets.size > 0 && state.seq === backupSeq ? yield* findStandIns(parts, earlierGaps) : []
   if (standIns.length > 0)
     yield* report(
       `${standIns.length} more segments come back from moves: their records were pinned to a region that is lost\n`

@@ -19,6 +19,6 @@ export interface DecideContext {
   /** The limit on the committed offsets of all groups. */
   readonly offsetsMax: number
   readonly isRecovery: boolean
-  /** The transactional batches that a recovery does not restore. */
+  /** The batches that a recovery does not restore. */
   readonly omitted: ReadonlySet<BatchSummary> | undefined
 }

@@ -89,7 +89,7 @@ interface DecideOptions extends LogTimes {
   readonly isRecovery?: boolean
   /** The default is the limit for the smallest agents, or the highest possible limit during a recovery. */
   readonly offsetsMax?: number
-  /** A recovery accepts every transactional batch except these. */
+  /** A recovery accepts every transactional batch, and every batch without a producer id, except these. */
   readonly omitted?: ReadonlySet<BatchSummary>
 }
 

@@ -3,10 +3,11 @@
  */
 import { limits } from "#core/model/limits.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { buildMarker, writeSequenceRange } from "#core/records/transaction-marker.ts"
+import { buildMarker, markReplicated, writeSequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type BatchSummary } from "#core/log/format/command.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
+import { LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
 import { type ConfirmPack, type PackRuns, type PackRunsResult } from "#core/log/format/inline.ts"
 import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "#core/log/format/transaction.ts"
 import { transactionRangeOf } from "#core/log/state/producer-states.ts"
@@ -49,8 +50,13 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     const stored = bytes.subarray(byteOffset, byteOffset + template.length)
     const baseOffset = partition.nextOffset
     template.copy(stored)
-    const hasRange = hasRanges && partition.transactionStartOf(producerId) !== undefined
+    const startOffset = partition.transactionStartOf(producerId)
+    const hasRange = hasRanges && startOffset !== undefined
     writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
+    if (hasRange && outcome === "committed" && overlay.formatLevel >= LEVEL_OF_LOST_COPIES) {
+      const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
+      if (overlay.soleRegionsOf(range).length === 0) markReplicated(stored)
+    }
     partition.addMarker(marker)
     const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
     runs.push({ ...place, timestampType: "create", batches, baseOffset, excluded: [] })

@@ -139,7 +139,7 @@ const exclusionOf = (
 ): Exclusion | undefined => {
   if (run.copied === undefined && !isRecovery && isHeldByRollback(overlay, run, batch.producerId))
     return refusal("held")
-  if (batch.producerId < 0) return undefined
+  if (batch.producerId < 0) return omitted?.has(batch) === true ? refusal("duplicateWithoutOffset") : undefined
   const transactionStart = partition.transactionStartOf(batch.producerId)
   if (batch.transaction === undefined) {
     // A transaction that a mirror has copied does not count, because its producer id is one of the source cluster.

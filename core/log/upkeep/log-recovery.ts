@@ -79,7 +79,7 @@ type Amend<E> = (result: CommitSegmentResult) => Effect.Effect<CommitBatches, E>
 
 interface CommitOptions<E> {
   readonly amend?: Amend<E>
-  /** The transactional batches that the log must reject. It accepts all others without a check. */
+  /** The batches that the log must reject. It accepts all other transactional batches without a check. */
   readonly omitted?: ReadonlySet<BatchSummary>
   /** The transactions that end right after the segment, in the same entry. */
   readonly after?: ReadonlyArray<EndRecoveredTransaction>

@@ -91,6 +91,23 @@ export const readLateRange = (
   return offsets.length === 0 ? undefined : { fromOffset: offsets[0]!, nextOffset: offsets.at(-1)! + 1 }
 }
 
+/** Returns a carried batch with only the wanted records. That is `batch` itself if all are wanted, and undefined if none is. */
+export const filterLateBatch = (
+  batch: Buffer,
+  isWanted: (sourceOffset: number, record: RecordCursor) => boolean
+): Buffer | undefined => {
+  const records: Array<NewRecord> = []
+  const cursor = new RecordCursor()
+  for (cursor.open(batch, 0); cursor.next();) {
+    const headers = cursor.headers()
+    if (isWanted(Number(String(headers.at(-1)!.value)), cursor))
+      records.push({ key: cursor.key(), value: cursor.value(), timestampMs: cursor.timestamp, headers })
+  }
+  if (records.length === 0) return undefined
+  if (records.length === cursor.recordCount) return batch
+  return buildBatch({ records, codec: batchHeader.codec(batch, 0), producerEpoch: CARRIED_EPOCH })
+}
+
 /** A batch stores each timestamp as a difference from the first one. */
 const fits = (first: NewRecord, record: NewRecord, bytes: number): boolean =>
   bytes <= mirrorLimits.mirrorCarryBytes && Math.abs(record.timestampMs! - first.timestampMs!) <= 2 ** 52

@@ -100,7 +100,13 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "hidden-loss-unnoticed",
     doc: "a recovery does nothing if all segments after the backup are in a lost region",
-    edits: [{ file: RECOVER, find: "visibility.lacksBucket && !", replace: "false && !" }],
+    edits: [
+      {
+        file: RECOVER,
+        find: "if (flags.accept && (",
+        replace: "if (counts.unknown === 0) return\n  if (flags.accept && ("
+      }
+    ],
     scenario: "swarm",
     firstSeed: 80,
     caughtBy: ["acknowledged-before-log"]

@@ -283,12 +283,9 @@ export class Model {
       (each) =>
         meant.includes(each.placement) && (each.topic === name || (each.topic === undefined && this.owners.has(name)))
     )
-    // A recovery infers pins from the segments, and tells the operator to check them. A second one may infer others.
-    const [pin, isInferred] = [this.#pins.get(name), endsWithRecovery(this.state)]
-    const isInferredAgain = isInferred && pin?.isInferred === true && region !== undefined
-    if ((isRequested || isInferredAgain) && pin?.region !== region) this.#liftPin(name)
+    if (isRequested && this.#pins.get(name)?.region !== region) this.#liftPin(name)
     if (region === undefined || this.#pins.get(name)?.isLifted === false) return
-    this.#pins.set(name, { region, seq, wasEmpty: this.recordsOf(name).length === 0, isInferred, isLifted: false })
+    this.#pins.set(name, { region, seq, wasEmpty: this.recordsOf(name).length === 0, isLifted: false })
   }
 
   #liftPin(name: string): void {

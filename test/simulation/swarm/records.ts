@@ -18,8 +18,6 @@ export interface Pin {
   readonly seq: number
   /** True if the topic had no records then. The promise otherwise starts when all agents have applied the entry. */
   readonly wasEmpty: boolean
-  /** True if a recovery has pinned the topic. */
-  readonly isInferred: boolean
   isLifted: boolean
 }
 

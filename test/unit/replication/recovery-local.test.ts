@@ -242,3 +242,22 @@ for (const [placement, expected] of [
     })
   )
 }
+
+for (const [second, unavailable, expected] of [
+  [1, [], "local:b1"],
+  [1, ["b1"], "local:b1"],
+  [3, [], "local:b2"]
+] as const) {
+  it.live(
+    `a second recovery without ${unavailable.length} buckets leaves a topic with its last placement ${expected}`,
+    () =>
+      Effect.gen(function* () {
+        const world = yield* worldWithPinnedTopic
+        yield* world.put(second, [produced("in b2")], IN_B2)
+        yield* world.put(2, [produced("in b1")], { bucketSet: "local=b1", holders: ["b1"] })
+        yield* world.recover({ accept: true, acceptGaps: true, unavailable: ["b2"] })
+        assert.include(yield* world.recover({ accept: true, acceptGaps: true, unavailable }), "1 records are back")
+        assert.strictEqual(yield* placementIn(world), expected)
+      })
+  )
+}

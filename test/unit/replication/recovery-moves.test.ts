@@ -4,11 +4,15 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { rewriteBatch } from "#core/compaction/rewrite-batch.ts"
 import { movedOutIdOf } from "#core/log/format/rewrite.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
+import { buildMarker } from "#core/records/transaction-marker.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { buildCopy } from "#replication/mirror/copied-batches.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
@@ -131,5 +135,86 @@ it.live("a resumed recovery does not replace the records that it has restored at
     assert.include(yield* world.recover({ accept: true, appendsMax: 11 }), "FAILED")
     yield* world.recover(WITHOUT_B2)
     assert.deepEqual(yield* world.read(), ["0 failed write", "1 a", "2 b"])
+  })
+)
+
+for (const lastSecond of [110, 5_000]) {
+  it.live(
+    `a second recovery repeats no moved record, and keeps the topic unpinned, if the log ends at ${lastSecond} s`,
+    () =>
+      Effect.gen(function* () {
+        const world = yield* makeWorld(["a"])
+        yield* world.put(1, plain("b", "b", "not moved"), IN_B2)
+        yield* world.putMoved(0, plain("a", "b"))
+        yield* world.put(lastSecond, plain("last"))
+        yield* world.recover(WITHOUT_B2)
+        yield* world.recover(CONSENT)
+        assert.deepEqual(yield* world.read(), ["0 a", "1 b", "2 last", "3 b", "4 not moved"])
+        assert.equal(yield* world.placement, "quorum")
+      })
+  )
+}
+
+it.live("a second recovery repeats no moved record after garbage collection has deleted its stand-in", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.put(1, plain("a"), IN_B2)
+    yield* world.putMoved(0, plain("a"))
+    yield* world.recover(WITHOUT_B2)
+    const standIn = segmentKey((yield* world.state).topicById(TOPIC).partitions[0].run(0).segment)
+    for (const { store } of world.buckets) yield* store.deleteMany([standIn])
+    assert.include(yield* world.recover(CONSENT), "\n0 records are back")
+  })
+)
+
+it.live("a moved record comes back once if its region returns while the recovery is interrupted", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.put(1, plain("a"), IN_B2)
+    yield* world.putMoved(0, plain("a"))
+    assert.include(yield* world.recover({ ...WITHOUT_B2, appendsMax: 0 }), "FAILED")
+    yield* world.recover(CONSENT)
+    assert.deepEqual(yield* world.read(), ["0 a"])
+  })
+)
+
+for (const unavailable of ["b2", "b3"]) {
+  it.live(`a batch that was compacted before its move comes back once if ${unavailable} is unavailable at first`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld([])
+      const original = produced("", { records: [{ key: Buffer.from("k"), value: null }] })
+      yield* world.put(1, [original], IN_B2)
+      const kept = {
+        bytes: original.batch,
+        ranges: [BATCH_HEADER_BYTES, original.batch.length],
+        count: 1,
+        maxTimestampMs: 5
+      }
+      yield* world.putMoved(0, [{ ...original, batch: rewriteBatch(original.batch, kept, 1_000) }])
+      yield* world.recover({ ...CONSENT, unavailable: [unavailable] })
+      yield* world.recover(CONSENT)
+      assert.deepEqual(yield* world.read(), ["0 null"])
+    })
+  )
+}
+
+it.live("a moved transaction of a mirror's source stays committed if the mirror has copied nothing since", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* world.configure({ [MIRROR_CONFIG]: "old", [PLACEMENT_CONFIG]: "local:b2" })
+    const marker = buildMarker({ outcome: "committed", producerId: 1, producerEpoch: 0, timestampMs: 5 })
+    yield* world.putMoved(0, [sequenced("a", 0, { isTransactional: true }), { ...produced(""), batch: marker }])
+    assert.notMatch(yield* world.recover(WITHOUT_B2), /promoted|aborted|FAILED/)
+    assert.deepEqual(yield* world.read(), ["0 a"])
+  })
+)
+
+it.live("a recovery that is repeated without the region restores no moved record again", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.putMoved(1, plain("a", "b"))
+    yield* Effect.andThen(world.recover(WITHOUT_B2), world.recover(WITHOUT_B2))
+    assert.deepEqual(yield* world.read(), ["0 a", "1 b"])
   })
 )

@@ -5,12 +5,13 @@ import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
-import { TOPIC } from "../log/log-builders.ts"
+import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
+import { idOf, TOPIC } from "../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced } from "./recovery-world.ts"
 
-const carried = (offset: number): SegmentBatch => {
+const carried = (offset: number, last = offset): SegmentBatch => {
   const to = { mirror: "old", issuer: { clusterId: "", nextProducerId: 0 }, promotion: undefined, producers: undefined }
-  const { batch } = buildLateBatch(to, copied(offset, offset).batch, { fromOffset: offset, nextOffset: offset + 1 })
+  const { batch } = buildLateBatch(to, copied(offset, last).batch, { fromOffset: offset, nextOffset: last + 1 })
   return { ...produced(""), batch, summary: summarizeBatch(batch, 0, "create") }
 }
 
@@ -39,4 +40,89 @@ it.live(
       yield* recover({ accept: true })
       assert.deepEqual(yield* read(), ["0 source 0", "1 own"])
     })
+)
+
+const ACCEPT = { accept: true }
+const sourceRecords = (...offsets: ReadonlyArray<number>) => offsets.map((offset, index) => `${index} source ${offset}`)
+
+const mirroredWorld = Effect.tap(makeRecoveryWorld(), ({ backup }) => {
+  const document = { name: "old", source: { bootstrap: "old:9092" }, topics: { include: ["*"] } }
+  return Effect.andThen(
+    backup.settle([{ kind: "raise-format", level: 5 }]),
+    backup.append([
+      { kind: "configured", resource: mirrorResource("old"), configs: [...mirrorConfigs(document, undefined)] },
+      { kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[MIRROR_CONFIG, "old"]] }
+    ])
+  )
+})
+
+for (const appendsMax of [Infinity, 11, 12, 13, 14, 15, 16, 17]) {
+  it.live(
+    `overlapping copies and carry-overs are restored once if the recovery stops after ${appendsMax} entries`,
+    () =>
+      Effect.gen(function* () {
+        const { put, recover, read, state } = yield* mirroredWorld
+        const batches = [copied(0, 2), carried(1, 3), carried(6), carried(2, 7)]
+        for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+        assert.include(yield* recover({}), "8 records can come back")
+        yield* recover({ ...ACCEPT, appendsMax })
+        yield* recover(ACCEPT)
+        assert.deepEqual(yield* read(), sourceRecords(0, 1, 2, 3, 6, 4, 5, 7))
+        assert.equal((yield* state).offsetMaps.get(TOPIC, 0).carriedOffset, 8)
+      })
+  )
+}
+
+it.live("a carried record is restored if its copy belongs to a transaction that the promotion aborts", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* mirroredWorld
+    yield* put(1, [copied(0, 1, { isTransactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 })])
+    yield* put(2, [carried(1)])
+    yield* recover(ACCEPT)
+    assert.deepEqual(yield* read(), sourceRecords(0, 1, 1))
+  })
+)
+
+for (const last of [0, 1]) {
+  it.live(`a carried batch is restored from a segment that also has ${last + 1} copied batches`, () =>
+    Effect.gen(function* () {
+      const { put, recover, read, state } = yield* mirroredWorld
+      const topicId = idOf("topic", 7)
+      yield* put(1, [{ ...carried(4), topicId }])
+      yield* put(2, [copied(0, last), { ...carried(5), topicId }])
+      yield* recover(ACCEPT)
+      assert.deepEqual(yield* read(`recovered-${topicId}`), sourceRecords(4, 5))
+      assert.isTrue((yield* state).topicById(TOPIC).configs.has(MIRROR_CONFIG))
+    })
+  )
+}
+
+it.live("the next carry-over starts after a copy that is restored into a promoted topic", () =>
+  Effect.gen(function* () {
+    const { put, recover, state } = yield* mirroredWorld
+    const batches = [copied(0, 1), produced("own", { partition: 1 }), copied(2, 3)]
+    for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+    yield* recover(ACCEPT)
+    assert.equal((yield* state).offsetMaps.get(TOPIC, 0).carriedOffset, 4)
+  })
+)
+
+it.live("a second recovery restores only the carried records that the first one has missed", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(1, [carried(1, 2)], { holders: ["b2"] })
+    yield* put(2, [carried(2, 3)])
+    yield* recover({ ...ACCEPT, unavailable: ["b2"] })
+    yield* recover({ ...ACCEPT, searchAgain: true })
+    assert.deepEqual(yield* read(), sourceRecords(2, 3, 1))
+  })
+)
+
+it.live("a topic that has only a mirror's first batch is held if it is restored under a name of the source", () =>
+  Effect.gen(function* () {
+    const { put, recover } = yield* mirroredWorld
+    const topicId = idOf("topic", 7)
+    yield* put(1, [copied(0, 0, { topicId })])
+    assert.include(yield* recover({ ...ACCEPT, topicName: [`${topicId}=clicks`] }), "topic clicks: writes are refused")
+  })
 )

@@ -317,3 +317,23 @@ describe("a recovery and idempotent producers", () => {
     })
   )
 })
+
+it.live("a recovery skips producer ids even if no bucket shows that the database is a backup", () =>
+  Effect.gen(function* () {
+    const { recover, state, backup } = yield* makeRecoveryWorld()
+    assert.match(yield* recover({}), /no records are missing[^]*--accept` recovers the log\n$/)
+    yield* recover(ACCEPT)
+    assert.isAbove((yield* state).nextProducerId, buildMoveToBase(backup.state).base)
+  })
+)
+
+it.live("a segment that is needed early does not overtake the batches of a producer without idempotence", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(1, [sequenced("second", 1, { partition: 1 })])
+    yield* put(2, [produced("a")])
+    yield* put(3, [produced("b"), sequenced("first", 0, { partition: 1 })])
+    yield* recover(ACCEPT)
+    assert.deepEqual([...(yield* read()), ...(yield* read("orders", 1))], ["0 a", "1 b", "0 first", "1 second"])
+  })
+)

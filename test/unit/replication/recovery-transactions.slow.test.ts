@@ -197,6 +197,14 @@ describe("a recovery of transactions while a bucket is unavailable", () => {
   const createLogs = (w: World, placement: string) =>
     w.submit({ ...createTopicOf("logs", 2, 1), configs: [["meridian.placement", placement]] })
 
+  const pinLogs = (w: World, placement: string) =>
+    w.submit({
+      kind: "configure",
+      resource: { type: "topic", name: LOGS.topicId },
+      before: [["meridian.placement", placement]],
+      after: [["meridian.placement", "local:b2"]]
+    })
+
   for (const [inBackup, bucketSet] of [
     ["local:b2", "local=b2"],
     ["async", "quorum"],
@@ -207,7 +215,9 @@ describe("a recovery of transactions while a bucket is unavailable", () => {
       `keeps the other records if only that bucket has a ${bucketSet} segment of a ${inBackup} topic`,
       2,
       function* (w) {
+        if (bucketSet !== "quorum") yield* w.submit({ kind: "raise-format", level: 6 })
         yield* Effect.andThen(createLogs(w, inBackup), w.takeBackup)
+        if (bucketSet !== "quorum") yield* pinLogs(w, inBackup)
         for (const [n, outcome] of (["committed", "aborted", "committed"] as const).entries()) {
           yield* w.write([w.batch(`payment${n}`, 0, 0)])
           yield* w.write([w.batch(`log${n}`, 0, 0, LOGS)], { bucketSet, holders: ["b2"] })
@@ -230,14 +240,15 @@ describe("a recovery of transactions while a bucket is unavailable", () => {
     )
   }
 
-  for (const cause of ["damaged", "deleted as garbage", "ambiguous"]) {
+  for (const cause of ["damaged", "deleted as garbage", "ambiguous", "in no bucket"]) {
     test(`aborts a transaction whose batch in a quorum topic is ${cause}`, 1, function* (w) {
+      if (cause === "in no bucket") yield* w.submit({ kind: "raise-format", level: 6 })
       yield* w.takeBackup
       yield* w.write([w.batch("debit", 0, 0)])
       if (cause === "ambiguous") yield* w.write([w.batch("failed", 1, 0)], { isLost: true })
       const key = yield* w.write([w.batch("credit", 1, 0)])
       if (cause === "damaged") for (const { store } of w.buckets) yield* store.replace(key, [Buffer.from("damaged")])
-      if (cause === "deleted as garbage") yield* w.remove(key)
+      if (cause === "deleted as garbage" || cause === "in no bucket") yield* w.remove(key)
       yield* Effect.andThen(w.end("committed"), w.pack())
       const freeDelayMs = cause === "deleted as garbage" ? 1 : undefined
       assert.include(yield* w.recover({ ...CONSENT, freeDelayMs }), "is aborted: its records in orders/1")

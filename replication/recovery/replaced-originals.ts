@@ -1,0 +1,81 @@
+/**
+ * Keeps a recovery from repeating the batches that an earlier invocation has restored through stand-ins (stand-ins.ts),
+ * when the bucket with their originals has returned.
+ *
+ * Agents may have merged and deleted a stand-in since. So each stand-in has a *receipt*, an output with the same batches
+ * that no log refers to. As an orphan, it stays in the buckets for as long as the originals do.
+ */
+import { Effect } from "effect"
+import { type BatchSummary } from "#core/log/format/command.ts"
+import { outputIdOf, partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { type Uuid, withVersion } from "#core/model/uuid.ts"
+import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { MovedBatches } from "./batch-fingerprints.ts"
+import { bytesOfRun, type FoundSegment, NO_PRODUCER } from "./found-segment.ts"
+import { type OmitReplaced, readValidCopy } from "./segment-loader.ts"
+import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
+
+export const standInIdOf = (digits: Uuid): Uuid => withVersion(digits, "4ddddddddd")
+
+export const receiptIdOf = outputIdOf
+
+const isStandInOrReceipt = (id: Uuid): boolean => receiptIdOf(standInIdOf(id)) === receiptIdOf(id)
+
+/** The batches of the stand-ins in a time range, by `partitionKeyOf`. Their originals are in the same range. */
+interface Replaced extends TimeRange {
+  readonly batches: Map<string, MovedBatches>
+}
+
+/** Reads the stand-ins of these time ranges. It must be called before this invocation writes any. */
+export const readReplaced = Effect.fnUntraced(function* (
+  buckets: ReadonlyArray<Bucket>,
+  ranges: ReadonlyArray<TimeRange>
+): Effect.fn.Return<OmitReplaced, ObjectStoreError> {
+  const all = ranges.map((range): Replaced => ({ ...range, batches: new Map() }))
+  const read = new Set<Uuid>()
+  const add = Effect.fnUntraced(function* ({ batches }: Replaced, segments: ReadonlyArray<StoredSegment>) {
+    for (const stored of segments) {
+      const { segmentId } = stored.address
+      if (!isStandInOrReceipt(segmentId) || read.has(receiptIdOf(segmentId))) continue
+      const copy = yield* readValidCopy(stored)
+      if (typeof copy === "string") continue
+      read.add(receiptIdOf(segmentId))
+      const run = copy.summary.runs[0]!
+      const [bytes, moved] = [bytesOfRun(copy.bytes, run), batches.get(partitionKeyOf(run)) ?? new MovedBatches()]
+      batchHeader.walkBatches(bytes, (at) => moved.add(bytes, at))
+      batches.set(partitionKeyOf(run), moved)
+    }
+  })
+  for (const replaced of all) yield* listSegments(buckets, replaced, (some) => add(replaced, some))
+  return (segment, bytes) => (read.size > 0 && mayBeReplaced(segment) ? omitReplaced(all, segment, bytes) : segment)
+})
+
+/** The log itself rejects a mirror's repeated copies, by their offsets. */
+const mayBeReplaced = ({ author, stored: { address, copies } }: FoundSegment): boolean =>
+  author !== "mirror" &&
+  !isStandInOrReceipt(address.segmentId) &&
+  new Set(copies.map(({ bucket }) => bucket.region)).size === 1
+
+/** A replaced batch loses its producer, so that it is not mistaken for a retry of its stand-in. */
+const omitReplaced = (all: ReadonlyArray<Replaced>, segment: FoundSegment, bytes: Buffer): FoundSegment => {
+  const { createdAtMs } = segment.stored.address
+  const candidates = all.filter(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
+  const replaced = new Set<BatchSummary>()
+  const runs = segment.runs.map((run, index) => {
+    // Carried records are compared by their source offsets (carried-steps.ts).
+    if (segment.lateRanges?.[index] !== undefined) return run
+    const moved = candidates.flatMap(({ batches }) => batches.get(partitionKeyOf(run)) ?? [])
+    let next = run.byteOffset
+    const batches = run.batches.map((batch) => {
+      const at = next
+      next += batchHeader.batchBytes(bytes, at)
+      if (moved.every((each) => each.match(bytes, at) === undefined)) return batch
+      const omitted = { offsetCount: batch.offsetCount, maxTimestampMs: batch.maxTimestampMs, ...NO_PRODUCER }
+      replaced.add(omitted)
+      return omitted
+    })
+    return { ...run, batches }
+  })
+  return replaced.size === 0 ? segment : { ...segment, runs, replaced }
+}
