@@ -77,7 +77,8 @@ export const readCopiedRecords = Effect.fnUntraced(function* (
   }
   for (let offset = Math.max(partition.logStartOffset, range.fromOffset + shift); offset < partition.highWatermark;) {
     for (const { run, nextOffset } of yield* partsAt(partition, offset)) {
-      const copy = run?.isCopied === true ? run : undefined
+      // The first copy of a new topic can be restored as a producer's batch (found-segment.ts).
+      const copy = run?.isCopied === true || run?.baseOffset === 0 ? run : undefined
       if (offset >= endOffset && (open.size === 0 || copy === undefined)) return committed
       const bytes = (copy && (yield* readRunBatches(buckets, copy))) ?? NO_BATCHES
       batchHeader.walkBatches(bytes, (at) => addBatch(bytes, at))

@@ -126,3 +126,13 @@ it.live("a topic that has only a mirror's first batch is held if it is restored 
     assert.include(yield* recover({ ...ACCEPT, topicName: [`${topicId}=clicks`] }), "topic clicks: writes are refused")
   })
 )
+
+it.live("a first copy that looks like a producer's batch is not repeated by its carry-over", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(1, [copied(0, 0)])
+    yield* put(2, [carried(0, 1)])
+    yield* recover(ACCEPT)
+    assert.deepEqual(yield* read(), sourceRecords(0, 1))
+  })
+)
