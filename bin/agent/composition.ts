@@ -93,7 +93,6 @@ export interface AgentParts extends AgentStatus.StatusParts {
   readonly overrides?: {
     readonly writeCache?: Layer.Layer<WrittenSegments>
     readonly repair?: Layer.Layer<RepairStatus>
-    readonly backgroundWork?: Layer.Layer<never>
   }
 }
 
@@ -118,10 +117,13 @@ export const layer = (given: AgentParts) => {
   )
 }
 
-/** An agent without a status and without cluster commands, and therefore without the status's probes. */
-export const dataPlaneLayer = (given: AgentParts) => {
+/**
+ * An agent without a status and without cluster commands, and therefore without the status's probes. Only such an agent
+ * can omit the background work, whose services the status and the commands need.
+ */
+export const dataPlaneLayer = (given: AgentParts & { readonly hasBackgroundWork: boolean }) => {
   const parts = withDerived(given)
-  return dataPlane(parts, given.overrides?.backgroundWork ?? Layer.provide(Layer.empty, backgroundWork(parts)))
+  return dataPlane(parts, given.hasBackgroundWork ? Layer.provide(Layer.empty, backgroundWork(parts)) : Layer.empty)
 }
 
 const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {

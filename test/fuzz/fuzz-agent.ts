@@ -108,7 +108,8 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
     listeners: [
       { name: "local", port: 0, clientsOf: PLACE.region, protocol: "PLAINTEXT", advertised: { host, port: 9092 } }
     ],
-    overrides: { repair: NO_REPAIR, backgroundWork: Layer.empty }
+    overrides: { repair: NO_REPAIR },
+    hasBackgroundWork: false
   }).pipe(
     Layer.provideMerge(outside),
     Layer.provideMerge(capturingLogger(closings, events)),

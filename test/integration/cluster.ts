@@ -236,9 +236,9 @@ export const startAgent = Effect.fnUntraced(function* (options: {
     startsAtOldestFormat: options.startsAtOldestFormat,
     overrides: {
       ...(options.cachesWrites !== true && { writeCache: uncachedWrites }),
-      ...(options.isRepairing !== true && { repair: NO_REPAIR }),
-      ...(options.isRewriting !== true && { backgroundWork: Layer.empty })
-    }
+      ...(options.isRepairing !== true && { repair: NO_REPAIR })
+    },
+    hasBackgroundWork: options.isRewriting === true
   })
   const context = yield* Layer.build(Layer.provideMerge(whole, outside))
   const agent: TestAgent = {
