@@ -41,7 +41,8 @@ export class CommitLog extends Context.Service<
      *
      * `pack-runs` is an exception. It goes only to this agent's own sequencer, and does not wait for earlier commands,
      * because those may be waiting for the memory that the pack releases. Commands of the kind `commit-inline` have a
-     * stream of their own, and keep their order only among themselves.
+     * stream of their own, and keep their order only among themselves. A command that pins a topic may be delayed, and
+     * overtaken meanwhile (pin-delay.ts).
      */
     readonly submit: <C extends SubmittableCommand>(command: C) => Effect.Effect<ResultOf<C>, CommitLogError>
     /** The live, read-only log state. Values that are read from it are consistent until the next await. */
@@ -56,6 +57,12 @@ export class CommitLog extends Context.Service<
      * barrier.
      */
     readonly ownBarrier: Effect.Effect<void, CommitLogError>
+    /** See state-lease.ts. */
+    readonly lease: {
+      readonly isValid: () => boolean
+      /** Like `ownBarrier`, but it needs only the database or the sequencer, and waits for as long as a command. */
+      readonly renew: Effect.Effect<void, CommitLogError>
+    }
     /**
      * The log's time, which orders segments and never decreases. log-clock.ts compares it with `databaseMs` and
      * `steadyMs`.

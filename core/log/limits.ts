@@ -9,6 +9,12 @@ export const logLimits = {
   logCheckTimeoutMs: 5_000,
   /** An agent whose check has had no response for this long may have been frozen, or cut off from its clients too. */
   logCheckOutageMs: 3_000,
+  /** The duration of the lease on the log state (state-lease.ts). It must cover `logCheckMs` and two barriers. */
+  stateLeaseMs: 3_000,
+  /** An agent waits this many times as long for the leases of other agents, whose clocks may be slower. */
+  stateLeaseMargin: 1.1,
+  /** How long a renewal of that lease waits for the database before it also tries the sequencer. */
+  stateLeaseFallbackMs: 250,
   // --- Commit log ---
   /**
    * How many commands may wait at the sequencer for the next append. Further commands are refused, and their senders

@@ -1,6 +1,6 @@
 /**
  * Checks whether this agent can reach the log. Every second the check queries the database for the newest entry, in the
- * same way as ListOffsets.
+ * same way as ListOffsets. That also extends the lease on the log state (state-lease.ts).
  *
  * While the database does not respond, the agent cannot report the latest offset of any partition, although it can
  * still serve the records that it knows about.

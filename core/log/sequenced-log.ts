@@ -23,6 +23,8 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type ResultOf, type SubmittableCommand, type Command, isGroupCommand } from "./format/command.ts"
 import { assertCommand } from "./format/command-check.ts"
 import { logLimits } from "./limits.ts"
+import { withPinDelay } from "./pin-delay.ts"
+import { makeStateLease } from "./state-lease.ts"
 import { CommandQueue, type Outcome } from "./sequencer/command-queue.ts"
 import { CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
 import { type EpochHolder } from "./format/effect.ts"
@@ -224,10 +226,10 @@ const followResidentLimits = Effect.fnUntraced(function* (
 })
 
 const makeCommitLog = (parts: Parts, logClock: FollowedLog["Service"]["logClock"]): CommitLog["Service"] => ({
-  submit: (command) => submit(parts, command),
+  submit: withPinDelay(parts.tail, parts.clock, (command) => submit(parts, command)),
   state: parts.tail.state,
   barrier: parts.tail.barrier,
-  ownBarrier: parts.tail.ownBarrier,
+  ...makeStateLease(parts),
   nowMs: () => logClock.nowMs(),
   databaseMs: () => logClock.databaseMs(),
   steadyMs: () => logClock.steadyMs(),

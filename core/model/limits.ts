@@ -205,6 +205,8 @@ export const limits = {
   producerIdBlock: 1_000,
   /** A command fails if its outcome is still unknown after this time. */
   commandResolveMs: 30_000,
+  /** A lease ignores a jump of the wall clock up to this size, which rounding alone can cause. */
+  leaseClockJitterMs: 5,
   /** The most outstanding commands per agent. Further commands are refused. */
   commandsUnresolved: 1_024,
   /** The timeout for a ping to another agent about the log. */

@@ -29,6 +29,7 @@ export type BatchOutcome = BatchCommitResult | BatchFailure
 
 export const DECLINED: BatchCommitResult = { result: "declined", baseOffset: -1, appendTimeMs: -1 }
 export const DEFERRED: BatchCommitResult = { ...DECLINED }
+export const UNKNOWN_TOPIC: BatchCommitResult = { ...DECLINED, result: "unknownTopic" }
 const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
 
 /** Called once, with an outcome for each batch. */

@@ -45,7 +45,8 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type Sequencer } from "./sequencer.ts"
 
 export type SubmitOutcome =
-  | { readonly result: CommandResult }
+  /** `isUnapplied` is set if the log state has not reached the command's entry in time. */
+  | { readonly result: CommandResult; readonly isUnapplied?: true }
   | { readonly error: CommitLogError }
   | { readonly defect: unknown }
 
@@ -438,7 +439,7 @@ export class Submitter {
     // the log, and a lagging log state must not delay the results forever.
     const late = this.unapplied.filter(({ untilMs }) => untilMs <= nowMs)
     this.unapplied = this.unapplied.filter(({ untilMs }) => untilMs > nowMs)
-    for (const { pending, result } of late) this.end(pending, { result })
+    for (const { pending, result } of late) this.end(pending, { result, isUnapplied: true })
     for (const [submission, { resume, deadlineMs }] of this.groupCommands) {
       if (deadlineMs > nowMs) break
       this.withdraw(submission)

@@ -6,37 +6,23 @@
  * offsets at least `mirrorForwardLeaseMs` after its hold. It therefore copies every record that the source acknowledged
  * before T + `mirrorForwardLeaseMs`, which is the end of the lease.
  *
- * The lease depends on the rate of the clocks, and not on their offsets. It covers all topics. The monotonic clock can
- * stand still while a machine is suspended, so the lease also counts the time by which the wall clock jumps ahead.
+ * The lease depends on the rate of the clocks, and not on their offsets. It covers all topics.
  */
 import { type Clock, Effect, Latch } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { monotonicMsOf } from "#core/runtime/monotonic.ts"
+import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
 import { mirrorLimits } from "../limits.ts"
 import { forwardLimits } from "./limits.ts"
 
 export class Lease {
   /** The end of the lease, on the clock of `nowMs`. */
   endMs = Number.NEGATIVE_INFINITY
-  readonly #clock: Clock.Clock
+  readonly nowMs: () => number
   readonly #isNeeded = Latch.makeUnsafe()
   #neededAtMs = 0
-  /** The wall clock minus the monotonic clock at the last reading, and the sum of the increases of that difference. */
-  #wallOffsetMs = Number.POSITIVE_INFINITY
-  #jumpedMs = 0
 
   constructor(clock: Clock.Clock) {
-    this.#clock = clock
-  }
-
-  /** Returns the monotonic time plus all forward jumps of the wall clock. A needless jump only ends a lease early. */
-  nowMs(): number {
-    const monotonicMs = monotonicMsOf(this.#clock)
-    const wallOffsetMs = this.#clock.currentTimeMillisUnsafe() - monotonicMs
-    const jumpMs = wallOffsetMs - this.#wallOffsetMs
-    if (jumpMs > forwardLimits.forwardClockJitterMs) this.#jumpedMs += jumpMs
-    this.#wallOffsetMs = wallOffsetMs
-    return monotonicMs + this.#jumpedMs
+    this.nowMs = makeLeaseClock(clock)
   }
 
   get isValid(): boolean {

@@ -14,8 +14,6 @@ export const forwardLimits = {
   /** The lease is renewed this many times in its duration, until no batch has arrived for `forwardIdleMs`. */
   forwardRenewalsPerLease: 4,
   forwardIdleMs: 60_000,
-  /** The lease ignores a jump of the wall clock up to this size, which rounding alone can cause. */
-  forwardClockJitterMs: 5,
   /** Kafka processes one request of a connection at a time, so an agent spreads its clients over several connections. */
   forwardConnectionsPerBroker: 8,
   forwardRequestsInFlight: 5,

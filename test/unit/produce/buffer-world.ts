@@ -18,6 +18,7 @@ import { unpublishedMetrics } from "../../stand-in-layers.ts"
 
 const LOG_TIME_MS = 1_750_000_000_000
 export const TOPIC = "a".repeat(32)
+export const PURGED = "9".repeat(32)
 export const BATCH = buildBatch({ records: [{ key: null, value: Buffer.alloc(1_000), timestampMs: 1 }] })
 
 export const pending = (
@@ -52,7 +53,7 @@ export interface SetUp extends Partial<InlineOptions> {
   readonly result?: BatchResult
   /** The results of the first commits, which override `result`. */
   readonly results?: ReadonlyArray<BatchResult>
-  readonly barrier?: CommitLog["Service"]["barrier"]
+  readonly lease?: CommitLog["Service"]["lease"]
   /** The state of the topic `TOPIC`. */
   readonly topic?: object
 }
@@ -64,7 +65,8 @@ export const setUp = (options: SetUp) =>
     let ids = 0
     let nextOffset = 0
     const configs = new Map<string, ReadonlyMap<string, string>>()
-    const storedTopicById = (topicId: string) => ({ configs: configs.get(topicId) ?? new Map() })
+    const storedTopicById = (topicId: string) =>
+      topicId === PURGED ? undefined : { configs: configs.get(topicId) ?? new Map() }
     const topicById = (topicId: string) => (topicId === TOPIC ? options.topic : undefined)
     const place = (topicId: string, placement: string) =>
       configs.set(topicId, new Map([["meridian.placement", placement]]))
@@ -98,7 +100,7 @@ export const setUp = (options: SetUp) =>
       nowMs: () => LOG_TIME_MS,
       databaseMs: () => LOG_TIME_MS,
       steadyMs: () => LOG_TIME_MS,
-      barrier: options.barrier ?? Effect.void,
+      lease: options.lease ?? { isValid: () => true, renew: Effect.void },
       onApplied: () => () => {}
     })
     const entropy = Layer.succeed(Entropy, { uuid: () => (++ids).toString(16).padStart(32, "0") })

@@ -1,16 +1,19 @@
 /**
- * Delays the batches of an empty topic until a log barrier has confirmed the topic's placement.
+ * Delays batches until a log barrier has confirmed their topic's placement, if the log state may lack a pin. An agent
+ * that has not applied the pin would write the records to all regions, and no later refusal could take them back.
  *
- * An operator may create a topic, pin it, and then start its producers. An agent that has not applied the pin yet would
- * write the first records to all regions, and no later refusal could take them back. An agent that knows any record of
- * the topic has also applied every earlier change, so only empty topics need the barrier.
+ * - An operator may create a topic, pin it, and then start its producers. An agent that knows any record of the topic
+ *   has also applied every earlier change, so only empty topics need the barrier.
+ * - An operator may delete a topic, and create a pinned one of the same name. That takes longer than the lease on the
+ *   log state (core/log/pin-delay.ts), so only an agent without a lease needs the barrier.
  *
  * The batches wait here and not in the request's handler, because a client with acks=0 may disconnect meanwhile, which
  * cancels its handler. They count against the budget of their requests.
  *
  * Invariants:
- * - A batch of an empty topic enters a lane only after a barrier that started after the batch arrived.
+ * - Such a batch enters a lane only after a barrier that started after the batch arrived.
  * - The batches of a topic keep their order, and delay no other topic.
+ * - One barrier runs at a time, however many batches are waiting.
  */
 import { Effect } from "effect"
 import { unavailable } from "#core/log/commit-log.ts"
@@ -29,29 +32,40 @@ interface Parts extends Pick<LaneServices, "log" | "lost" | "clock">, Pick<Write
   readonly fork: (effect: Effect.Effect<void>) => void
 }
 
+interface Target {
+  /** Undefined for a deleted topic. */
+  readonly name: string | undefined
+  readonly region: string | undefined
+}
+
 /** The batches of one topic from one `append` call. */
 interface Delayed {
   readonly batches: ReadonlyArray<SegmentBatch>
   readonly onResolved: OnResolved
   readonly release: () => void
-  /** The region to which the topic was pinned when the batches were admitted. */
-  readonly admittedRegion: string | undefined
+  readonly topicId: Uuid
+  /** The topic's name, and the region to which it was pinned, when the batches were admitted. */
+  readonly admitted: Target
   /** Undefined until the barrier has ended. */
   isConfirmed: boolean | undefined
 }
 
-export class FirstWrites implements Lane {
+export class PlacementGate implements Lane {
   readonly #parts: Parts
   readonly #queues = new Map<Uuid, Array<Delayed>>()
   /** The topics that are known to have had a record, so that their partitions are searched only once. */
   readonly #written = new WeakSet<TopicState>()
+  /** The batches that wait for the running barrier, followed by those that wait for the next one. */
+  readonly #unconfirmed: Array<Delayed> = []
+  #isConfirming = false
 
   constructor(parts: Parts) {
     this.#parts = parts
   }
 
   readonly append: Lane["append"] = (batches, onResolved) => {
-    if (!batches.some(({ topicId }) => this.#queues.has(topicId) || this.#needsBarrier(topicId))) {
+    const hasLease = this.#parts.log.lease.isValid()
+    if (hasLease && !batches.some(({ topicId }) => this.#queues.has(topicId) || this.#isFirstWrite(topicId))) {
       return this.#parts.next.append(batches, onResolved)
     }
     const pending = new PendingAppend(batches.length, onResolved)
@@ -59,6 +73,9 @@ export class FirstWrites implements Lane {
       const own = indexes.map((index) => batches[index]!)
       this.#enqueue(topicId, own, (outcomes) => indexes.forEach((index, at) => pending.resolve(index, outcomes[at]!)))
     }
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    this.#parts.fork(this.#confirmAll)
   }
 
   /** Drops the delayed batches when the agent stops. Their clients retry on other agents. */
@@ -66,7 +83,7 @@ export class FirstWrites implements Lane {
     for (const queue of this.#queues.values()) for (const { release } of queue.splice(0)) release()
   }
 
-  #needsBarrier(topicId: Uuid): boolean {
+  #isFirstWrite(topicId: Uuid): boolean {
     const topic = this.#parts.log.state.topicById(topicId)
     if (topic === undefined || this.#written.has(topic)) return false
     // A forwarded batch is stored only when the mirror copies it back, and that write takes the barrier.
@@ -76,18 +93,28 @@ export class FirstWrites implements Lane {
   }
 
   #enqueue(topicId: Uuid, batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved): void {
-    const { log, fork } = this.#parts
     const release = bufferPool.hold(batches.map(({ batch }) => batch))
-    const admittedRegion = this.#pinnedRegionOf(topicId)
-    const delayed: Delayed = { batches, onResolved, release, admittedRegion, isConfirmed: undefined }
+    const admitted = this.#targetOf(topicId)
+    const delayed: Delayed = { batches, onResolved, release, topicId, admitted, isConfirmed: undefined }
     if (!this.#queues.has(topicId)) this.#queues.set(topicId, [])
     this.#queues.get(topicId)!.push(delayed)
-    const settle = (isConfirmed: boolean): void => {
-      delayed.isConfirmed = isConfirmed
-      this.#drain(topicId)
+    if (this.#parts.log.lease.isValid() && !this.#isFirstWrite(topicId)) this.#settle(delayed, true)
+    else this.#unconfirmed.push(delayed)
+  }
+
+  readonly #confirmAll = Effect.gen({ self: this }, function* () {
+    while (this.#unconfirmed.length > 0) {
+      const count = this.#unconfirmed.length
+      const isConfirmed = yield* Effect.isSuccess(this.#parts.log.lease.renew)
+      // A failure also refuses the later batches, so that none of them waits for two timeouts.
+      for (const each of this.#unconfirmed.splice(0, isConfirmed ? count : Infinity)) this.#settle(each, isConfirmed)
     }
-    if (this.#needsBarrier(topicId)) fork(Effect.map(Effect.isSuccess(log.barrier), settle))
-    else settle(true)
+    this.#isConfirming = false
+  })
+
+  #settle(delayed: Delayed, isConfirmed: boolean): void {
+    delayed.isConfirmed = isConfirmed
+    this.#drain(delayed.topicId)
   }
 
   #drain(topicId: Uuid): void {
@@ -95,9 +122,11 @@ export class FirstWrites implements Lane {
     while (queue[0]?.isConfirmed !== undefined) {
       const delayed = queue.shift()!
       if (queue.length === 0) this.#queues.delete(topicId)
-      const region = this.#pinnedRegionOf(topicId) ?? delayed.admittedRegion
-      if (!delayed.isConfirmed) this.#refuse(delayed, "the placement of the empty topic could not be confirmed")
-      else if (region !== delayed.admittedRegion) this.#refuse(delayed, `the topic has just been pinned to ${region}`)
+      const { admitted, isConfirmed } = delayed
+      const { name, region = admitted.region } = this.#targetOf(topicId)
+      if (!isConfirmed) this.#refuse(delayed, "the topic's placement could not be confirmed")
+      else if (name !== admitted.name) this.#refuse(delayed, "the topic has just been deleted")
+      else if (region !== admitted.region) this.#refuse(delayed, `the topic has just been pinned to ${region}`)
       else this.#parts.next.append(delayed.batches, delayed.onResolved)
       delayed.release()
     }
@@ -110,8 +139,9 @@ export class FirstWrites implements Lane {
     onResolved(batches.map(() => failure))
   }
 
-  #pinnedRegionOf(topicId: Uuid): string | undefined {
-    const topic = this.#parts.log.state.storedTopicById(topicId)
-    return topic && pinnedRegionOf(topic.configs)
+  #targetOf(topicId: Uuid): Target {
+    const { state } = this.#parts.log
+    const stored = state.storedTopicById(topicId)
+    return { name: state.topicById(topicId)?.name, region: stored && pinnedRegionOf(stored.configs) }
   }
 }

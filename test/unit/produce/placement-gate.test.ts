@@ -3,19 +3,23 @@
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
-import { pending, setUp, TOPIC } from "./buffer-world.ts"
+import { pending, PURGED, setUp, TOPIC } from "./buffer-world.ts"
 
 const start = Effect.gen(function* () {
   const barriers: Array<Deferred.Deferred<void, CommitLogError>> = []
-  const barrier = Effect.suspend(() => {
+  const renew = Effect.suspend(() => {
     barriers.push(Deferred.makeUnsafe())
     return Deferred.await(barriers.at(-1)!)
   })
   const partition = { highWatermark: 0, expectedSequence: () => undefined }
-  const world = yield* setUp({ flushIntervalMs: 0, barrier, topic: { partitions: [partition] } })
+  const [lease, topic] = [
+    { isValid: () => true, renew },
+    { name: "orders", partitions: [partition] }
+  ]
+  const world = yield* setUp({ flushIntervalMs: 0, lease, topic })
   const end = (index: number, result: Effect.Effect<void, CommitLogError> = Effect.void) =>
     Effect.all([world.settle, Effect.suspend(() => Deferred.complete(barriers[index]!, result)), world.settle])
-  return { ...world, barriers, partition, end }
+  return { ...world, barriers, lease, topic, partition, end }
 })
 
 it.effect.each([false, true])("a batch is refused if the barrier reveals a pin (inline: %s)", (isInline) =>
@@ -46,7 +50,6 @@ it.effect("a failed barrier refuses the batch, and its producer's next batch", (
   Effect.gen(function* () {
     const { append, end, writes } = yield* start
     const outcomes = [0, 1].map((sequence) => append(pending(0, "create", 7, sequence)))
-    yield* end(1)
     yield* end(0, Effect.fail(unavailable("definite", "the database is down")))
     for (const { value } of outcomes) assert.include(value![0], { outcome: "definite" })
     assert.isEmpty(writes)
@@ -76,5 +79,41 @@ it.effect("another topic of the same request does not wait", () =>
     yield* Effect.andThen(written(0), settle)
     const topicIds = commits[0]!.command.runs.map(({ topicId }) => topicId)
     assert.deepEqual(topicIds, [other])
+  })
+)
+
+it.effect("all batches that arrive during a barrier share the next one", () =>
+  Effect.gen(function* () {
+    const { append, place, end, barriers } = yield* start
+    const outcomes = Array.from({ length: 100 }, () => append(pending(0)))
+    place(TOPIC, "local:west")
+    yield* Effect.andThen(end(0), end(1))
+    assert.lengthOf(barriers, 2)
+    assert.isTrue(outcomes.every(({ value }) => value !== undefined))
+  })
+)
+
+it.effect.each([0, 1])(
+  "a batch is refused if the barrier reveals that its topic lost its name (%s records)",
+  (records) =>
+    Effect.gen(function* () {
+      const { append, end, lease, topic, partition, writes } = yield* start
+      partition.highWatermark = records
+      lease.isValid = () => records === 0
+      const outcome = append(pending(0))
+      topic.name = "restored"
+      yield* end(0)
+      assert.isEmpty(writes)
+      assert.match((outcome.value![0] as CommitLogError).message, /deleted/)
+    })
+)
+
+it.effect("a batch of a purged topic reaches no bucket", () =>
+  Effect.gen(function* () {
+    const { append, settle, writes } = yield* start
+    const outcome = append({ ...pending(0), topicId: PURGED })
+    yield* settle
+    assert.isEmpty(writes)
+    assert.include(outcome.value![0], { result: "unknownTopic" })
   })
 )
