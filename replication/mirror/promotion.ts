@@ -145,7 +145,7 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
 
 const WITHOUT_SOURCE = {
   forward:
-    "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster: if the source returns, `meridian mirror carry-over` recovers them",
+    "forwarded writes that the source has acknowledged and the mirror has not copied are lost, although their producers got an acknowledgement from this cluster: if the source returns, `meridian mirror carry-over` recovers them, unless the source has recreated the topic",
   reverse:
     "if the source returns with records that were not copied, the reverse feed stops for their partitions, and a rollback is refused until they are carried over"
 } as const

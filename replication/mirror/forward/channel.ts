@@ -4,6 +4,7 @@
  * The channel has no queue of batches. It takes them from their streams at the moment at which it writes a request, so
  * a batch that has waited for a slow broker is checked against the holds and the lease once more. It never resends.
  * Where the source supports it, requests identify topics by id, so that a recreated topic rejects the batches.
+ * Otherwise the ids are checked after the response (topic-id-check.ts).
  */
 import { Cause, Effect, Exit } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
@@ -19,6 +20,7 @@ import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { forwardLimits } from "./limits.ts"
 import { notSent, sourceErrorOf, unconfirmed } from "./source-errors.ts"
+import { type ReadTopicIds } from "./topic-id-check.ts"
 
 /** The source has the batch. `baseOffset` is the source's offset, or -1 for a duplicate whose offset it has forgotten. */
 export interface SourceAck {
@@ -48,6 +50,7 @@ export interface ChannelOptions {
   readonly source: Cluster
   readonly broker: Address
   readonly connection: number
+  readonly readTopicIds: ReadTopicIds
   readonly fork: (effect: Effect.Effect<void>) => void
   /** Called if the broker did not respond. */
   readonly onBrokerFailed: (error: ForwardError) => void
@@ -90,7 +93,7 @@ export class Channel {
     }
     const request = source.request(broker, { api: Produce, connection, body })
     // Batches that arrive in the same turn of the event loop share the request.
-    const sent = Effect.andThen(Effect.yieldNow, request)
+    const sent = Effect.tap(Effect.andThen(Effect.yieldNow, request), (response) => this.#failRecreated(taken!, response))
     fork(Effect.ignore(Effect.onExit(sent, (exit) => Effect.sync(() => this.#finish(taken, exit)))))
   }
 
@@ -112,6 +115,23 @@ export class Channel {
       if (bytes >= forwardLimits.forwardRequestBytes) break
     }
     return taken
+  }
+
+  /** Fails the batches that a recreated topic may have accepted, and removes them from `taken`. */
+  #failRecreated(taken: Taken, { responses }: ResponseOf<typeof Produce>): Effect.Effect<void, ClientError> {
+    const { mirror, readTopicIds, onStaleView } = this.#options
+    // A response that identifies topics by id has no names.
+    const names = new Set(responses.filter((each) => each.partitionResponses.some(isStored)).map(({ name }) => name))
+    const unchecked = [...taken].filter(([, { topic, topicId }]) => names.has(topic) && topicId !== UUID_ZERO)
+    if (unchecked.length === 0) return Effect.void
+    return Effect.map(readTopicIds([...names]), (ids) => {
+      for (const [key, { topic, topicId, onResponse }] of unchecked) {
+        if (ids.get(topic) === topicId) continue
+        taken.delete(key)
+        onStaleView()
+        onResponse(unconfirmed(`the source of mirror ${mirror} has deleted or recreated ${topic}`))
+      }
+    })
   }
 
   #finish(taken: Taken | undefined, exit: Exit.Exit<ResponseOf<typeof Produce>, ClientError>): void {
@@ -149,6 +169,9 @@ export class Channel {
 }
 
 const OLD_DUPLICATE: SourceAck = { baseOffset: -1, appendTimeMs: -1 }
+
+const isStored = ({ errorCode }: { readonly errorCode: number }): boolean =>
+  errorCode === errorCodes.NONE || errorCode === errorCodes.DUPLICATE_SEQUENCE_NUMBER
 
 const failureTextOf = (cause: Cause.Cause<ClientError>): string =>
   Cause.hasInterruptsOnly(cause) ? "the connection is being replaced" : causeText(Cause.squash(cause))

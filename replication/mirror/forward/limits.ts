@@ -23,6 +23,8 @@ export const forwardLimits = {
   forwardReplicationMs: 4_000,
   /** The minimum time between two metadata requests, and between two probes of a broker that has failed. */
   forwardRetryMs: 50,
+  /** The minimum time between two checks of topic ids at one broker (topic-id-check.ts). */
+  forwardIdCheckMs: 10,
   /**
    * How long after an acknowledgement the source is assumed to remember a producer, and the number of (producer,
    * partition) pairs for which an agent tracks that.

@@ -16,6 +16,7 @@ import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
 import { Channel } from "./channel.ts"
 import { forwardLimits } from "./limits.ts"
 import { missingPermissionOf, notSent, sourceErrorOf } from "./source-errors.ts"
+import { makeTopicIdReader, type ReadTopicIds } from "./topic-id-check.ts"
 
 /** `wait` means that the route is not known yet. The batch must be checked again when `onChange` is called. */
 export type Route = Channel | ForwardError | "wait"
@@ -29,6 +30,7 @@ interface RouteOptions {
 interface Broker {
   readonly address: Address
   readonly channels: Array<Channel | undefined>
+  readonly readTopicIds: ReadTopicIds
   /** Set from a failed request until a probe succeeds. */
   failure: ForwardError | undefined
   isProbing: boolean
@@ -75,7 +77,7 @@ export class SourceRoutes {
 
   #routeTo(address: Address, connection: number): Route {
     const key = addressText(address)
-    const broker = this.#brokers.get(key) ?? { address, channels: [], failure: undefined, isProbing: false }
+    const broker = this.#brokers.get(key) ?? { address, channels: [], readTopicIds: makeTopicIdReader(this.#options.source, address, this.#fork), failure: undefined, isProbing: false }
     this.#brokers.set(key, broker)
     const { failure } = broker
     if (failure === undefined) return (broker.channels[connection] ??= this.#openChannel(broker, connection))
@@ -90,6 +92,7 @@ export class SourceRoutes {
       source,
       broker: broker.address,
       connection,
+      readTopicIds: broker.readTopicIds,
       fork: this.#fork,
       onStaleView: () => this.#refresh(),
       onBrokerFailed: (error) => {

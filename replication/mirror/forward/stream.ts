@@ -27,7 +27,7 @@ import { forwardLimits } from "./limits.ts"
 import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
 import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
-import { fateOf, mayOvertakeFirstBatch, resultInLog } from "./write-rules.ts"
+import { fateOf, mayOvertakeFirstBatch, resultInLog, sourceOffsetMinOf } from "./write-rules.ts"
 
 /** What all streams of an agent share. */
 export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {
@@ -51,6 +51,8 @@ interface Attempt {
   readonly channel: Channel
   readonly term: number
   readonly shift: number
+  /** See `sourceOffsetMinOf`. */
+  readonly offsetMin: number
   /** The end of the lease when the batch was sent. The topic had no hold at that moment. */
   readonly leaseEndMs: number
   response: SourceResponse | undefined
@@ -122,7 +124,9 @@ export class Stream implements Sender {
     const write = this.#writes[this.#sentCount++]!
     const { batch, summary } = write.batch
     const [term, shift] = [termOf(this.state.topic), shiftOf(this.state)]
-    const attempt: Attempt = { channel, term, shift, leaseEndMs: lease.endMs, response: undefined, respondedAtMs: 0 }
+    // A producer that keeps its id may be retrying a direct write.
+    const offsetMin = keepsId(state, this.state, summary.producerId) ? 0 : sourceOffsetMinOf(this.state)
+    const attempt: Attempt = { channel, term, shift, offsetMin, leaseEndMs: lease.endMs, response: undefined, respondedAtMs: 0 }
     write.attempt = attempt
     // The client's bytes stay unchanged, because the batch may still be written to this cluster.
     const records = copyChunks([batch])
@@ -201,6 +205,8 @@ export class Stream implements Sender {
       if (!isIdempotent || owner === "source" || !(isGap || isRetriable(response.errorCode))) return response
       return owner === "here" ? DECLINED : undefined
     }
+    if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin)
+      return unconfirmed(`the source has truncated or recreated ${this.topic}`)
     const { term, respondedAtMs, leaseEndMs, shift } = attempt
     const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
     const inLog = fateOf(state, acknowledged, lease.endMs)

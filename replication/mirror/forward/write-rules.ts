@@ -12,6 +12,8 @@ import {
   isHeldForPromotion,
   isMirrored,
   lastPromotionOf,
+  linkOf,
+  shiftOf,
   termOf,
   termStartOf
 } from "#core/log/state/topic-ownership.ts"
@@ -56,6 +58,15 @@ export const hasAccepted = (producer: ProducerState, batches: Buffer, at: number
     offsetCount: batchHeader.offsetCount(batches, at),
     maxTimestampMs: -1
   }) === "duplicateWithoutOffset"
+
+/**
+ * Returns the lowest offset that the source can give a batch which the log lacks. Without topic ids, only a lower offset
+ * reveals a recreated topic.
+ */
+export const sourceOffsetMinOf = (partition: PartitionState): number =>
+  linkOf(partition.topic)?.sourceTopicId !== undefined
+    ? 0
+    : partition.highWatermark - shiftOf(partition)
 
 /** A batch that the source has acknowledged. */
 export interface Acknowledged extends SourceAck {

@@ -8,7 +8,7 @@ import { mirrorResource, sourceClusterIdOf } from "#replication/mirror/mirrors-i
 import { SourceCluster } from "../outside/source/source-cluster.ts"
 import { beginAsking, holdBack } from "./delayed-commands.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
-import { rollBack, setUp, setUpPromoted, verify } from "./two-way-mirror.ts"
+import { record, rollBack, setUp, setUpPromoted, verify } from "./two-way-mirror.ts"
 
 const OTHER_CLUSTER = /leads to cluster staging, .*--replace-source=staging/
 
@@ -144,5 +144,27 @@ describe("another source topic of the same name", () => {
     m.until("the feed continues", () => orders.nextOffset === 4)
     m.pass(2_000)
     assert.strictEqual(rollBack(m).exitCode, 0)
+  })
+})
+
+it.each([
+  ["has Produce v13", {}, 10],
+  ["lacks Produce v13", { producesById: false }, 10],
+  ["has no topic ids", { hasTopicIds: false }, 0]
+])("a write to a recreated topic is not acknowledged if the source %s", (_, version, refilled) => {
+  const m = new ScriptedMirror()
+  Object.assign(m.source, version)
+  const [before] = m.topic("orders")
+  m.until("the cluster can forward", () => m.state.formatLevel >= 5)
+  m.apply({ forward: true })
+  m.untilCopied()
+  assert.strictEqual(m.produce("orders").error, "NONE")
+  m.pass(1_000)
+  holdBack(m, /diverged/, () => {
+    m.source.topics.delete("orders")
+    const [after] = m.topic("orders")
+    after.leader = before.leader
+    m.write(after, refilled)
+    assert.strictEqual(m.produce("orders", record("key", "new")).error, "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
   })
 })

@@ -74,6 +74,7 @@ const metadata = ({ source }: SourceBroker, { topics }: RequestOf<typeof Metadat
     clusterId: source.clusterId,
     controllerId: source.brokers[0]?.nodeId ?? -1,
     topics: names.map((name) => {
+      if (source.hidden.has(name)) return { name, errorCode: errorCodes.TOPIC_AUTHORIZATION_FAILED, partitions: [] }
       const topic = source.topics.get(name)
       return {
         name,
@@ -236,7 +237,7 @@ const ALL: ReadonlyArray<Served> = [
     errorCode: errorCodes.NONE,
     apiKeys: [
       ...advertise(SERVED.filter((api) => !source.lacking.has(api.name))).map((each) =>
-        each.apiKey === Produce.key && !source.hasTopicIds ? { ...each, maxVersion: PRODUCE_BY_NAME } : each
+        each.apiKey === Produce.key && !(source.hasTopicIds && source.producesById) ? { ...each, maxVersion: PRODUCE_BY_NAME } : each
       ),
       { apiKey: InitProducerId.key, minVersion: 0, maxVersion: source.initProducerIdVersion }
     ]

@@ -64,9 +64,13 @@ export class SourceCluster {
   readonly lacking = new Set<string>()
   /** The topics for which clients lack the Write permission. */
   readonly unwritable = new Set<string>()
+  /** The topics that Metadata responses hide, as if clients lacked the Describe permission. */
+  readonly hidden = new Set<string>()
   clusterId = "old-kafka"
   /** Brokers before Kafka 2.8 have no topic ids. */
   hasTopicIds = true
+  /** Brokers before Kafka 4.1 accept no topic ids in Produce requests. */
+  producesById = true
   /** Brokers only advertise this API, by which a mirror recognizes Kafka 2.5. */
   initProducerIdVersion = 3
   /** Undefined: there is no authorizer. */
