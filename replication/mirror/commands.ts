@@ -58,9 +58,10 @@ import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombston
 import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { type Carried, carryOver } from "./carry-over/carry-over.ts"
 import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
-import { confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
+import { checkSourceCopies, confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { prepareForwarding } from "./ownership/forward-mark.ts"
 import { removesForward, withForwardRemoval } from "./ownership/forward-removal.ts"
+import { requireSource } from "./ownership/last-copy.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
@@ -70,7 +71,7 @@ import { forgetPromotions, promotedOf } from "./promoted-topics.ts"
 import { promote, type Promotion } from "./promotion.ts"
 import { Baseline } from "./source-activity.ts"
 import { checkSourceChange } from "./source-change.ts"
-import { brokersOfOneCluster, confirmSource } from "./source-identity.ts"
+import { brokersOfOneCluster } from "./source-identity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./topic-sync.ts"
 import { type VerifiedPartition, verifyPartition } from "./verify.ts"
@@ -293,29 +294,16 @@ const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (c
   return chosen.map((topic) => topic.name).toSorted()
 })
 
-/** A topic that is deleted to be copied again may be the last copy. A pause is the operator's way to skip this check. */
-const requireSource: Act<void> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, isPaused } = yield* findMirror(cluster, args)
-  if (isPaused) return
-  yield* Effect.mapError(Effect.flatMap(cluster.open(document, "restart"), confirmSource), (error) =>
-    unavailable(
-      `the topics could not be copied again now (${failureText(error)}): to delete them anyway, pause the mirror first`
-    )
-  )
-})
-
 const confirmOwners: Act<MirrorResponses["confirm-owner"]> = Effect.fnUntraced(function* (cluster, args) {
-  const { name } = (yield* findMirror(cluster, args)).document
+  const mirror = yield* findMirror(cluster, args)
+  const { name } = mirror.document
   const names = [
     ...topicNamesOf(cluster, name),
     ...unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
   ]
-  if (args["owner"] === "source") yield* requireSource(cluster, args)
-  return yield* confirmOwner(cluster.log, {
-    mirror: name,
-    owner: args["owner"],
-    patterns: yield* patternsOf(args, names)
-  })
+  const patterns = yield* patternsOf(args, names)
+  if (args["owner"] === "source") yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
+  return yield* confirmOwner(cluster.log, { mirror: name, owner: args["owner"], patterns })
 })
 
 const topics: Act<MirrorResponses["topics"]> = Effect.fnUntraced(function* (cluster, args) {
@@ -426,7 +414,7 @@ const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(f
  */
 const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
-  yield* requireSource(cluster, args)
+  yield* requireSource(cluster, yield* findMirror(cluster, args))
   const ids = new Set(textsOf(args["topicIds"]))
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
   const { name } = (yield* findMirror(cluster, args)).document

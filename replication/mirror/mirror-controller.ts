@@ -35,7 +35,7 @@ import { release } from "./promotion.ts"
 import { type SourceTopic, listSourceTopics } from "./source-cluster.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
 import { confirmSource } from "./source-identity.ts"
-import { surveyTopics, syncTopics } from "./topic-sync.ts"
+import { surveyTopics, syncTopics, takenNamesOf } from "./topic-sync.ts"
 import { checkFeedPermissions } from "./write-permission.ts"
 
 export interface MirrorController {
@@ -168,7 +168,8 @@ const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
   yield* confirmSource(controller)
   controller.sourceTopics = survey.all
   const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
-  return { skipped: survey.skipped, troubles: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
+  const observed = { nameConflicts: takenNamesOf(controller.log.state, survey) }
+  return { observed, skipped: survey.skipped, troubles: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
 })
 
 const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {

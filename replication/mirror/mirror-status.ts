@@ -12,9 +12,10 @@ import { type Mirror, missedOf, sourceClusterIdOf, topicsOfMirror } from "./mirr
 import { type MissedRange, type MissedSums } from "./missed-offsets.ts"
 import { unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { secondsLeftOf, sumOfLags } from "./partition-lag.ts"
+import { nameConflictLines } from "./problems.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { buildFeedStatus, type FedTopicStatus } from "./reverse/feed-status.ts"
-import { unfedTopicWarnings } from "./reverse/unfed-topics.ts"
+import { type NameConflicts, nameConflictsOf, unfedTopicWarnings } from "./ownership/local-topics.ts"
 
 export interface Progress {
   /** Undefined if the lag is unknown, because no agent is reading the partition or the source does not respond. */
@@ -53,6 +54,8 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly promoted: ReadonlyArray<string>
   /** The promoted topics that are fed back to the source. Older agents omit this field. */
   readonly fedBack?: ReadonlyArray<FedTopicStatus>
+  /** Present if a name has, or may have, an independent topic in each cluster. */
+  readonly nameConflicts?: NameConflicts | undefined
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
   /** Offsets that the source had deleted before they were copied, and those of stale writes. */
@@ -87,6 +90,7 @@ export const buildStatus = (
     }
   })
   const control = [...reports.values()].find((report) => report.control !== undefined)?.control
+  const nameConflicts = nameConflictsOf(state, document, control?.observed?.nameConflicts)
   const { ranges, others } = missedOf(state, name)
   return {
     name,
@@ -97,6 +101,7 @@ export const buildStatus = (
     topics,
     promoted: Array.from(promotedOf(state, name).values(), ({ topic }) => topic).toSorted(),
     fedBack: buildFeedStatus(state, name, reports),
+    ...(nameConflicts && { nameConflicts }),
     acls: acls === undefined ? undefined : aclsOfMirror(state, name).length,
     groups: control?.groups ?? [],
     ...(control?.fedGroups && { fedGroups: control.fedGroups }),
@@ -104,6 +109,7 @@ export const buildStatus = (
     skipped: control?.skipped ?? [],
     warnings: [
       ...abandonedCopyWarnings(state, name, topicsOfMirror(state, name)),
+      ...nameConflictLines({ nameConflicts }),
       ...unfedTopicWarnings(state, document),
       ...(control?.warnings ?? [])
     ],

@@ -37,6 +37,14 @@ export const lossesOf = ({ name, lateWrites, missed: { ranges, others } }: Mirro
   ...(others.lost === 0 ? [] : [`${plural(others.lost, "more record")} lost before these`])
 ]
 
+export const nameConflictLines = ({ nameConflicts }: Pick<MirrorStatus, "nameConflicts">): Lines => {
+  if (nameConflicts === undefined) return []
+  const text = nameConflicts.isConfirmed
+    ? "these topics exist in both clusters, and the source's records are not copied"
+    : "these topics were created in this cluster, and it is unknown whether the source has other records under their names"
+  return [`${text}: ${namesText(nameConflicts.topics)}`]
+}
+
 export const contactText = (lastContactAtMs: number | undefined, nowMs: number): string =>
   lastContactAtMs === undefined
     ? "the time of the last contact with the source is unknown"

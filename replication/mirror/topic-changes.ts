@@ -1,5 +1,5 @@
 /**
- * Changes the ownership or the settings of several topics in one log entry. A change is a compare-and-set on the topic's
+ * Changes the ownership of several topics in one log entry. A change is a compare-and-set on the topic's
  * configs, so it takes effect only in the state for which it was computed. After a conflict, it is computed again.
  */
 import { Effect } from "effect"
@@ -9,8 +9,8 @@ import { commandBytesMax } from "#core/log/format/command-check.ts"
 import { type ConfigureTopics } from "#core/log/format/command.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { areSameConfigs, sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { isMirrored, linkOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
-import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
+import { linkOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
+import { withOwnership } from "#core/model/mirror-config.ts"
 import { type LinkNotes, type MirrorLink, type OwnershipEvent, transition } from "#core/model/ownership.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
@@ -44,14 +44,6 @@ export const updateLinks = (
     const link = linkOf(topic)
     return link && { kind: "note", notes: notesOf(link, topic) }
   })
-
-/** Replaces all settings of a topic, if it is still a mirror topic. */
-export const replaceSettings = (log: Log, topic: TopicState, settings: Configs): Effect.Effect<void, Failure> =>
-  changeTopics(log, [topic], ({ configs }) =>
-    isMirrored({ configs })
-      ? new Map([...settings, ...configs.entries().filter(([name]) => isMirrorConfig(name))])
-      : configs
-  )
 
 const changeTopics = Effect.fnUntraced(function* (
   log: Log,

@@ -65,10 +65,9 @@ const conflictOf = (mirror: string, { source, name, topic, reservedFor }: TopicF
   return isOther ? divergedText(mirror, name) : undefined
 }
 
-const ordinaryTopicText = ({ name, partitions }: TopicState): string =>
-  partitions.some(({ highWatermark, logStartOffset }) => highWatermark > logStartOffset)
-    ? `this cluster already has an ordinary topic ${name}, with records that may exist nowhere else: to keep both topics, ${OTHER_NAME}; to merge them, see "Topic names" in docs/mirror-reference.md`
-    : `this cluster already has an ordinary topic ${name}: delete that topic while it is empty, or ${OTHER_NAME}`
+/** Even an empty topic must not simply be deleted, because a producer can write to it at any moment. */
+const ordinaryTopicText = ({ name }: TopicState): string =>
+  `this cluster already has an ordinary topic ${name}, so each cluster accepts records that the other lacks: to keep both topics, add it to topics.rename; for other options, see "Topic names" in docs/mirror-reference.md`
 
 export const sameNameText = (name: string, other: string): string =>
   `${name} is already the mirror topic of ${other}: ${OTHER_NAME}`

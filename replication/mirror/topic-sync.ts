@@ -2,6 +2,7 @@
  * Compares the source's topics with the local ones (`surveyTopics`), and updates the local ones to match
  * (`syncTopics`).
  */
+import { isDeepStrictEqual } from "node:util"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
@@ -14,7 +15,7 @@ import {
   reservationResource,
   reservationsOf
 } from "#core/log/state/reserved-names.ts"
-import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
+import { mirrorNameOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
 import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
@@ -23,18 +24,20 @@ import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { newLink, type Reservation } from "#core/model/ownership.ts"
 import { followedSettings, isClusterSpecific } from "./followed-settings.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type Failure, MirrorError } from "./mirror-error.ts"
+import { type Failure, MirrorError, requireDone } from "./mirror-error.ts"
 import { type TopicProblem } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { planTopic, sameNameText, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorTopicsBySource } from "./mirrors-in-log.ts"
 import { claimsOn } from "./ownership/name-claims.ts"
-import { allOf, isMirrorTopic, isRunning, type Precondition, submitWhile } from "./precondition.ts"
+import { allOf, changeConfigsWhile, isMirrorTopic, isRunning, type Precondition, submitWhile } from "./precondition.ts"
 import { isNotPromoted, promotedOf } from "./promoted-topics.ts"
 import { readSourceConfigs, type SourceTopic, listSourceTopics } from "./source-cluster.ts"
-import { replaceSettings, updateLinks } from "./topic-changes.ts"
+import { updateLinks } from "./topic-changes.ts"
 import { isIncluded, renamed } from "./topic-patterns.ts"
+
+type Configs = TopicState["configs"]
 
 export interface PlannedTopic {
   readonly source: SourceTopic
@@ -43,6 +46,8 @@ export interface PlannedTopic {
   readonly plan: TopicPlan
   /** The name's reservation at the time of the plan. */
   readonly reservation?: Reservation | undefined
+  /** The placement config of the existing topic at the time of the plan. */
+  readonly placement?: string | undefined
 }
 
 export interface Survey {
@@ -98,7 +103,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
       wasPromoted: promoted.has(topic.name)
     })
     if (plan.kind === "create") claimed.set(name, topic.name)
-    return { source: topic, name, plan, reservation }
+    return { source: topic, name, plan, reservation, placement: existing?.configs.get(PLACEMENT_CONFIG) }
   })
   const there = new Set(all.map(({ name }) => name))
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
@@ -106,7 +111,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
 })
 
 /** The placement is the only setting of a mirror topic that comes neither from the document nor from the source. */
-const inheritedFrom = (reservation: Reservation | undefined): TopicState["configs"] | undefined =>
+const inheritedFrom = (reservation: Reservation | undefined): Configs | undefined =>
   reservation?.placement === undefined
     ? undefined
     : new Map(reservation.placement === "quorum" ? [] : [[PLACEMENT_CONFIG, reservation.placement]])
@@ -157,18 +162,48 @@ export const syncTopics = Effect.fnUntraced(function* (
 })
 
 /** A topic that cannot follow its source still gets the document's placement. It could otherwise not leave a lost region. */
-const syncPlacement = ({ document, log }: OpenMirror, name: string): Effect.Effect<void, Failure> => {
+const syncPlacement = (mirror: OpenMirror, name: string): Effect.Effect<void, Failure> => {
+  const { document, log } = mirror
   const topic = log.state.topicByName(name)
   if (topic === undefined || mirrorNameOf(topic) !== document.name || isSealed(topic)) return Effect.void
   const wanted = followedSettings(document, [], log.state.configsOf(ALL_BROKERS), topic.configs).settings
   const kept = topic.configs.entries().filter(([key]) => !isClusterSpecific(key) && !isMirrorConfig(key))
-  return replaceSettings(log, topic, new Map([...kept, ...wanted.entries().filter(([key]) => isClusterSpecific(key))]))
+  const settings = new Map([...kept, ...wanted.entries().filter(([key]) => isClusterSpecific(key))])
+  return replaceSettings(mirror, topic, { settings, placement: topic.configs.get(PLACEMENT_CONFIG) })
+}
+
+/**
+ * Replaces all settings of a mirror topic, unless the document or the placement from which they were derived has changed.
+ * A delayed agent could otherwise unpin the topic.
+ */
+const replaceSettings = (
+  { document, log }: OpenMirror,
+  { topicId, configs }: TopicState,
+  { settings, placement }: { readonly settings: Configs; readonly placement: string | undefined }
+): Effect.Effect<void, Failure> => {
+  const replaced = (current: Configs): Configs =>
+    new Map([...settings, ...current.entries().filter(([key]) => isMirrorConfig(key))])
+  if (isDeepStrictEqual(replaced(configs), configs)) return Effect.void
+  const resource = { type: "topic", name: topicId } as const
+  const isAsPlanned: Precondition = (state) =>
+    state.configsOf(resource).get(PLACEMENT_CONFIG) === placement ? isMirrorTopic(topicId)(state) : undefined
+  return Effect.flatMap(
+    changeConfigsWhile(log, allOf(isRunning(document), isAsPlanned), resource, replaced),
+    requireDone
+  )
 }
 
 export const topicProblemsOf = (mirror: string, { planned, orphans }: Survey): ReadonlyArray<TopicProblem> => [
   ...planned.flatMap(({ name, plan }) => (plan.kind === "trouble" ? [{ topic: name, why: plan.why }] : [])),
   ...orphans.map(({ name }) => ({ topic: name, why: goneText(mirror, name) }))
 ]
+
+/** Returns the names under which this cluster has an ordinary topic instead of the source's. */
+export const takenNamesOf = (state: LogState, { planned }: Survey): ReadonlyArray<string> =>
+  planned.flatMap(({ name, plan }) => {
+    const topic = plan.kind === "trouble" ? state.topicByName(name) : undefined
+    return topic !== undefined && ownershipOf(topic).kind === "local" ? [name] : []
+  })
 
 /** Returns the matched topics that have no complete mirror topic now: those with a problem, and those that `syncTopics` has yet to create. */
 export const uncopiedOf = (mirror: string, survey: Survey): ReadonlyArray<TopicProblem> => [
@@ -190,7 +225,7 @@ const applyPlan = Effect.fnUntraced(function* (
   if (plan.kind === "create") return yield* create(mirror, planned, plan.settings)
   if (plan.kind !== "follow" || isSealed(plan.topic)) return
   const { topic, settings } = plan
-  yield* replaceSettings(mirror.log, topic, settings)
+  yield* replaceSettings(mirror, topic, { settings, placement: planned.placement })
   // An old source has no topic ids until it is upgraded.
   if (source.topicId !== UUID_ZERO) yield* updateLinks(mirror.log, [topic], () => ({ sourceTopicId: source.topicId }))
   const { partitions } = source

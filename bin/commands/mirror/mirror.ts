@@ -12,7 +12,7 @@ import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/mirror-document.ts"
 import { type SendMirrorCommand } from "#replication/mirror/partition-check.ts"
-import { feedLossesOf, lossesOf, namesText, problemsOf } from "#replication/mirror/problems.ts"
+import { feedLossesOf, lossesOf, nameConflictLines, namesText, problemsOf } from "#replication/mirror/problems.ts"
 import { EXCLUDING } from "#replication/mirror/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -143,6 +143,7 @@ export const deleteMirror = Effect.fnUntraced(function* (
   yield* print(
     linesText(listed("warning: these records are missing here, and this is the last report of them", losses))
   )
+  yield* print(linesText(nameConflictLines(last).map((line) => `warning: ${line}`)))
   if (deleteTopics) {
     // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
     yield* deletableTopics(send, name, [])

@@ -93,7 +93,9 @@ export class Channel {
     }
     const request = source.request(broker, { api: Produce, connection, body })
     // Batches that arrive in the same turn of the event loop share the request.
-    const sent = Effect.tap(Effect.andThen(Effect.yieldNow, request), (response) => this.#failRecreated(taken!, response))
+    const sent = Effect.tap(Effect.andThen(Effect.yieldNow, request), (response) =>
+      this.#failRecreated(taken!, response)
+    )
     fork(Effect.ignore(Effect.onExit(sent, (exit) => Effect.sync(() => this.#finish(taken, exit)))))
   }
 

@@ -7,7 +7,14 @@ import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
-import { type BatchOutcome, DECLINED, type Lane, PendingAppend, UNKNOWN_TOPIC, type Waiting } from "#core/produce/lanes.ts"
+import {
+  type BatchOutcome,
+  DECLINED,
+  type Lane,
+  PendingAppend,
+  UNKNOWN_TOPIC,
+  type Waiting
+} from "#core/produce/lanes.ts"
 import { type LostBatches } from "#core/produce/lost-batches.ts"
 import { keyOf } from "#core/produce/produced-batch.ts"
 import { ForwardError } from "#core/produce/forward-error.ts"

@@ -77,7 +77,13 @@ export class SourceRoutes {
 
   #routeTo(address: Address, connection: number): Route {
     const key = addressText(address)
-    const broker = this.#brokers.get(key) ?? { address, channels: [], readTopicIds: makeTopicIdReader(this.#options.source, address, this.#fork), failure: undefined, isProbing: false }
+    const broker = this.#brokers.get(key) ?? {
+      address,
+      channels: [],
+      readTopicIds: makeTopicIdReader(this.#options.source, address, this.#fork),
+      failure: undefined,
+      isProbing: false
+    }
     this.#brokers.set(key, broker)
     const { failure } = broker
     if (failure === undefined) return (broker.channels[connection] ??= this.#openChannel(broker, connection))

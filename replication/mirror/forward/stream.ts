@@ -126,7 +126,15 @@ export class Stream implements Sender {
     const [term, shift] = [termOf(this.state.topic), shiftOf(this.state)]
     // A producer that keeps its id may be retrying a direct write.
     const offsetMin = keepsId(state, this.state, summary.producerId) ? 0 : sourceOffsetMinOf(this.state)
-    const attempt: Attempt = { channel, term, shift, offsetMin, leaseEndMs: lease.endMs, response: undefined, respondedAtMs: 0 }
+    const attempt: Attempt = {
+      channel,
+      term,
+      shift,
+      offsetMin,
+      leaseEndMs: lease.endMs,
+      response: undefined,
+      respondedAtMs: 0
+    }
     write.attempt = attempt
     // The client's bytes stay unchanged, because the batch may still be written to this cluster.
     const records = copyChunks([batch])

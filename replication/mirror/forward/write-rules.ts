@@ -64,9 +64,7 @@ export const hasAccepted = (producer: ProducerState, batches: Buffer, at: number
  * reveals a recreated topic.
  */
 export const sourceOffsetMinOf = (partition: PartitionState): number =>
-  linkOf(partition.topic)?.sourceTopicId !== undefined
-    ? 0
-    : partition.highWatermark - shiftOf(partition)
+  linkOf(partition.topic)?.sourceTopicId !== undefined ? 0 : partition.highWatermark - shiftOf(partition)
 
 /** A batch that the source has acknowledged. */
 export interface Acknowledged extends SourceAck {

@@ -10,15 +10,18 @@ import { invalid } from "#core/agent/cluster-commands.ts"
 import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { lostPinProblem } from "../mirror-placement.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { hasNewId } from "../mirrored-topic.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
 import { forgetPromotions, promotedOf } from "../promoted-topics.ts"
+import { listSourceTopics } from "../source-cluster.ts"
 import { changeOwnership } from "../topic-changes.ts"
-import { isSelected } from "../topic-patterns.ts"
+import { isSelected, namesBeforeRenaming } from "../topic-patterns.ts"
 
 interface Confirmation {
   readonly mirror: string
@@ -31,6 +34,30 @@ const isUnconfirmed = (topic: TopicState | undefined): boolean =>
 
 export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: string): ReadonlyArray<TopicState> =>
   state.topics().filter((topic) => unconfirmedMirrorOf(topic) === mirror)
+
+const sourceNamesOf = (state: LogState, mirror: string): ReadonlyMap<string, string> =>
+  new Map(Array.from(promotedOf(state, mirror).values(), ({ topic, sourceTopic }) => [topic, sourceTopic]))
+
+/** Fails if the source has deleted or recreated a selected topic, so that this cluster has the last copy of its records. */
+export const checkSourceCopies = Effect.fnUntraced(function* (
+  { document, source, log: { state } }: OpenMirror,
+  patterns: ReadonlyArray<string>
+): Effect.fn.Return<void, Failure> {
+  const ids = new Map((yield* listSourceTopics(source)).map(({ name, topicId }) => [name, topicId]))
+  const sourceNames = sourceNamesOf(state, document.name)
+  const isAtSource = ({ name, topicId }: TopicState): boolean => {
+    const names = sourceNames.has(name) ? [sourceNames.get(name)!] : namesBeforeRenaming(document.topics.rename, name)
+    const recordedId = lastPromotionOf(state, topicId)?.sourceTopicId
+    return names.some((each) => ids.has(each) && !hasNewId(recordedId, ids.get(each)!))
+  }
+  const last = unconfirmedTopicsOf(state, document.name).find(
+    (each) => isSelected(patterns, each.name) && !isAtSource(each)
+  )
+  if (last === undefined) return
+  return yield* new MirrorError({
+    message: `the source has deleted or recreated ${last.name}, so only \`--owner meridian\` keeps its records`
+  })
+})
 
 /** Returns the names of the selected topics whose owner was unconfirmed. */
 export const confirmOwner = Effect.fnUntraced(function* (
@@ -57,11 +84,7 @@ const discardTopics = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, Failure> {
   const inSnapshot = topics.find(({ topicId }) => log.state.snapshots.includes(topicId))
   if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
-  const sourceNames = new Map(
-    promotedOf(log.state, mirror)
-      .values()
-      .map((each) => [each.topic, each.sourceTopic])
-  )
+  const sourceNames = sourceNamesOf(log.state, mirror)
   const { document } = mirrorIn(log.state.configsOf(mirrorResource(mirror)))!
   const [unpinned] = topics.flatMap((topic) => lostPinProblem(document, topic, sourceNames.get(topic.name)) ?? [])
   if (unpinned !== undefined) return yield* invalid(unpinned)

@@ -83,7 +83,9 @@ const checkClaim = Effect.fnUntraced(function* (
     const needsSource = isUnfinished && (creation === "automatic" || !isPaused)
     return needsSource ? unreachable(name, mirror, found.failure) : undefined
   }
-  if (!found.success) {
+  // The mirror never copies a hidden topic, but a reservation shows that the source had this one.
+  if (found.success === "hidden" && reservationOf(log.state, name) !== undefined) return hidden(name, mirror)
+  if (found.success !== "present") {
     // Clients use both clusters, so a client of the source may create the same topic there at any moment.
     const isShared = isUnfinished && document.forward === true
     return isShared && creation === "automatic" ? notAutomatic(name, mirror) : undefined
@@ -102,6 +104,11 @@ const checkClaim = Effect.fnUntraced(function* (
 const reserved = (name: string, mirror: string): NameRefusal => ({
   owner: "source",
   message: `${name} is reserved for mirror ${mirror}: if the mirror no longer copies that topic, create it explicitly`
+})
+
+const hidden = (name: string, mirror: string): NameRefusal => ({
+  owner: "source",
+  message: `${name} is reserved for mirror ${mirror}, whose user may not describe that topic at the source: grant the permission, or add the topic to topics.exclude`
 })
 
 const notAutomatic = (name: string, mirror: string): NameRefusal => ({

@@ -17,8 +17,11 @@ import { type Failure, MirrorError } from "../mirror-error.ts"
 import { openSource, resolveCredentials, SourceSecurity } from "../mirror-source.ts"
 import { brokersOfSource } from "../source-identity.ts"
 
+/** `hidden` means that the mirror's user may not describe a topic, which the source reports whether or not it exists. */
+type Presence = "present" | "hidden" | "absent"
+
 /** Returns whether the source has one of the topics. */
-export type SourceLookup = (document: MirrorDocument, topics: ReadonlyArray<string>) => Effect.Effect<boolean, Failure>
+export type SourceLookup = (document: MirrorDocument, topics: ReadonlyArray<string>) => Effect.Effect<Presence, Failure>
 
 export const makeSourceLookup = Effect.fnUntraced(function* (settings: Settings) {
   const { mirrorsMax, mirrorNameLookupMs, mirrorSourceCheckMs } = mirrorLimits
@@ -53,16 +56,18 @@ export const makeSourceLookup = Effect.fnUntraced(function* (settings: Settings)
   return lookUp
 })
 
-/** The mirror never copies a topic that its user may not describe. A topic that has no leaders yet does exist. */
-const ABSENT = new Set<number>([
-  errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-  errorCodes.TOPIC_AUTHORIZATION_FAILED,
-  errorCodes.INVALID_TOPIC_EXCEPTION
-])
+/** A topic that has no leaders yet does exist. */
+const ABSENT = new Set<number>([errorCodes.UNKNOWN_TOPIC_OR_PARTITION, errorCodes.INVALID_TOPIC_EXCEPTION])
 
-const queryTopics = (source: Cluster, names: ReadonlyArray<string>): Effect.Effect<boolean, Failure> => {
+const presenceOf = (topics: ReadonlyArray<{ readonly errorCode: number }>): Presence => {
+  const others = topics.filter(({ errorCode }) => !ABSENT.has(errorCode))
+  if (others.length === 0) return "absent"
+  return others.every(({ errorCode }) => errorCode === errorCodes.TOPIC_AUTHORIZATION_FAILED) ? "hidden" : "present"
+}
+
+const queryTopics = (source: Cluster, names: ReadonlyArray<string>): Effect.Effect<Presence, Failure> => {
   const body = { topics: names.map((name) => ({ name })), allowAutoTopicCreation: false }
   return retrying(source, { operation: "Metadata", timeoutMs: mirrorLimits.mirrorNameLookupMs }, ({ from }) =>
     source.request(from, { api: Metadata, body, items: "all" })
-  ).pipe(Effect.map(({ topics }) => topics.some(({ errorCode }) => !ABSENT.has(errorCode))))
+  ).pipe(Effect.map(({ topics }) => presenceOf(topics)))
 }

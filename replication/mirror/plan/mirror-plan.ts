@@ -224,7 +224,11 @@ const planPromoted = (
     stage: unconfirmedMirrorOf(state) === undefined ? "promoted" : "unconfirmed",
     sourceProducers: isWatched ? lateProducersOf(facts, sourceTopic) : null,
     movedProducers: [],
-    findingsOf: (situation) => promotedFindings(situation, isMirrorDone)
+    findingsOf: (situation) => [
+      ...promotedFindings(situation, isMirrorDone),
+      // The migration is not complete while the source has a topic that the mirror cannot copy.
+      ...(isMirrorDone && facts.status.troubles.length > 0 ? [{ step: "inspect" } as const] : [])
+    ]
   })
 }
 

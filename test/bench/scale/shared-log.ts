@@ -135,6 +135,7 @@ export class SharedLog {
         ),
       barrier,
       ownBarrier: barrier,
+      lease: { isValid: () => true, renew: barrier },
       nowMs: () => logClock.nowMs(),
       databaseMs: () => logClock.databaseMs(),
       steadyMs: () => logClock.steadyMs(),

@@ -52,6 +52,7 @@ export class Migration {
     this.#simulation = simulation
     this.#plan = plan
     this.source = new SourceCluster(simulation.world, simulation.cluster.network, SOURCE_BROKERS)
+    this.source.producesById = simulation.world.seed % 2 === 0
     this.#receipts = new Receipts(simulation, this.#topics)
     this.#switchFaults = [...plan.switchFaults]
     this.source.watcher = {

@@ -160,11 +160,9 @@ it.each([
   m.untilCopied()
   assert.strictEqual(m.produce("orders").error, "NONE")
   m.pass(1_000)
-  holdBack(m, /diverged/, () => {
-    m.source.topics.delete("orders")
-    const [after] = m.topic("orders")
-    after.leader = before.leader
-    m.write(after, refilled)
-    assert.strictEqual(m.produce("orders", record("key", "new")).error, "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
-  })
+  m.source.topics.delete("orders")
+  const [after] = m.topic("orders")
+  after.leader = before.leader
+  m.write(after, refilled)
+  assert.strictEqual(m.produce("orders", record("key", "new")).error, "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
 })

@@ -2,6 +2,7 @@
  * Goal: a name that the source owns never gets an ordinary topic, and keeps its placement when its topic is recreated.
  * Method: scripts on simulated agents and a simulated source. The mirror's own creation is delayed while clients try.
  */
+import { Effect } from "effect"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
@@ -13,7 +14,10 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
+import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
+import { surveyTopics, syncTopics } from "#replication/mirror/topic-sync.ts"
 import { changeOwnership } from "#replication/mirror/topic-changes.ts"
+import { deleteMirror } from "../../../bin/commands/mirror/mirror.ts"
 import { changeLimits } from "../../limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { holdBack } from "./delayed-commands.ts"
@@ -102,6 +106,13 @@ describe("a name that the source owns", () => {
     )
   })
 
+  it("stays reserved while the source hides the topic", () => {
+    const { m } = setUp()
+    m.source.hidden.add("orders").add("other")
+    restart(m)
+    assert.deepEqual([create(m, "orders"), create(m, "other")], ["TOPIC_ALREADY_EXISTS", "NONE"])
+  })
+
   it("passes to another mirror only after it has left the file", () => {
     const { m } = setUp()
     m.topic("logs")
@@ -148,16 +159,74 @@ describe("another matching name", () => {
     stopSource(m)
     assert.strictEqual(autoCreate(m, "new"), "NONE")
   })
+})
 
-  it("is reported without the advice to delete its records if the source creates it later", () => {
-    const { m } = setUp()
+describe("a name that exists in both clusters", () => {
+  const start = () => {
+    const { m } = setUpPromoted({ fields: { reverse: false } })
     create(m, "both")
+    m.write(m.topic("both")[0], 3)
+    m.untilStatus(/ordinary topic both/)
+    m.pass(3_000)
+    return m
+  }
+
+  it("is reported without the advice to delete the topic or the mirror, and a rename keeps both sides", () => {
+    const m = start()
+    const nextStep = () => m.ask("plan").topics.shown[0].step
+    assert.notInclude(m.statusText(), "delete")
+    assert.match(m.ask("plan").problems.join(), /ordinary topic both/)
+    assert.strictEqual(nextStep(), "inspect")
     m.produce("both")
-    m.topic("both")
-    m.untilStatus(/ordinary topic both, with records/)
-    assert.notInclude(m.statusText(), "delete that topic")
+    m.apply({ topics: { include: ["*"], rename: { both: "old.both" } } })
+    m.until("both topics have their records", () => m.endOf("old.both") === 3 && m.endOf("both") === 1)
+    m.ask("promote", AT_ONCE)
+    m.pass(3_000)
+    assert.deepEqual([nextStep(), m.ask("status").nameConflicts], ["delete", undefined])
+  })
+
+  it.each([
+    ["runs", () => {}, /exist in both clusters.*: both/],
+    ["is paused", (m) => m.ask("pause"), /unknown whether the source has other records.*: both/],
+    ["has lost its source", stopSource, /unknown whether the source has other records.*: both/]
+  ])("is listed by status, plan and delete while the mirror %s", (_, change, expected) => {
+    const m = start()
+    change(m)
+    m.untilStatus(expected)
+    assert.match(m.ask("plan").warnings.join(), expected)
+    assert.match(m.command((send) => deleteMirror(send, "old", { deleteTopics: false })).output, expected)
   })
 })
+
+it.each(["deleted", "recreated"])("confirm-owner keeps the last copy of a topic that the source has %s", (fate) => {
+  const { m } = setUp()
+  recover(m)
+  m.source.topics.delete("orders")
+  if (fate === "recreated") m.topic("orders")
+  assert.throws(() => m.ask("confirm-owner", { owner: "source" }), /deleted or recreated orders/)
+  assert.strictEqual(m.endOf("orders"), 3)
+})
+
+it.each([true, false])(
+  "a delayed change of settings does not unpin a topic (the file keeps the pin: %s)",
+  (keepsPin) => {
+    const { m, topic } = setUp()
+    m.apply()
+    m.pass(2_000)
+    const sync = m.run(
+      Effect.scoped(
+        Effect.flatMap(m.agent.mirrors.open(mirrorsOf(m.state)[0].document, "promote"), (mirror) =>
+          Effect.map(surveyTopics(mirror), (survey) => syncTopics(mirror, survey))
+        )
+      )
+    )
+    m.apply({ settings: { [PLACEMENT_CONFIG]: PINNED } })
+    m.until("the topic is pinned", () => topic.configs.has(PLACEMENT_CONFIG))
+    if (!keepsPin) m.apply()
+    m.run(sync)
+    assert.strictEqual(topic.configs.get(PLACEMENT_CONFIG), PINNED)
+  }
+)
 
 describe("the placement of a recreated topic", () => {
   it.each([

@@ -115,7 +115,11 @@ export const confirmOwners = Effect.fnUntraced(function* (user: SwarmUser, owner
     for (const snapshot of owner === "source" ? [...model.state.snapshots.taken] : [])
       yield* insist(send(user, "snapshot delete", { name: snapshot.name }))
     model.owners.set(name, owner)
-    yield* insist(sendMirror(user, "confirm-owner", { topics: [name], owner }))
+    const confirm = sendMirror(user, "confirm-owner", { topics: [name], owner })
+    if (yield* confirm) continue
+    // Only a paused mirror discards a topic that the source has recreated.
+    yield* insist(Effect.andThen(sendMirror(user, "pause"), confirm))
+    yield* insist(sendMirror(user, "resume"))
   }
 })
 

@@ -62,6 +62,7 @@ export class Swarm {
     this.random = streamOf(world.seed, "swarm")
     this.cluster = new Cluster(world, { ...plan.cluster, isExpected: (event) => this.expectedErrors.has(event) })
     this.source = new SourceCluster(world, this.cluster.network, SOURCE_BROKERS)
+    this.source.producesById = world.seed % 2 === 0
     this.staging = new SourceCluster(world, this.cluster.network, ["staging-1"], "staging")
     this.staging.clusterId = "staging"
     this.#watch()

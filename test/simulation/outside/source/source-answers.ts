@@ -237,7 +237,9 @@ const ALL: ReadonlyArray<Served> = [
     errorCode: errorCodes.NONE,
     apiKeys: [
       ...advertise(SERVED.filter((api) => !source.lacking.has(api.name))).map((each) =>
-        each.apiKey === Produce.key && !(source.hasTopicIds && source.producesById) ? { ...each, maxVersion: PRODUCE_BY_NAME } : each
+        each.apiKey === Produce.key && !(source.hasTopicIds && source.producesById)
+          ? { ...each, maxVersion: PRODUCE_BY_NAME }
+          : each
       ),
       { apiKey: InitProducerId.key, minVersion: 0, maxVersion: source.initProducerIdVersion }
     ]

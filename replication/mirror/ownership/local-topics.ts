@@ -1,0 +1,45 @@
+/**
+ * Reports the topics that match a mirror but were created in this cluster [pure]. A rollback leaves them here. If the
+ * source has a topic of the same name, both clusters accept writes, and each has records that the other lacks.
+ */
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { type MirrorDocument } from "../mirror-document.ts"
+import { mirrorsOf } from "../mirrors-in-log.ts"
+import { namesText } from "../problems.ts"
+import { promotedOf } from "../promoted-topics.ts"
+import { isIncluded, namesBeforeRenaming } from "../topic-patterns.ts"
+
+const localNamesOf = (state: LogState, { topics }: MirrorDocument): ReadonlyArray<string> => {
+  const promoted = mirrorsOf(state).flatMap(({ document }) => [...promotedOf(state, document.name).values()])
+  const promotedIds = new Set(promoted.map(({ topic, topicId }) => topicId ?? state.topicByName(topic)?.topicId))
+  return state
+    .topics()
+    .filter((topic) => !isMirrored(topic) && !promotedIds.has(topic.topicId) && !isInternalTopic(topic.name))
+    .map(({ name }) => name)
+    .filter((name) => namesBeforeRenaming(topics.rename, name).some((each) => isIncluded(topics, each)))
+    .toSorted()
+}
+
+export const unfedTopicWarnings = (state: LogState, document: MirrorDocument): ReadonlyArray<string> => {
+  const names = document.reverse === true ? localNamesOf(state, document) : []
+  const text = "these topics match the mirror but were created in this cluster, so they are not fed back or rolled back"
+  return names.length === 0 ? [] : [`${text}: ${namesText(names)}`]
+}
+
+export interface NameConflicts {
+  readonly topics: ReadonlyArray<string>
+  /** False if the source's topics are unknown. `topics` then lists every name that the source may have too. */
+  readonly isConfirmed: boolean
+}
+
+/** `observed` is the result of the controller's last check, or undefined if that check has failed or is missing. */
+export const nameConflictsOf = (
+  state: LogState,
+  document: MirrorDocument,
+  observed: ReadonlyArray<string> | undefined
+): NameConflicts | undefined => {
+  const topics = observed ?? localNamesOf(state, document)
+  return topics.length === 0 ? undefined : { topics, isConfirmed: observed !== undefined }
+}
