@@ -13,6 +13,8 @@ const PAUSES: ReadonlyArray<{ client: RegExp; faults: readonly FaultName[]; acti
 const ERRORS: ReadonlyArray<{ client: RegExp; error: RegExp }> = [
   // The client never retries EndTxn or AddOffsetsToTxn, and retries other requests only a few times.
   { client: /^kafkajs/, error: /KafkaJS(Connection(Closed)?Error|NumberOfRetriesExceeded)/ },
+  // The client fails a batch if another goroutine forgets the dead leader while the retry looks it up.
+  { client: /^sarama/, error: /Failed to produce message .* connection refused/ },
   // The client drops a transactional request if it cannot connect, so its calls need a deadline.
   { client: /^kafka-python/, error: /^transactions .*(TimeoutError|RequestTimedOutError)/ }
 ]
