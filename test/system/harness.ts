@@ -75,8 +75,8 @@ export interface Cluster {
   readonly takeRegionDown: (region: number) => Promise<() => Promise<void>>
   /** Ends every process of the cluster at once. */
   readonly killEverything: () => Promise<void>
-  /** After `killEverything`: starts again on the same data and ports, optionally with changed limits. */
-  readonly startAgain: (changes?: Pick<ClusterOptions, "limits">) => Promise<void>
+  /** After `killEverything`: starts again on the same data and ports, optionally with another bundle. */
+  readonly startAgain: (changes?: Pick<ClusterOptions, "program">) => Promise<void>
   readonly createTopic: (topic: string, partitions: number) => Promise<void>
   readonly stop: () => Promise<void>
 }

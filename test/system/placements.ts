@@ -12,6 +12,7 @@ import { PLAYGROUND_REGIONS } from "../../bin/commands/playground/plan.ts"
 import { isOutputId } from "#core/log/format/rewrite.ts"
 import { run } from "../peers/child-process.ts"
 import { kcatProduce } from "../peers/kcat.ts"
+import { presentMeridian } from "../peers/released-meridian.ts"
 import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
 import { until } from "../until.ts"
 import { createTopic, EAGER, SHORT_TIMES } from "./compaction.ts"
@@ -86,9 +87,10 @@ export const placements: SystemTest = {
     }
     for (const stream of streams) if (stream.pinnedTo !== undefined) await checkWhole(context, cluster, stream)
 
-    // Lower limits let merging and compaction start within seconds, but agents need much longer to start with them.
+    // Lower limits let merging and compaction start within seconds.
+    const program = await presentMeridian(SHORT_TIMES.limits!, context.onEnd)
     await cluster.killEverything()
-    await cluster.startAgain(SHORT_TIMES)
+    await cluster.startAgain({ program })
     await untilRewritten(cluster, streams)
     checkResidency(cluster, streams)
 

@@ -49,7 +49,7 @@ import { nodeVersions } from "./node-versions.ts"
 import { leaders } from "./leaders.ts"
 import { logState } from "./log-state.ts"
 import { messageSchema } from "./message-schema.ts"
-import { migrations } from "./migration/migration.ts"
+import { migrationFromKafka2, migrationWithFaults } from "./migration/migration.ts"
 import { mirrorsOfOld } from "./mirror-of-old.ts"
 import { mirrorOfKafka } from "./mirror.ts"
 import { nearestRegion } from "./nearest-region.ts"
@@ -98,7 +98,7 @@ import { users } from "./users.ts"
 import { rollingRestart } from "./rolling-restart.ts"
 import { commandConfig } from "./command-config.ts"
 import { peerProof } from "./peer-proof.ts"
-import { upgrades } from "./upgrade.ts"
+import { upgradeFromFirstRelease, upgradeFromLastRelease } from "./upgrade.ts"
 import { upgradeToTransactions } from "./upgrade-to-transactions.ts"
 import { upgradeUnderLoad } from "./upgrade-under-load.ts"
 import { lostThreads } from "./worker-threads/lost-threads.ts"
@@ -127,7 +127,8 @@ const tests: readonly SystemTest[] = [
   sourceOutage,
   mirrorOfKafka,
   ...mirrorsOfOld,
-  ...migrations,
+  migrationWithFaults,
+  migrationFromKafka2,
   abandonedRegion,
   compactionAsKafka,
   compactionCases,
@@ -197,7 +198,8 @@ const tests: readonly SystemTest[] = [
   nearestRegion,
   briefOutages,
   ...outages,
-  ...upgrades,
+  upgradeFromFirstRelease,
+  upgradeFromLastRelease,
   upgradeToTransactions,
   upgradeUnderLoad,
   peerProof,
@@ -218,7 +220,7 @@ const tests: readonly SystemTest[] = [
   randomTests
 ]
 
-/** What `--ci` runs. All of .ci/run has 30 minutes on two cores, and these take about 15 of them. Each prints its time. */
+/** What `--ci` runs. All of .ci/run has 30 minutes on two cores, and these take about 25 of them. Each prints its time. */
 const inCi: ReadonlySet<SystemTest> = new Set([
   messageSchema,
   sqlGrammar,
@@ -244,7 +246,13 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   briefExactlyOnce,
   drill,
   chartValues,
-  terraformRules
+  terraformRules,
+  terraformModule,
+  upgradeFromLastRelease,
+  migrationFromKafka2,
+  placements,
+  backupPage,
+  tutorialPage
 ])
 
 const logLinesShown = 15

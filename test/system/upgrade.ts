@@ -22,6 +22,8 @@ import { type Restart, startVersionCluster, type VersionCluster } from "./versio
 const recordsPerSecond = 200
 /** Acknowledgements of each stream after each restart. */
 const enough = 200
+/** Without an interval, the agents write as many segments as the CPU allows, which slows down every restart. */
+const settings = { "flush.interval.ms": 100 }
 const joinDeadlineMs = 60_000
 const goOnDeadlineMs = 20_000
 const readDeadlineMs = 60_000
@@ -34,7 +36,7 @@ const upgradeFrom = (releasedCommit: string): SystemTest => ({
   needs: ["released-meridian", "kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 600_000,
   run: async (context) => {
-    const cluster = await startVersionCluster(context, "released", { releasedCommit })
+    const cluster = await startVersionCluster(context, "released", { releasedCommit, settings })
     const streams = await startStreams(context, cluster, { plans: oneInEachRegion, recordsPerSecond, enough })
     const topics = streams.map(({ topic }) => topic)
     const readers = await startReaders(cluster.bootstrap, topics, context.onEnd)
@@ -68,7 +70,8 @@ const upgradeFrom = (releasedCommit: string): SystemTest => ({
   }
 })
 
-export const upgrades: readonly SystemTest[] = [RELEASED_COMMIT, FORMAT_5_COMMIT].map(upgradeFrom)
+export const upgradeFromFirstRelease = upgradeFrom(RELEASED_COMMIT)
+export const upgradeFromLastRelease = upgradeFrom(FORMAT_5_COMMIT)
 
 /**
  * One that does not sequence comes first: so each version sequences for agents of the other, and hands over to what is there. The
