@@ -57,6 +57,9 @@ export const LEVEL_OF_PRIMARY_REGION = 6
 /** From this level on, all agents accept leader epochs other than 0. */
 export const LEVEL_OF_LEADER_EPOCHS = 6
 
+/** From this level, transactional ids are evicted, because every sequencer keeps their producers fenced. */
+export const LEVEL_OF_ID_EVICTION = 6
+
 /** From this level on, producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
 export const LEVEL_OF_SWITCHED_PRODUCERS = 6
 

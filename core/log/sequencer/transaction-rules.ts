@@ -127,6 +127,7 @@ const initProducer = (context: DecideContext, command: InitProducer): Decision =
 const createProducer = (context: DecideContext, command: InitProducer): Decision => {
   const { overlay } = context
   const { current } = command
+  if (current !== undefined && overlay.mayBeEvicted(current.producerId)) return "fenced"
   if (!hasRoomForId(overlay, command)) return "too-many-ids"
   // A producer whose transactional id has expired may retry with its old identity, unless that producer id belongs to
   // another transactional id or could do so later.

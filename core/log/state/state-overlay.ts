@@ -27,6 +27,7 @@ import { PartitionOverlay } from "./partition-overlay.ts"
 import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
 import { isHeldBack, type Snapshots } from "./snapshots.ts"
 import { TransactionTable } from "./transaction-table.ts"
+import { mayBeEvicted } from "./evicted-producers.ts"
 import { REGIONS_RESOURCE } from "./quorum-members.ts"
 import { keyOfResource, sortedConfigs } from "./resource-configs.ts"
 import { outputsOf, RewritesOverlay } from "./rewrites.ts"
@@ -259,6 +260,11 @@ export class StateOverlay {
   /** The configs that apply to all brokers, as they were before this entry. */
   get clusterConfigs(): ReadonlyMap<string, string> {
     return this.state.configsOf(ALL_BROKERS)
+  }
+
+  /** Returns whether an eviction that began before this entry may have removed the producer's transactional id. */
+  mayBeEvicted(producerId: number): boolean {
+    return mayBeEvicted(this.state, producerId)
   }
 
   /** The moves of topics, as they were before this entry. */

@@ -10,13 +10,18 @@
  *    ids of its series have committed. This stage spares other applications, and the last commits of a stopped job.
  * 2. Any id that has been idle for a minimum time, if the limit is nearly reached despite the first stage.
  *
- * Invariant: an id is never evicted while it has an open transaction, or if it was used after it was chosen.
+ * Invariants:
+ * - An id is never evicted while it has an open transaction, or if it was used after it was chosen.
+ * - All producers of an evicted id are fenced (state/evicted-producers.ts). A wrong guess from an id's name can
+ *   therefore stop a producer, but cannot revive a zombie.
  */
 import { Effect } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { LEVEL_OF_ID_EVICTION } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { buildEvictionFence } from "#core/log/state/evicted-producers.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { bytesOfTransactionalId, type TransactionalProducer } from "#core/log/state/transaction-table.ts"
 import { awaitState } from "#core/log/tail/await-state.ts"
@@ -42,15 +47,18 @@ export const evictTransactionalIds = Effect.fnUntraced(function* (log: Log): Eff
 const evict = Effect.fnUntraced(function* (log: Log, reason: "superseded" | "idle") {
   const { state } = log
   const excess = new Excess(state, reason === "idle" ? logLimits.idleIdsUsageMax : logLimits.supersededIdsUsageMax)
-  if (excess.isZero) return
+  if (excess.isZero || state.formatLevel < LEVEL_OF_ID_EVICTION) return
   const [producers, seenSeq] = [[...state.transactions.values()], state.seq]
   const candidates =
     reason === "idle" ? findIdle(producers, log.steadyMs()) : yield* inSlices(findSuperseded(producers))
   const chosen = candidates
     .toSorted((left, right) => lastUsedSeqOf(left) - lastUsedSeqOf(right))
     .filter((producer) => producer.open === undefined && excess.reduceBy(producer))
-    .map(({ transactionalId }) => transactionalId)
-  const count = yield* submitExpiry(log, chosen, seenSeq)
+  if (chosen.length === 0) return
+  const producerIds = chosen.map(({ producerId }) => producerId)
+  if ((yield* log.submit(buildEvictionFence(state, producerIds))).result !== "configured") return
+  const ids = chosen.map(({ transactionalId }) => transactionalId)
+  const count = yield* submitExpiry(log, ids, seenSeq)
   if (count > 0) yield* logEvent("transaction.ids_evicted", { count, reason })
 })
 

@@ -6,6 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { logLimits } from "#core/log/limits.ts"
+import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { bytesOfTransactionalId } from "#core/log/state/transaction-table.ts"
 import { evictTransactionalIds } from "#core/log/upkeep/transactional-id-eviction.ts"
 import { withLimits } from "../../limits.ts"
@@ -42,7 +43,7 @@ const start = Effect.gen(function* () {
     for (let step = 0; step < 3; step++) yield* TestClock.adjust(logLimits.idEvictionCheckMs)
     return [...created].filter((id) => state.transactions.get(id) === undefined)
   })
-  return { world, use, evictedAt }
+  return { state, world, use, evictedAt }
 })
 
 describe("the eviction of transactional ids", () => {
@@ -87,6 +88,35 @@ describe("the eviction of transactional ids", () => {
       use(named("task-", 91))
       world.beforeSubmit = () => use(["task-0"])
       assert.deepEqual(yield* evictedAt(IDLE_AT_MS), named("task-", 5, 1))
+    })
+  )
+
+  it.effect("fences all producers of an evicted id, but not a new one, or one from another cluster", () =>
+    Effect.gen(function* () {
+      const { state, use, evictedAt } = yield* start
+      // The producer ids move to the cluster's own range, above those of Kafka.
+      applyEffects(state, [{ kind: "configured", resource: PRODUCER_IDS_RESOURCE, configs: [] }])
+      const producer = new ProducerDriver(state, 1, "app-0-0")
+      use(["app-0-0"])
+      const zombie = producer.identity
+      use(named("app-0-", 71))
+      const [successor, repeatedCommit] = [producer.identity, producer.commands.end("committed")]
+      assert.include(yield* evictedAt(NOW_MS), "app-0-0")
+      assert.equal(producer.init({ current: zombie }), "fenced")
+      // A client reacts to this error with an epoch bump, and would then repeat the committed transaction.
+      assert.equal(producer.send(repeatedCommit), "unknown-producer")
+      assert.equal(producer.init({ current: successor }), "fenced")
+      assert.match(producer.init(), /^done/)
+      assert.match(producer.init({ transactionalId: "moved", current: { producerId: 5, producerEpoch: 0 } }), /^done/)
+    })
+  )
+
+  it.effect("evicts nothing while an old agent, which would not fence the producers, can become the sequencer", () =>
+    Effect.gen(function* () {
+      const { state, use, evictedAt } = yield* start
+      state.formatLevel = 5
+      use(named("sink-0-", 95))
+      assert.isEmpty(yield* evictedAt(IDLE_AT_MS))
     })
   )
 
