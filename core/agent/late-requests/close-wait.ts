@@ -11,6 +11,7 @@ import { type Api, type RequestOf } from "#core/protocol/schema.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type ConnectionHistory } from "#core/server/connection-history.ts"
 import { type ServedApi } from "#core/server/dispatcher.ts"
+import { serverLimits } from "#core/server/limits.ts"
 import { type AgentServices } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 
@@ -64,11 +65,16 @@ export const withCloseWait = (services: Services, api: Api, handle: ServedApi["h
 /** Returns 0 if the request waits only for a close that has already arrived, and undefined if it need not wait. */
 const waitMsOf = (services: Services, history: ConnectionHistory, isUrgent: boolean): number | undefined => {
   const { lastSilence: silence, openedAtMs } = history
-  const leftMs = (silence?.untilMs ?? openedAtMs) + agentLimits.closeWaitMs - monotonicMsOf(services.clock)
+  const nowMs = monotonicMsOf(services.clock)
+  // The kernel accepts connections for a frozen agent, so a connection that seems new may be as old as the outage.
+  const backlogFromMs = openedAtMs - agentLimits.acceptBacklogMs
+  const leftMs = (silence?.untilMs ?? openedAtMs) + agentLimits.closeWaitMs - nowMs
   if (leftMs > 0) {
-    // The kernel accepts connections for a frozen agent, so a connection that seems new may be as old as the outage.
-    const hasMetOutage = services.lastOutageMs() >= (silence?.fromMs ?? openedAtMs - agentLimits.acceptBacklogMs)
+    const hasMetOutage = services.lastOutageMs() >= (silence?.fromMs ?? backlogFromMs)
     if (hasMetOutage || (silence !== undefined && !isUrgent)) return leftMs
   }
-  return silence?.isOutlived === false ? 0 : undefined
+  if (silence !== undefined) return silence.isOutlived ? undefined : 0
+  // Such a connection may also have waited in the agent's own queue, or for its first read.
+  const isNew = nowMs - openedAtMs < serverLimits.silenceMs
+  return isNew && services.lastOutageMs() >= backlogFromMs - serverLimits.connectionWaitMs ? 0 : undefined
 }

@@ -41,6 +41,14 @@ describe("the close wait", () => {
     })
   )
 
+  it.effect("also applies to a connection from a freeze that the agent has queued, or has read late", () =>
+    Effect.gen(function* () {
+      assert.equal(yield* measureWait(Produce, { outageAgoMs: 8_000 }), 4)
+      assert.equal(yield* measureWait(Produce, { silentMs: 500, outageAgoMs: 600 }), 4)
+      assert.equal(yield* measureWait(Produce, { outageAgoMs: 10_000 }), 0)
+    })
+  )
+
   it("exempts only these APIs", () => {
     const handle = () => Effect.void
     const exempt = servedApis.filter((api) => withCloseWait({} as never, api, handle) === handle)
