@@ -10,7 +10,7 @@ import { type StorageOptions } from "@google-cloud/storage"
 import type { AuthClient } from "google-auth-library"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { classifyGcsTokenError } from "./error.ts"
-import { makeTokenTransport } from "./token-transport.ts"
+import { bypassProxyForMetadata, makeTokenTransport } from "./token-transport.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 
@@ -71,6 +71,7 @@ const loadClientFactory = async ({ credentials: { json } }: StoreAccess): Promis
       return { getClient: () => Promise.resolve(client) }
     }
   }
+  if (file === undefined) bypassProxyForMetadata()
   const { Storage } = await import("@google-cloud/storage")
   // Object requests need no project. The project id is a placeholder, because without one the SDK would look up the
   // project, and with some credentials that lookup costs a request.

@@ -32,6 +32,22 @@ export const makeTokenTransport = (proxy: ProxyVariables | undefined): ((client:
   return configure
 }
 
+const METADATA_URLS = ["http://169.254.169.254", "http://metadata.google.internal."]
+
+/**
+ * Makes the SDK reach the machine's metadata service directly, because a proxy cannot reach it. These requests accept
+ * no options, so only the environment can exempt them. The entries are URLs, which match nothing in Node's own clients.
+ */
+export const bypassProxyForMetadata = (): void => {
+  const { GCE_METADATA_IP, GCE_METADATA_HOST, NO_PROXY, no_proxy } = process.env
+  const host = [GCE_METADATA_IP, GCE_METADATA_HOST].find(Boolean)
+  const urls = host === undefined ? METADATA_URLS : [/^https?:\/\//.test(host) ? host : `http://${host}`]
+  const origins = urls.flatMap((url) => URL.parse(url)?.origin ?? [])
+  // Node prefers the lower-case variable. It keeps the old value, because `fetch` may accept `*` only by itself.
+  if (NO_PROXY !== undefined) process.env["no_proxy"] ??= NO_PROXY
+  process.env["NO_PROXY"] = [...new Set([...((NO_PROXY ?? no_proxy)?.split(",") ?? []), ...origins])].join()
+}
+
 /** If the bucket has no proxy, the environment's proxy applies, as it does in the SDK. */
 const makeProxyAgents = (proxy: ProxyVariables | undefined): AgentChoice | undefined => {
   const { HTTPS_PROXY, https_proxy, HTTP_PROXY, http_proxy, NO_PROXY, no_proxy } = process.env
