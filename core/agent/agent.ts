@@ -88,6 +88,8 @@ export class Agent extends Context.Service<
     /** The port of the first listener. If the option was 0, this is the port that the system chose. */
     readonly port: number
     readonly connectionCount: () => number
+    /** Counts the idle connections of clients that other agents serve, such as those to a bootstrap server. */
+    readonly unusedConnectionCount: () => number
     /**
      * Live counters of the data that clients have produced and fetched through this agent, by topic. Callers must not
      * modify them.
@@ -163,12 +165,22 @@ const make = Effect.fnUntraced(function* (options: AgentOptions) {
   const listeners = yield* Effect.forEach(options.listeners, (listener) =>
     listenAt(listener, options, { policy, admission, requestBudget })
   )
+  return Agent.of({ ...(yield* superviseListeners(listeners)), traffic })
+})
+
+/** Redirects the listeners' clients when needed, and returns the functions that cover all of their connections. */
+const superviseListeners = Effect.fnUntraced(function* (
+  listeners: ReadonlyArray<Effect.Success<ReturnType<typeof listenAt>>>
+) {
+  const [cluster, metrics] = [yield* ClusterView, yield* Metrics]
   yield* Effect.forEach(listeners, (listener) => Effect.forkScoped(redirectClientsWhenUnadvertised(cluster, listener)))
   const connectionCount = (): number => listeners.reduce((sum, { count }) => sum + count(), 0)
+  const unusedConnectionCount = (): number =>
+    listeners.reduce((sum, { name, countUnused }) => sum + (cluster.isAdvertised(name) ? 0 : countUnused()), 0)
   yield* metrics.observe("connectionsOpen", () => [{ value: connectionCount() }])
   const endQuiet = (quietMs: number) =>
     Effect.forEach(listeners, (listener) => listener.endQuiet(quietMs), { discard: true })
-  return Agent.of({ port: listeners[0]!.port, connectionCount, endQuiet, traffic })
+  return { port: listeners[0]!.port, connectionCount, unusedConnectionCount, endQuiet }
 })
 
 const makeFetchSessions = ({

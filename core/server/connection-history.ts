@@ -58,6 +58,10 @@ export class ConnectionHistory {
     return this.#sentAfterSeq
   }
 
+  get lastArrivalMs(): number {
+    return this.#lastArrivalMs
+  }
+
   get lastSilence(): Silence | undefined {
     return this.#lastSilence
   }

@@ -47,6 +47,8 @@ export interface ConnectionPolicy extends Omit<
 interface ConnectionSet {
   readonly accept: (transport: AcceptedTransport, policy: ConnectionPolicy) => void
   readonly count: () => number
+  /** Counts the connections that have had no request for `serverLimits.unusedConnectionMs`. */
+  readonly countUnused: () => number
   /**
    * Completes long polls, and closes connections that have been idle for `quietMs`. If `quietMs` is 0, it closes all
    * connections that have no request in flight. A stopping agent calls this repeatedly.
@@ -92,9 +94,7 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
         const fiber = report(Effect.andThen(Effect.sleep(ms), Effect.sync(callback)))
         return () => fiber.interruptUnsafe()
       },
-      onPaused: () => {
-        counters.socketsPaused++
-      },
+      onPaused: () => void counters.socketsPaused++,
       onEnd: (connection, reason, manner) => {
         open.delete(connection)
         policy.onEnd?.()
@@ -131,7 +131,8 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
       else connection.sweep(nowMs, { ...bounds, idleMs: quietMs })
     }).pipe(Effect.map(() => (quietMs === 0 ? handshakes.endAll() : undefined)))
   const count = (): number => open.size + queue.length + handshakes.count
-  return { accept, count, endQuiet, redirectClients: redirectClients(open, listener) }
+  const countUnused = (): number => countIdle(open, nowMs() - serverLimits.unusedConnectionMs)
+  return { accept, count, countUnused, endQuiet, redirectClients: redirectClients(open, listener) }
 })
 
 /**
@@ -184,6 +185,9 @@ const acceptor =
     if (queue === undefined) begin(false)
     else queue.accept(transport, { begin, onGone })
   }
+
+const countIdle = (open: ReadonlyMap<Connection, ConnectionPolicy>, sinceMs: number): number =>
+  open.keys().reduce((sum, connection) => sum + Number(connection.isIdleSince(sinceMs)), 0)
 
 const redirectClients = (open: ReadonlyMap<Connection, ConnectionPolicy>, listener: string): Effect.Effect<void> =>
   Effect.gen(function* () {

@@ -214,6 +214,15 @@ export class Connection {
     return this.#ended
   }
 
+  isIdleSince(sinceMs: number): boolean {
+    return this.#history.lastArrivalMs <= sinceMs && this.#isBetweenRequests()
+  }
+
+  #isBetweenRequests(): boolean {
+    const isBusy = this.#slots.length > 0 || this.#unordered.size > 0 || this.#frames.length > 0
+    return !isBusy && !this.#reader.isWithinFrame && this.#responsesUnflushed === 0
+  }
+
   /** Ends the connection if it has stalled or idled for too long. Called every few seconds. */
   sweep(nowMs: number, bounds: { readonly idleMs: number; readonly stalledMs: number }): void {
     const seen = this.#seen
@@ -263,8 +272,7 @@ export class Connection {
   }
 
   endBetweenRequests(): void {
-    const isBusy = this.#slots.length > 0 || this.#unordered.size > 0 || this.#frames.length > 0
-    if (isBusy || this.#reader.isWithinFrame || this.#responsesUnflushed > 0) return
+    if (!this.#isBetweenRequests()) return
     // Clients treat a disconnect during authentication as a rejection, and some never retry.
     if (this.#login?.isPending === true || this.#login?.isExpectingToken === true) return
     this.end("the client was redirected to another agent", "orderly")

@@ -92,6 +92,8 @@ export const serverLimits = {
   redirectMs: 2_000,
   redirectAttemptMs: 50,
   redirectAttemptsMax: 200,
+  /** A drain does not wait for a connection that has had no request for this long. It exceeds a heartbeat interval. */
+  unusedConnectionMs: 6_000,
   /** A client may have given up on a connection that has delivered no request for this long. */
   silenceMs: 1_000,
   /** How many refused requests a connection remembers to recognize a retry, and for how long at least. */

@@ -86,6 +86,7 @@ export const AgentReport = Schema.Struct({
   notes: Schema.Array(Schema.String),
   isFenced: Schema.Boolean,
   connections: Count,
+  unusedConnections: Schema.optionalKey(Count),
   ...TrafficFields,
   /** The traffic of each topic. Topics without traffic are omitted. */
   topics: Schema.Array(Schema.Struct({ name: Schema.String, ...TrafficFields })),

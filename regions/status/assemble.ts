@@ -264,6 +264,7 @@ const regionOf = (facts: StatusFacts, name: string, sequencer: string | null): R
     isBucketsOnly: isBucketsOnly(facts.topology.regions, name),
     isDrained: facts.log.drained.has(name),
     ...loadOf(own),
+    unusedConnections: reportsOf(own).reduce((sum, { report }) => sum + (report.unusedConnections ?? 0), 0),
     agents: own.map((agent) => agentOf(agent, facts.nowMs, sequencer))
   }
 }

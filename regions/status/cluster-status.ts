@@ -215,6 +215,8 @@ export interface RegionStatus extends Traffic {
   /** `meridian region drain` has taken the region out of service, and its clients are redirected to other regions. */
   readonly isDrained: boolean
   readonly connections: number
+  /** How many of `connections` are idle, and belong to clients that other agents serve. Older agents omit this field. */
+  readonly unusedConnections?: number
   readonly agents: ReadonlyArray<AgentStatus>
 }
 

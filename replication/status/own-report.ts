@@ -106,6 +106,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       ...parts.peers(),
       isFenced: directory.isFenced(),
       connections: agent.connectionCount(),
+      unusedConnections: agent.unusedConnectionCount(),
       ...trafficOf(sumOf(topicRates.rates())),
       topics: topics.filter((topic) => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond > 0),
       buckets: buckets(bucketRates.rates()),

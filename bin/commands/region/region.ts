@@ -108,8 +108,10 @@ export const progressOf = (
   if (action !== "restore") {
     // This command's own connection does not count as a client.
     const isAskedHere = own?.agents.some(({ name }) => name === answeredBy) === true
-    const left = Math.max(0, (own?.connections ?? 0) - (isAskedHere ? 1 : 0))
-    return { text: `client connections remaining in ${region}: ${left}`, isDone: left === 0 }
+    const unused = own?.unusedConnections ?? 0
+    const left = Math.max(0, (own?.connections ?? 0) - unused - (isAskedHere ? 1 : 0))
+    const note = unused === 0 ? "" : ` (not counting ${unused} idle)`
+    return { text: `client connections remaining in ${region}: ${left}${note}`, isDone: left === 0 }
   }
   if (own === undefined || own.agents.length === 0)
     return { text: `no agent runs in ${region}: start one`, isDone: false }

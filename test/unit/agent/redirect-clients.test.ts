@@ -33,7 +33,7 @@ const startListener = Effect.gen(function* () {
     routing.isServing = isServing
     yield* TestClock.adjust(agentLimits.redirectCheckMs)
   })
-  return { connect, serve, routing }
+  return { connect, serve, routing, countUnused: set.countUnused }
 })
 
 const request = framed(fetchFrame({ sessionId: 0, sessionEpoch: -1, topics: partitionsAt([0, 0]) }))
@@ -72,6 +72,18 @@ describe("a client of an agent that steps aside", () => {
       routing.servesPinned = false
       yield* TestClock.adjust(agentLimits.redirectCheckMs + serverLimits.redirectMs)
       assert.isTrue(guest.destroyed)
+    })
+  )
+
+  it.effect("has its connection counted as unused only after a time without requests", () =>
+    Effect.gen(function* () {
+      const { connect, countUnused } = yield* startListener
+      connect()
+      connect().receive(request)
+      yield* TestClock.adjust(serverLimits.unusedConnectionMs - 1)
+      assert.equal(countUnused(), 0)
+      yield* TestClock.adjust(1)
+      assert.equal(countUnused(), 1)
     })
   )
 

@@ -30,6 +30,14 @@ describe("the progress of a change of a region", () => {
       isDone: true
     })
   })
+
+  it("does not wait for the idle connections of clients that other regions serve", () => {
+    const regions = [{ name: "east", connections: 2, unusedConnections: 2, agents: [] }]
+    assert.deepStrictEqual(progressOf({ regions }, "drain", "east"), {
+      text: "client connections remaining in east: 0 (not counting 2 idle)",
+      isDone: true
+    })
+  })
 })
 
 describe("an evacuation that is watched", () => {
