@@ -2,12 +2,12 @@
  * Chooses the leaders for one client [pure]. See docs/decisions/0047-leaders-for-each-client.md.
  *
  * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts), narrowed to those
- *    that suit the client.
+ *    that suit the client. If a client needs a single leader, its unpinned topics follow one of its pinned topics.
  * 2. A seed selects one candidate (routing.ts). The seed is the partition's, or the client's if the client needs a
  *    single leader.
  * 3. The epoch is one that makes the client accept that leader (core/model/leader-epoch.ts).
  *
- * Invariant: every candidate serves every partition of the topic to every client of the listener. So agents remember
+ * Invariant: every candidate serves every partition of the topic to the clients that may be sent to it. So agents remember
  * nothing about a client, and it does no harm if two agents choose differently.
  */
 import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
@@ -29,7 +29,11 @@ interface RouteSources {
   readonly viewOf: (listener: string) => ClientView
 }
 
-export const makeRoutes = ({ state, directory, viewOf }: RouteSources, routed: RoutedClient): Routes => {
+export const makeRoutes = (
+  { state, directory, viewOf }: RouteSources,
+  routed: RoutedClient,
+  topicIds: ReadonlyArray<string> = []
+): Routes => {
   const { listener, client, apiVersion } = routed
   const mayHaveOldAgents = state.formatLevel < LEVEL_OF_LEADER_EPOCHS
   const epochKind = epochKindOf(client, apiVersion, mayHaveOldAgents)
@@ -38,8 +42,13 @@ export const makeRoutes = ({ state, directory, viewOf }: RouteSources, routed: R
   const avoidsOldAgents = mayHaveOldAgents && epoch !== LOG_EPOCH
   const seed = client.traits.has("needsSingleLeader") ? seedOfClient(routed) : undefined
 
+  const regionOf = (topicId: string) => pinnedRegionOf(state.configsOf({ type: "topic", name: topicId }))
+  // An old agent would refuse the unpinned topics.
+  const follows = seed !== undefined && !mayHaveOldAgents
+  const followed = follows ? followedRegionOf(viewOf(listener), topicIds.map(regionOf)) : undefined
+
   const servingOf = (topicId: string): Leaders | undefined => {
-    const region = pinnedRegionOf(state.configsOf({ type: "topic", name: topicId }))
+    const region = regionOf(topicId) ?? followed
     return region === undefined ? viewOf(listener) : viewOf(listener).pinned.get(region)
   }
   const candidatesOf = (topicId: string): Leaders | undefined => {
@@ -51,7 +60,7 @@ export const makeRoutes = ({ state, directory, viewOf }: RouteSources, routed: R
     NO_REPLICAS
 
   return {
-    key: () => `${epoch} ${avoidsOldAgents} ${seed === undefined ? "" : choicesOf(viewOf(listener), seed)}`,
+    key: () => `${epoch} ${avoidsOldAgents} ${follows} ${seed === undefined ? "" : choicesOf(viewOf(listener), seed)}`,
     replicasOf,
     leaderEpochOf: (topicId) => (avoidsOldAgents && servingOf(topicId)?.upgraded === undefined ? LOG_EPOCH : epoch),
     readerNear: (reader) => {
@@ -61,6 +70,16 @@ export const makeRoutes = ({ state, directory, viewOf }: RouteSources, routed: R
       return near !== undefined && nodeIds.includes(near.nodeId) ? near : undefined
     }
   }
+}
+
+/**
+ * Chooses among the regions of a client's pinned topics. Their order is fixed, so a further topic never moves the
+ * unpinned topics to a leader that the client already has. Neither does an outage, because kafkajs discards a response
+ * in which a topic has no leader.
+ */
+const followedRegionOf = (view: ClientView, regions: ReadonlyArray<string | undefined>): string | undefined => {
+  const led = [...view.pinned.keys()].filter((region) => regions.includes(region))
+  return led.includes(view.clientsOf) ? view.clientsOf : led.toSorted()[0]
 }
 
 /** The seed is the same on all of a client's connections. The host separates instances that share a client id. */

@@ -36,6 +36,8 @@ export interface Leaders {
 
 /** `leaders` are the brokers that serve these clients, for all topics that are not pinned. */
 export interface ClientView extends Leaders {
+  /** The clients' own region. */
+  readonly clientsOf: string
   /** All brokers in the clients' metadata, by ascending node id. The list is never empty. */
   readonly brokers: ReadonlyArray<Broker>
   /** The regions with agents that these clients can reach. The first region in the list serves the clients. */
@@ -108,6 +110,7 @@ export const clientViewOf = (options: ClientViewOptions): ClientView => {
   const pinned = pinnedBrokersOf(options, isServing)
   const listed = [...leaders, ...named, ...pinned.flatMap(({ brokers }) => brokers)]
   return {
+    clientsOf,
     brokers: byNodeId([...new Map(listed.map((broker) => [broker.nodeId, broker])).values()]),
     regions: leading === undefined ? [] : [leading, ...others].map(({ region }) => region),
     pinned: new Map(pinned.map(({ region, brokers }) => [region, leadersOf(brokers)])),

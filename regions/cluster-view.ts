@@ -66,7 +66,8 @@ const make = Effect.fnUntraced(function* ({
   const nodeIdAt = (listener: string): number =>
     addressFor(directory.addresses, audienceOf(listener))?.nodeId ?? self.nodeId
   const own = new Set([self.nodeId, ...directory.addresses.map(({ nodeId }) => nodeId)])
-  const routesFor = (client: RoutedClient): Routes => makeRoutes({ state, directory, viewOf }, client)
+  const routesFor = (client: RoutedClient, topicIds?: ReadonlyArray<string>): Routes =>
+    makeRoutes({ state, directory, viewOf }, client, topicIds)
   const isAmong = (among: Leaders | undefined): boolean => {
     const fenced = directory.fenced()
     if (fenced === "leaving" || fenced === "left") return fenced === "leaving"

@@ -35,7 +35,7 @@ import {
   refusedAsInvalid,
   type TopicResponses
 } from "./produce-response.ts"
-import { isPinnedElsewhere, ServedTopics } from "./replicas.ts"
+import { admitFollowingTopics, isPinnedElsewhere, ServedTopics } from "./replicas.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
 import { isProducerOf, unknownProducerRefusal } from "./transactional-batches.ts"
 
@@ -110,9 +110,10 @@ export const admitBatches = (
 ): { readonly accepted: ReadonlyArray<Accepted>; readonly responses: TopicResponses } => {
   const { services, request } = pending
   const { apiVersion, listener, principal, seenSeq } = pending.context
+  const followsPinned = admitFollowingTopics(services, pending.context, () => request.topicData.map(({ name }) => name))
   const admission: Admission = {
     pending,
-    served: new ServedTopics(services.cluster, listener),
+    served: new ServedTopics(services.cluster, listener, followsPinned),
     owner: services.producerAdmission.ownerOf(principal),
     transaction: { kind: "records", seenSeq, addsPartition: apiVersion >= PROTOCOL_2_SINCE },
     isLate: refuseIfLate(services, pending.context, request),

@@ -8,6 +8,7 @@ import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type ClusterView, NO_REPLICAS, type Routes } from "#core/ports/cluster-view.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type RequestContext } from "#core/server/reply.ts"
 import { type AgentServices } from "./handler.ts"
 
 /** Whether the topic is pinned to another region, so that this agent must neither read nor write its records. */
@@ -23,8 +24,8 @@ export class ServedTopics {
   #servesPinned: boolean | undefined
 
   /** The object does not follow later changes of the cluster, so it must not be kept across a wait. */
-  constructor(cluster: ClusterView["Service"], listener: string) {
-    this.isAdvertised = cluster.isAdvertised(listener)
+  constructor(cluster: ClusterView["Service"], listener: string, followsPinned = false) {
+    this.isAdvertised = cluster.isAdvertised(listener) || (followsPinned && cluster.servesPinned(listener))
     this.#cluster = cluster
     this.#listener = listener
   }
@@ -41,6 +42,26 @@ export class ServedTopics {
   #hasPinned(): boolean {
     return (this.#servesPinned ??= this.#cluster.servesPinned(this.#listener))
   }
+}
+
+/**
+ * Returns whether an agent that serves only pinned topics also serves the request's other topics, because its client
+ * needs a single leader (regions/client-routes.ts). Call it once for each request.
+ *
+ * A client that uses no pinned topic may be here with outdated metadata. So a connection's first request is redirected,
+ * unless it names a pinned topic. The client then refreshes its metadata, and returns only if this agent is its leader.
+ */
+export const admitFollowingTopics = (
+  { cluster, log }: Pick<AgentServices, "cluster" | "log">,
+  { client, listener, history }: RequestContext,
+  topicNames: () => ReadonlyArray<string>
+): boolean => {
+  if (cluster.isAdvertised(listener) || !cluster.servesPinned(listener)) return false
+  if (!client.traits.has("needsSingleLeader")) return false
+  if (history.hasUsedPinnedLeader) return true
+  history.hasUsedPinnedLeader = true
+  const topics = topicNames().flatMap((name) => log.state.topicByName(name) ?? [])
+  return topics.some(({ configs }) => pinnedRegionOf(configs) === cluster.region)
 }
 
 /** Describes a partition for Metadata and DescribeTopicPartitions responses. */

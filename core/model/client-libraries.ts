@@ -79,6 +79,7 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
     requestVersions: {
       ApiVersions: 2,
       Produce: 7,
+      Fetch: 11,
       Metadata: 6,
       InitProducerId: 1,
       AddPartitionsToTxn: 1,

@@ -119,8 +119,8 @@ export class ClusterView extends Context.Service<
      * only when an agent joins or leaves.
      */
     readonly leaderOf: (listener: string, topicId: string, partition: number) => Broker
-    /** Returns the leaders and replicas of partitions as one client sees them. */
-    readonly routesFor: (client: RoutedClient) => Routes
+    /** Returns the leaders and replicas as one client sees them. `topicIds` are the topics that its request names. */
+    readonly routesFor: (client: RoutedClient, topicIds?: ReadonlyArray<string>) => Routes
     /** Works like `Routes.replicasOf`, for a client of the listener that has no traits. */
     readonly replicasOf: (listener: string, topicId: string, partition: number) => Replicas
   }

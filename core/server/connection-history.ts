@@ -41,6 +41,8 @@ export class ConnectionHistory {
   readonly openedAtMs: number
   /** The seq at which an offset commit of a non-member last outlasted the close wait. It dates only such commits. */
   nonMemberSeq = 0
+  /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/replicas.ts). */
+  hasUsedPinnedLeader = false
   #sentAfterSeq: number
   #requestCount = 0
   #lastArrivalMs: number

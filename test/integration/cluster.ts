@@ -47,6 +47,7 @@ export interface TestAgent {
   readonly ports: Readonly<Partial<Record<SecurityProtocol, number>>>
   readonly listeners: ReadonlyArray<ClientListener>
   readonly log: CommitLog["Service"]
+  readonly view: ClusterView["Service"]
   readonly quorum: QuorumStatus["Service"]
   readonly runs: RunReader["Service"]
   readonly repair: RepairStatus["Service"]
@@ -249,6 +250,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
     ),
     listeners,
     log: Context.get(context, CommitLog),
+    view: Context.get(context, ClusterView),
     quorum: Context.get(context, QuorumStatus),
     runs: Context.get(context, RunReader),
     repair: Context.get(context, RepairStatus),

@@ -44,7 +44,7 @@ import { type Access } from "#core/authorization/access.ts"
 import { allowsTopic, authorizeTopic } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { CLUSTER } from "#core/security/acl.ts"
-import { ServedTopics } from "../replicas.ts"
+import { admitFollowingTopics, ServedTopics } from "../replicas.ts"
 
 type Request = RequestOf<typeof Fetch>
 type Response = ResponseInput<typeof Fetch>
@@ -87,6 +87,8 @@ interface Fetching {
   readonly session: FetchSession
   /** The session's epoch for this request. */
   readonly epoch: number
+  /** See `admitFollowingTopics`. */
+  readonly followsPinned: boolean
   hasWaited: boolean
 }
 
@@ -124,7 +126,7 @@ const resolve = (
 
 const resolveDue = (fetching: Fetching, certainty: Certainty): ReadonlyArray<Resolved> => {
   const { services, context, session, access } = fetching
-  const served = new ServedTopics(services.cluster, context.listener)
+  const served = new ServedTopics(services.cluster, context.listener, fetching.followsPinned)
   session.noteConditions(access.permissionsKey(), served.isAdvertised)
   return session.dueInOrder().map((requested) => {
     const wanted = resolve(fetching, requested, served, certainty)
@@ -387,6 +389,7 @@ export const fetch = defineHandler(
         access,
         session,
         epoch: session.epoch,
+        followsPinned: admitFollowingTopics(services, context, () => request.topics.map(({ topic }) => topic)),
         hasWaited: false
       })
       // A session that is not cached must remove its watches, even if the client has disconnected.

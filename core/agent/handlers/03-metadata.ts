@@ -113,12 +113,13 @@ const createOnDemand = (
   })
 }
 
-const buildTopicResponse = Effect.fnUntraced(function* (
+/** Returns the topic, or the response that refuses it. */
+const resolveTopic = Effect.fnUntraced(function* (
   services: AgentServices,
   context: RequestContext,
   reference: TopicReference,
-  may: { readonly access: Access; readonly routes: Routes; readonly create: boolean; readonly certainty: Certainty }
-) {
+  may: { readonly access: Access; readonly create: boolean; readonly certainty: Certainty }
+): Effect.fn.Return<TopicState | TopicResponse> {
   const { name } = reference
   const isByName = reference.topicId === UUID_ZERO
   if (!authorizeTopic(services.log.state, may.access, "Describe", reference)) {
@@ -128,7 +129,7 @@ const buildTopicResponse = Effect.fnUntraced(function* (
     }
   }
   const found = findTopic(services.log.state, reference)
-  if (found !== undefined) return described(may.routes, found)
+  if (found !== undefined) return found
   if (!isByName) return refused(reference, errorOfMissing(reference, may.certainty))
   if (name === null || !isTopicName(name)) return refused(reference, errorCodes.INVALID_TOPIC_EXCEPTION)
   if (may.certainty === "unconfirmed") return refused(reference, ERROR_UNCONFIRMED)
@@ -139,24 +140,27 @@ const buildTopicResponse = Effect.fnUntraced(function* (
   if ((yield* services.checkName(name, "automatic")) !== undefined)
     return refused(reference, errorCodes.LEADER_NOT_AVAILABLE)
   const created = yield* createOnDemand(services, context, name)
-  return typeof created === "number" ? refused(reference, created) : described(may.routes, created)
+  return typeof created === "number" ? refused(reference, created) : created
 })
 
-/** Describes the topics concurrently, so that new topics are committed together. */
+/** Resolves the topics concurrently, so that new topics are committed together. Then it chooses all leaders at once. */
 const buildTopicResponses = Effect.fnUntraced(function* (
   services: AgentServices,
   context: RequestContext,
   request: Request,
-  { access, routes }: { readonly access: Access; readonly routes: Routes }
+  access: Access
 ) {
   const references = distinct(request.topics!)
   const certainty = yield* confirmIfMissingOrDenied(services.log, access, "Describe", references)
   const create = services.settings.autoCreateTopics && (context.apiVersion < 4 || request.allowAutoTopicCreation)
-  return yield* Effect.forEach(
+  const topics = yield* Effect.forEach(
     references,
-    (reference) => buildTopicResponse(services, context, reference, { access, routes, create, certainty }),
+    (reference) => resolveTopic(services, context, reference, { access, create, certainty }),
     { concurrency: CREATED_AT_ONCE }
   )
+  const topicIds = topics.flatMap((topic) => ("configs" in topic ? [topic.topicId] : []))
+  const routes = services.cluster.routesFor(context, topicIds)
+  return topics.map((topic) => ("configs" in topic ? described(routes, topic) : topic))
 })
 
 /**
@@ -245,7 +249,7 @@ const respond = Effect.fnUntraced(function* (
   }
   const topics = isForAll(request, context)
     ? yield* describeAll(services, routes, access)
-    : yield* buildTopicResponses(services, context, request, { access, routes })
+    : yield* buildTopicResponses(services, context, request, access)
   const isKept = topics.every(isFound)
   if (request.includeTopicAuthorizedOperations) {
     for (const [index, topic] of topics.entries()) {

@@ -15,15 +15,18 @@ const [TOPIC, OTHER, PINNED] = ["0a", "0b", "0c"].map((digits) => digits.repeat(
 const KAFKAJS = clientOfRequest("Metadata", 6)
 const LIBRDKAFKA_2_6 = clientOfSoftware("librdkafka", "2.6.1")
 
-const routesOf = ({ view }, client, changes = {}) =>
-  view.routesFor({
-    listener: listenerOf("r1"),
-    client,
-    clientId: "app",
-    peer: "10.0.0.1:1",
-    apiVersion: 12,
-    ...changes
-  })
+const routesOf = ({ view }, client, changes = {}, topicIds = []) =>
+  view.routesFor(
+    {
+      listener: listenerOf("r1"),
+      client,
+      clientId: "app",
+      peer: "10.0.0.1:1",
+      apiVersion: 12,
+      ...changes
+    },
+    topicIds
+  )
 
 const leadersOf = (routes, topicId = TOPIC) => [
   ...new Set(Array.from({ length: 32 }, (_, partition) => routes.replicasOf(topicId, partition).leader))
@@ -55,6 +58,22 @@ describe("a client that needs a single leader", () => {
       const leaders = all.flatMap((routes) => [TOPIC, OTHER, PINNED].flatMap((topicId) => leadersOf(routes, topicId)))
       assert.lengthOf(new Set(leaders), 1)
       assert.lengthOf(leadersOf(routesOf(a, UNKNOWN_CLIENT)), 2)
+    })
+  )
+
+  it.effect("gets the leader of a pinned topic that it requests for its unpinned topics too, from level 6", () =>
+    Effect.gen(function* () {
+      const { a } = yield* start()
+      setTopics([
+        [PINNED, "local:r2"],
+        [OTHER, "local:r1"]
+      ])
+      const leadersWith = (topicIds, client = KAFKAJS) => leadersOf(routesOf(a, client, {}, [TOPIC, ...topicIds]))
+      const [home, away] = [OTHER, PINNED].map((topicId) => leadersOf(routesOf(a, KAFKAJS), topicId))
+      assert.deepEqual([leadersWith([]), leadersWith([PINNED]), leadersWith([PINNED, OTHER])], [home, away, home])
+      assert.deepEqual(leadersWith([PINNED], UNKNOWN_CLIENT), leadersWith([], UNKNOWN_CLIENT))
+      state.formatLevel = 5
+      assert.deepEqual(leadersWith([PINNED]), home)
     })
   )
 
