@@ -2,11 +2,14 @@
  * Fuzzing of an agent by frames: connections that each send a stream of good and mutated requests, many at a time.
  *
  * One episode is one agent. It ends with an agent that holds nothing (budgets, connections) and serves a good client.
- * Nothing waits for a time: a connection that is not decided within a bounded number of turns of the event loop hangs.
+ * A connection hangs if it is not decided within a bounded number of turns of the event loop. Those turns also drive the
+ * agent's clock, so its timers take the same number of turns on every machine.
  */
 import { Effect, Layer } from "effect"
+import { TestClock } from "effect/testing"
 import { assert } from "#core/model/assert.ts"
 import { type AcceptedTransport, Network } from "#core/ports/network.ts"
+import { steppedClock } from "../stepped-clock.ts"
 import { type Expectation, expectationOf, framesDecided, isDecided, mayWait, problemOf } from "./connection-script.ts"
 import { FUZZ_TOPICS, goldenFrames, liveFrames } from "./corpus.ts"
 import { type FuzzAgent, startFuzzAgent } from "./fuzz-agent.ts"
@@ -31,10 +34,10 @@ export interface EpisodeResult {
 const FRAME_BYTES_MAX = 262_144
 const CONNECTIONS_AT_ONCE = 48
 const FRAMES_PER_CONNECTION_MAX = 24
-/** A turn without any news of any connection is a turn of waiting; a connection needs far fewer. */
-const IDLE_TURNS_MAX = 20_000
-/** After a stall of the machine, the agent delays changes by its clock (decision 0048). Turns do not measure that wait. */
-const IDLE_MS_MAX = 5_000
+/** This is about 5 s of the agent's time. The close wait of an overtaken offset commit takes about 500 turns. */
+const IDLE_TURNS_MAX = 10_000
+/** After a pause, the agent admits several connections at once, so that their requests can overtake each other. */
+const PAUSE_TURNS = 100
 /** So long without news of any connection, and who waits for other members of a group hangs up. */
 const PATIENCE_TURNS = 200
 /** Fetches wait at most so long: nothing that a connection may do takes longer than one pass of timers. */
@@ -61,10 +64,13 @@ export const runEpisode = (options: { readonly seed: number; readonly frames: nu
     })
   )
   const episode = Effect.gen(function* () {
+    yield* steppedClock
     const agent = yield* startFuzzAgent({ random, network, topics: FUZZ_TOPICS })
     return yield* Effect.promise(() => new FrameFuzzer(agent, accept!, random, options.seed).run(options.frames))
   })
-  return Effect.runPromise(Effect.scoped(episode))
+  // By default, the test clock stops waiting for a busy fiber after one second of real time.
+  const clock = TestClock.layer({ warningDelay: "1 hour" })
+  return Effect.runPromise(Effect.provide(Effect.scoped(episode), clock))
 }
 
 class FrameFuzzer {
@@ -94,6 +100,7 @@ class FrameFuzzer {
     while (this.#frames < frames) {
       await this.#round(Array.from({ length: CONNECTIONS_AT_ONCE }, () => this.#script()))
       this.#sampleMemory()
+      for (let turn = 0; turn < PAUSE_TURNS; turn++) await nextTurn()
     }
     await this.#serveGoodClient()
     return {
@@ -174,7 +181,6 @@ class FrameFuzzer {
   async #untilDecided(scripts: ReadonlyArray<Script>): Promise<void> {
     let open = scripts.filter(({ peer }) => peer.endedBy === undefined)
     let idleTurns = 0
-    let idleSinceMs = 0
     for (let turn = 0; open.length > 0; turn++) {
       await nextTurn()
       const still = open.filter(({ peer, expected, hangsUpEarly }) => {
@@ -185,8 +191,7 @@ class FrameFuzzer {
         return !isOver
       })
       idleTurns = still.length < open.length ? 0 : idleTurns + 1
-      if (idleTurns <= IDLE_TURNS_MAX) idleSinceMs = performance.now()
-      else if (performance.now() - idleSinceMs > IDLE_MS_MAX) this.#fail(`${still.length} connections hang`, still)
+      if (idleTurns > IDLE_TURNS_MAX) this.#fail(`${still.length} connections hang`, still)
       open = still
     }
   }
