@@ -72,9 +72,6 @@ export const forwardedIdOf = (scope: IdScope, producerId: number): number => idI
 export const clientProducerIdOf = (scope: IdScope, sourceId: number): number | undefined =>
   numberIn(FORWARDED, scope, sourceId)
 
-/** Returns whether any Meridian cluster may have forwarded writes under this id. */
-export const isInForwardedRange = (sourceId: number): boolean => sourceId >= FORWARDED.first && sourceId < FEED.first
-
 /** Returns an id of the reverse feed. Brokers keep producer state by partition, so partitions may share a number. */
 export const feedIdOf = (scope: IdScope, number = 0): number => idIn(FEED, scope, number)
 

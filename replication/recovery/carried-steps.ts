@@ -35,8 +35,6 @@ import { storedPartitionOf } from "./transaction-progress.ts"
 export interface CarryParts extends CopyParts {
   /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */
   readonly carriedRanges: Map<string, Array<LateRange>>
-  /** Whether an earlier recovery may have skipped segments. */
-  readonly hasEarlierGaps: boolean
 }
 
 interface Steps {

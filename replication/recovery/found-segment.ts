@@ -25,7 +25,6 @@ import { type LateRange } from "../mirror/carry-over/late-ranges.ts"
 import { readLateRange } from "../mirror/carry-over/late-records.ts"
 import { buildCopy, isPromotionMarker } from "../mirror/copied-batches.ts"
 import { findForwarded } from "../mirror/forward/copied-sequences.ts"
-import { isInForwardedRange } from "../mirror/source-producer-ids.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
 
@@ -39,7 +38,7 @@ export type FoundSegment = CommitBatches & {
   readonly author: "producers" | "mirror" | "either"
   /** In a mirror's segment, the runs that consist of the abort markers of a promotion. */
   readonly promotionRuns?: ReadonlyArray<RunSummary>
-  /** For each run of a segment that a mirror may have written, the last forwarded batches, with their ids at the source. */
+  /** For each run of a segment that a mirror may have written, the last idempotent batches, with their ids at the source. */
   readonly forwarded: ReadonlyArray<ReadonlyArray<ForwardedBatch>>
   /** For each run of a carry-over, the source offsets of its records. Undefined if there is no such run. */
   readonly lateRanges?: ReadonlyArray<LateRange | undefined>
@@ -79,7 +78,7 @@ export const foundSegmentOf = (command: CommitBatches, stored: StoredSegment, by
   )
   const hasCarried = lateRanges.some((range) => range !== undefined)
   isCopy ||= hasCarried && lateRanges.includes(undefined)
-  const sourceIdOf = (id: number) => (isInForwardedRange(id) ? { producerId: id } : undefined)
+  const sourceIdOf = (id: number) => (id >= 0 ? { producerId: id } : undefined)
   const forwarded =
     isCopy || !isProduced ? command.runs.map((run) => findForwarded(bytesOfRun(bytes, run), sourceIdOf)) : []
   const found = { ...command, stored, firstCrcs, recordCrcs, forwarded, ...(hasCarried && { lateRanges }) }

@@ -246,6 +246,6 @@ export const pinnedText = ({ topic, region, pausedMirror }: Pinned, isDryRun: bo
       ? "Check its placement"
       : `Mirror ${pausedMirror} ${is} paused, because it sets another placement: apply its current file, and resume it`
   if (region === undefined)
-    return `topic ${topic} was moved to all regions after the backup, and ${is} unpinned. ${next}`
+    return `topic ${topic} was moved to all regions after the backup, and ${is} unpinned. If it was pinned again later, pin it before its producers resume. ${next}`
   return `topic ${topic} has records that are stored only in ${region}, and ${is} pinned to it. ${next}`
 }

@@ -23,7 +23,7 @@ import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { mirrorsOf } from "../mirror/mirrors-in-log.ts"
 import { abortMarkers, buildCopy } from "../mirror/copied-batches.ts"
 import { type CommitOrder } from "./commit-order.ts"
-import { clientProducerIdOf } from "../mirror/source-producer-ids.ts"
+import { listedAs } from "../mirror/forward/copied-sequences.ts"
 import { recoveryLimits } from "./limits.ts"
 import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./found-segment.ts"
 import { type OffsetRange, type PartsAt } from "./index-walk.ts"
@@ -45,6 +45,10 @@ export interface CopyParts extends LoaderParts {
   readonly order: Pick<CommitOrder, "isAnyCopyOf">
   /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
   readonly hasPacks: boolean
+  /** See `BackupFacts`. */
+  readonly backupSeq: number
+  /** Whether an earlier recovery may have skipped segments. */
+  readonly hasEarlierGaps: boolean
 }
 
 export type FirstCopyParts = Pick<CopyParts, "state" | "copiedTopics" | "firstCrcs">
@@ -164,10 +168,11 @@ export interface Hole {
  * may be missing, such a run is accepted instead, and the missing offsets are returned in `holes`.
  */
 export const fitCopies = Effect.fnUntraced(function* (
-  { state }: CopyParts,
+  parts: CopyParts,
   segment: FoundSegment,
   mayFollowGap: (partition: PartitionState) => Effect.Effect<boolean, ObjectStoreError | RecoveryFailed>
 ): Copying<{ readonly fitted: FoundSegment; readonly holes: ReadonlyArray<Hole> }> {
+  const { state } = parts
   const runs: Array<RunSummary> = []
   const holes: Array<Hole> = []
   let bytes: Buffer | undefined
@@ -176,7 +181,8 @@ export const fitCopies = Effect.fnUntraced(function* (
     const { expectedOffset } = run.copied!
     const endOffset = partition?.highWatermark ?? expectedOffset
     const isAfterHole = expectedOffset > endOffset && (yield* mayFollowGap(partition!))
-    const overlaps = expectedOffset < endOffset && endOffset < nextOffsetOf(run)
+    const overlaps =
+      expectedOffset < endOffset && endOffset < nextOffsetOf(run) && !(yield* wasCutOff(parts, partition!, run))
     if (isAfterHole) holes.push({ partition: partition!, nextOffset: expectedOffset })
     if (isAfterHole || overlaps) runs.push(copiedRunFrom((bytes ??= yield* readAgain(segment.stored)), run, endOffset))
     else runs.push(run)
@@ -185,8 +191,20 @@ export const fitCopies = Effect.fnUntraced(function* (
   return { fitted: { ...segment, runs: sequenced }, holes }
 })
 
+/** Returns whether the backup of a promoted topic has the run's first offset, so that the lost log refused the run. */
+const wasCutOff = Effect.fnUntraced(function* (
+  parts: CopyParts,
+  partition: PartitionState,
+  { copied }: RunSummary
+): Copying<boolean> {
+  if (parts.hasEarlierGaps || isMirrored(partition.topic) || copied!.expectedOffset < partition.logStartOffset)
+    return false
+  const { run } = (yield* parts.partsAt(partition, copied!.expectedOffset))[0]!
+  return run !== undefined && run.segment.seq <= parts.backupSeq
+})
+
 /**
- * Lists the run's forwarded batches under their clients' ids, as the mirror did, so that the log recognizes a retry
+ * Lists the run's idempotent batches under their clients' ids, as the mirror did, so that the log recognizes a retry
  * after a promotion. The ids depend on the topic's term, which rollbacks after the backup may have raised.
  */
 const withForwardedSequences = (
@@ -197,17 +215,16 @@ const withForwardedSequences = (
   const topic = state.topicById(run.topicId)
   if (topic === undefined || batches.length === 0 || state.formatLevel < LEVEL_OF_SOURCE_WRITES) return run
   const firstTerm = promotionOf(state, topic)?.term ?? termOf(topic)
-  const scopes = Array.from({ length: 1 + recoveryLimits.recoveryRollbacksMax }, (_, rollbacks) => ({
-    clusterId: state.clusterId!,
-    term: firstTerm + rollbacks
-  }))
+  const terms = Array.from({ length: 1 + recoveryLimits.recoveryRollbacksMax }, (_, rollbacks) => firstTerm + rollbacks)
   const forwarded = batches
     .filter(({ baseOffset }) => baseOffset >= run.copied!.expectedOffset)
-    .flatMap((batch) =>
-      scopes
-        .flatMap((scope) => clientProducerIdOf(scope, batch.producerId) ?? [])
-        .map((producerId) => ({ ...batch, producerId }))
-    )
+    .flatMap((batch) => {
+      const listed = terms
+        .values()
+        .map((term) => listedAs(state, term, batch.producerId))
+        .find((each) => each !== undefined)
+      return listed === undefined ? [] : [{ ...batch, ...listed }]
+    })
   return forwarded.length === 0 ? run : { ...run, copied: { ...run.copied!, forwarded } }
 }
 

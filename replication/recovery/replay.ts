@@ -72,7 +72,6 @@ export interface ReplayParts
     Omit<CopyParts, "firstCrcs" | "copiedTopics" | "order" | "partsAt">,
     Omit<TopicParts, "ledger">,
     Pick<TransactionParts, "lostSets" | "lacksBucket" | "listsAllDurable">,
-    Pick<CarryParts, "hasEarlierGaps">,
     Pick<LeftOutParts, "notedGaps"> {
   readonly store: MetadataStore["Service"]
   readonly acceptsGaps: boolean
@@ -408,8 +407,8 @@ const verdictOf = (
       return "deletedTopic"
     case "notNext":
       if (run.carried !== undefined) return "duplicate"
-      if (nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark) return "ahead"
-      return isPassed ? "passed" : "duplicate"
+      if (run.copied!.expectedOffset > partitionOf(replay, run)!.highWatermark) return "ahead"
+      return isPassed || nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark ? "passed" : "duplicate"
     case "unknownPartition":
     case "mirrored":
     case "tooLate":

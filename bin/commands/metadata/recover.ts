@@ -28,7 +28,7 @@ import { countInlineCommits } from "#replication/recovery/inline-commits.ts"
 import { relistLiveGarbage } from "#replication/recovery/live-garbage.ts"
 import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { deleteLostLists } from "#replication/recovery/lost-lists.ts"
-import { findBackupFacts } from "#replication/recovery/backup-facts.ts"
+import { type BackupFacts, findBackupFacts } from "#replication/recovery/backup-facts.ts"
 import { parseTopicNames, type TopicNames } from "#replication/recovery/recovered-topics.ts"
 import { refillAll, restorePins } from "#replication/recovery/refill.ts"
 import { readReplaced } from "#replication/recovery/replaced-originals.ts"
@@ -210,7 +210,7 @@ const countLacking = Effect.fnUntraced(function* (buckets: ReadonlyArray<Bucket>
   return { ...counts, inlineCommits: count, mayLackRecords: count > 0 || mayBeMore }
 })
 
-interface Replay extends Omit<ReplayParts, "recovery" | "isDryRun" | "firstLostProducerId"> {
+interface Replay extends Omit<ReplayParts, "recovery" | "isDryRun" | keyof BackupFacts> {
   /** Garbage collection may have deleted segments that were created at or before this time. */
   readonly collectedUntilMs: number
   readonly standIns: ReadonlyArray<StandIn>
@@ -226,10 +226,10 @@ const dryRun = Effect.fnUntraced(function* (
   surveyed: Losses
 ): Recovering<boolean> {
   const recovery = makeRecovery(parts, true)
-  const { firstLostProducerId } = yield* findBackupFacts(replay, true)
+  const facts = yield* findBackupFacts(replay, true)
   yield* restorePins({ ...replay, recovery }, surveyed.known, true)
   if (replay.state.timeMs <= replay.collectedUntilMs) yield* recovery.noteGaps
-  const ledger = yield* replaySegments({ ...replay, recovery, firstLostProducerId, isDryRun: true })
+  const ledger = yield* replaySegments({ ...replay, ...facts, recovery, isDryRun: true })
   yield* replay.report(ledger.summary(true))
   yield* requireAllUsed(namesWithoutTopic(replay))
   return ledger.hasGaps
@@ -253,12 +253,12 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, replay: Replay,
   const deleted = yield* cutAfter(store, tail)
   if (deleted > 0) yield* report(`${deleted} rows after the hole were deleted\n`)
   const recovery = makeRecovery(parts, false)
-  const { firstLostProducerId } = yield* findBackupFacts(replay, false)
+  const facts = yield* findBackupFacts(replay, false)
   yield* writeStandIns(replay, replay.standIns)
   yield* recovery.begin
   if (isOld) yield* recovery.noteGaps
   yield* refillAll({ ...replay, recovery }, { losses: surveyed.known, isOld })
-  const ledger = yield* replaySegments({ ...replay, recovery, firstLostProducerId, standIns: [], isDryRun: false })
+  const ledger = yield* replaySegments({ ...replay, ...facts, recovery, standIns: [], isDryRun: false })
   yield* recovery.checkpoint
   // A resumed recovery no longer knows when the original log ended, so it checks all garbage.
   yield* Effect.catchTag(relistLiveGarbage(replay, recovery.isResumed ? 0 : logEndMs), "IndexUnreadable", (error) =>

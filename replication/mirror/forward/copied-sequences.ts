@@ -23,7 +23,7 @@ export const withForwardedBatches = (copy: Copy, issuer: Issuer, term: number): 
   return forwarded.length === 0 ? copy : { ...copy, batch: { ...batch, copied: { ...batch.copied!, forwarded } } }
 }
 
-const listedAs = (issuer: Issuer, term: number, sourceId: number): Listed | undefined => {
+export const listedAs = (issuer: Issuer, term: number, sourceId: number): Listed | undefined => {
   const producerId = clientProducerIdOf({ clusterId: issuer.clusterId!, term }, sourceId)
   if (producerId !== undefined) return { producerId }
   if (sourceId < 0 || sourceId >= IDS_PER_TERM || !hasOwnRange(issuer)) return undefined

@@ -218,3 +218,14 @@ it.live("a recovery that is repeated without the region restores no moved record
     assert.deepEqual(yield* world.read(), ["0 a", "1 b"])
   })
 )
+
+it.live("a second recovery pins a topic that had returned to its region after a move", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld(["a"])
+    yield* world.putMoved(0, plain("a"))
+    yield* world.put(110, plain("pinned again"), IN_B2)
+    assert.include(yield* world.recover(WITHOUT_B2), "pin it before its producers resume")
+    yield* world.recover(CONSENT)
+    assert.equal(yield* world.placement, "local:b2")
+  })
+)

@@ -7,7 +7,7 @@ import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
 import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
-import { copied, makeRecoveryWorld, produced } from "./recovery-world.ts"
+import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
 
 const carried = (offset: number, last = offset): SegmentBatch => {
   const to = { mirror: "old", issuer: { clusterId: "", nextProducerId: 0 }, promotion: undefined, producers: undefined }
@@ -134,5 +134,27 @@ it.live("a first copy that looks like a producer's batch is not repeated by its 
     yield* put(2, [carried(0, 1)])
     yield* recover(ACCEPT)
     assert.deepEqual(yield* read(), sourceRecords(0, 1))
+  })
+)
+
+it.live("a switched producer's retry after a promotion does not repeat the batch that it wrote to the source", () =>
+  Effect.gen(function* () {
+    const { backup, put, recover, read } = yield* mirroredWorld
+    yield* backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* put(1, [copied(0, 0)])
+    yield* put(2, [copied(1, 1, { producerId: 1, producerEpoch: 0, baseSequence: 0 })])
+    yield* put(3, [sequenced("source 1", 0)])
+    yield* recover(ACCEPT)
+    assert.deepEqual(yield* read(), sourceRecords(0, 1))
+  })
+)
+
+it.live("no part of a copy that a promotion refused before the backup is appended after the producers' records", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(-1, [copied(0, 2)])
+    yield* put(0, [produced("own")], { isInBackup: true })
+    assert.include(yield* recover(ACCEPT), "offsets that the partition has passed")
+    assert.deepEqual(yield* read(), ["0 own"])
   })
 )
