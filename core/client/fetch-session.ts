@@ -8,15 +8,19 @@
  * request therefore lists all partitions with the most recently served ones last. In a session the broker rotates the
  * order itself.
  *
- * A partition's part of a response is usable only if the partition's offset has not changed since the request.
+ * A partition's part of a response is usable only if its offset and topic id have not changed since the request.
  * `requestedPartition` checks this condition.
  */
+import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { clientLimits } from "./limits.ts"
 
 export interface SessionPartition {
   /** Unique among the partitions of a reader. */
   readonly key: string
   readonly topic: string
+  /** UUID_ZERO if the cluster has no topic ids. */
+  readonly topicId: Uuid
   readonly partition: number
   /** The next offset to read. */
   readonly offset: number
@@ -26,11 +30,9 @@ export interface SessionRequest<P extends SessionPartition> {
   readonly sessionId: number
   readonly sessionEpoch: number
   readonly partitions: ReadonlyArray<P>
-  readonly forgotten: ReadonlyArray<Pick<SessionPartition, "topic" | "partition">>
-}
-
-interface SentPartition extends Pick<SessionPartition, "topic" | "partition"> {
-  readonly offset: number
+  readonly forgotten: ReadonlyArray<SessionPartition>
+  /** Whether the request may identify topics by id. This never changes within a session. */
+  readonly hasTopicIds: boolean
 }
 
 const EPOCH_MAX = 0x7fffffff
@@ -46,7 +48,10 @@ export class FetchSession<P extends SessionPartition> {
   #epoch = 0
   /** The partitions to fetch, least recently served first. */
   readonly #wanted = new Map<string, P>()
-  readonly #sent = new Map<string, SentPartition>()
+  readonly #sent = new Map<string, SessionPartition>()
+  /** The names of the topics that this session has requested. */
+  readonly #names = new Map<Uuid, string>()
+  #hasTopicIds = false
   readonly #changed = new Set<string>()
 
   get size(): number {
@@ -71,10 +76,15 @@ export class FetchSession<P extends SessionPartition> {
 
   /** Builds the next request. Only one request may be in flight. */
   next(): SessionRequest<P> {
+    if (this.#changed.values().some((key) => this.#needsNewSession(key))) this.#epoch = 0
     const isFull = this.#epoch === 0
-    if (isFull) this.#sent.clear()
+    if (isFull) {
+      this.#sent.clear()
+      this.#names.clear()
+      this.#hasTopicIds = this.#wanted.values().every(({ topicId }) => topicId !== UUID_ZERO)
+    }
     const partitions: Array<P> = []
-    const forgotten: Array<SentPartition> = []
+    const forgotten: Array<SessionPartition> = []
     for (const key of isFull ? this.#wanted.keys() : this.#changed) {
       const wanted = this.#wanted.get(key)
       const sent = this.#sent.get(key)
@@ -82,22 +92,36 @@ export class FetchSession<P extends SessionPartition> {
         if (sent !== undefined) forgotten.push(sent)
         this.#sent.delete(key)
       } else if (sent?.offset !== wanted.offset) {
-        const { topic, partition, offset } = wanted
-        partitions.push(wanted)
-        this.#sent.set(key, { topic, partition, offset })
+        // The request is encoded later, when the partition may have changed.
+        const copy = { ...wanted }
+        partitions.push(copy)
+        this.#sent.set(key, copy)
+        this.#names.set(copy.topicId, copy.topic)
       }
     }
     this.#changed.clear()
-    return { sessionId: this.#id, sessionEpoch: this.#epoch, partitions, forgotten }
+    return { sessionId: this.#id, sessionEpoch: this.#epoch, partitions, forgotten, hasTopicIds: this.#hasTopicIds }
+  }
+
+  /** A session cannot change a partition's topic id, or mix ids and names. It also must not collect unused names. */
+  #needsNewSession(key: string): boolean {
+    const topicId = this.#wanted.get(key)?.topicId
+    if (topicId === undefined) return false
+    if (this.#names.size > this.#sent.size + clientLimits.readerUnusedNamesMax) return true
+    return topicId !== (this.#sent.get(key)?.topicId ?? topicId) || (this.#hasTopicIds && topicId === UUID_ZERO)
+  }
+
+  nameOf(topicId: Uuid): string | undefined {
+    return this.#names.get(topicId)
   }
 
   /**
-   * Returns the partition that a response refers to, or undefined if it was removed or its offset has changed since the
-   * request.
+   * Returns the partition that a response refers to, or undefined if it was removed or has changed since the request.
    */
   requestedPartition(key: string): P | undefined {
     const wanted = this.#wanted.get(key)
-    return wanted !== undefined && wanted.offset === this.#sent.get(key)?.offset ? wanted : undefined
+    const sent = this.#sent.get(key)
+    return wanted?.offset === sent?.offset && wanted?.topicId === sent?.topicId ? wanted : undefined
   }
 
   /**

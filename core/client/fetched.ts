@@ -1,5 +1,6 @@
 /** The types that a reader delivers and reports (reader.ts). */
 import { type Effect } from "effect"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type ClusterError } from "./cluster-error.ts"
 
 /**
@@ -7,6 +8,8 @@ import { type ClusterError } from "./cluster-error.ts"
  */
 export interface PartitionEnds {
   readonly topic: string
+  /** The id of the topic that was read, or UUID_ZERO if the cluster has no topic ids. */
+  readonly topicId: Uuid
   readonly partition: number
   readonly highWatermark: number
   readonly logStartOffset: number
@@ -23,7 +26,7 @@ export interface Fetched extends PartitionEnds {
   /**
    * True if the reader did not watch the partition continuously since the previous batches: it has just started, a
    * fetch failed, the leader changed, or no fetch covered the partition for `readerInterruptionMs`. The topic may have
-   * been recreated meanwhile, and fetching by name would not reveal that.
+   * been recreated meanwhile, which a cluster without topic ids does not reveal.
    */
   readonly isAfterInterruption: boolean
 }

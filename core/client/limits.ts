@@ -82,6 +82,8 @@ export const clientLimits = {
    */
   readerResponseBytesSmall: 64 * KiB,
   readerGatherMs: 5,
+  /** A fetch session is replaced when it remembers this many more topic names than it has partitions. */
+  readerUnusedNamesMax: 10_000,
   /** If no fetch response has covered a partition for this long, its next batches are marked `isAfterInterruption`. */
   readerInterruptionMs: 10_000,
   /**

@@ -5,6 +5,7 @@
  * Failures are retried, so a reader survives a time during which all brokers of the cluster are down.
  */
 import { Effect, type Latch } from "effect"
+import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
@@ -15,12 +16,14 @@ import { toClusterError, noLeader, refusalOf, retryPause, unavailable } from "./
 import { clientLimits } from "./limits.ts"
 import { type Broker, type ReadPartition, type ReaderState } from "./reader-state.ts"
 import { takeValidBatches } from "./valid-batches.ts"
+import { readTopicIds } from "./topic-ids.ts"
 import { offsetAt } from "./topics.ts"
 
 type FetchedPartition = ResponseOf<typeof Fetch>["responses"][number]["partitions"][number]
 
 /** Versions from 13 on identify topics by id. */
 export const FETCH_BY_NAME = 12
+const FETCH_BY_ID = 13
 /** From this version on, the broker compares the epoch of the last fetched batch with its own log (KIP-595). */
 const FETCH_WITH_EPOCH = 12
 
@@ -117,20 +120,32 @@ const fetchOnce = Effect.fnUntraced(function* (
   if (broker.session.onResponse(response) === "renewed") return 0
   const refusal = refusalOf(response.errorCode, operation)
   if (refusal !== undefined) return yield* refusal
+  // Kafka 2.8 and 3.0 have topic ids, but fetch by name. A response that identifies topics by id has no names.
+  const unchecked = response.responses.filter(({ topic, partitions }) =>
+    partitions.some(({ partitionIndex }) => hasTopicId(broker.session.requestedPartition(`${topic}/${partitionIndex}`)))
+  )
+  const names = new Set(unchecked.map(({ topic }) => topic))
+  const ids = yield* Effect.mapError(readTopicIds(cluster, broker.address, names), (error) =>
+    toClusterError(operation, error)
+  )
   // A throttled response omits partitions even if they have changed, so it does not confirm that their offsets are
   // current.
   if (response.throttleTimeMs === 0) state.responded(broker)
   let bytes = 0
-  for (const { topic, partitions } of response.responses) {
+  for (const { topic, topicId, partitions } of response.responses) {
+    const name = topic === "" ? broker.session.nameOf(topicId) : topic
     for (const fetched of partitions) {
-      const found = broker.session.requestedPartition(`${topic}/${fetched.partitionIndex}`)
+      const found = broker.session.requestedPartition(`${name}/${fetched.partitionIndex}`)
       if (found === undefined) continue
       bytes += fetched.records?.length ?? 0
-      take(state, found, fetched)
+      const isConfirmed = topic === "" || !hasTopicId(found) || ids.get(topic) === found.topicId
+      take(state, found, isConfirmed ? fetched : { ...fetched, errorCode: errorCodes.UNKNOWN_TOPIC_ID })
     }
   }
   return bytes
 })
+
+const hasTopicId = (found: ReadPartition | undefined): boolean => found !== undefined && found.topicId !== UUID_ZERO
 
 /**
  * Returns the `maxWaitMs` of the next fetch. The wait is short while a partition is paused because the `onFetched`
@@ -144,7 +159,7 @@ const waitMsOf = (broker: Broker): number => {
 }
 
 const buildFetchRequest = (
-  { partitions, forgotten, sessionId, sessionEpoch }: SessionRequest<ReadPartition>,
+  { partitions, forgotten, sessionId, sessionEpoch, hasTopicIds }: SessionRequest<ReadPartition>,
   bounds: { readonly maxWaitMs: number; readonly maxBytes: number; readonly partitionMaxBytes: number }
 ): BrokerRequest<typeof Fetch> => {
   const { maxWaitMs, maxBytes, partitionMaxBytes } = bounds
@@ -160,26 +175,34 @@ const buildFetchRequest = (
     }),
     forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition)
   })
-  return { api: Fetch, versionMax: FETCH_BY_NAME, body, isHeld: true, items: partitions.length }
+  return {
+    api: Fetch,
+    versionMax: hasTopicIds ? FETCH_BY_ID : FETCH_BY_NAME,
+    body,
+    isHeld: true,
+    items: partitions.length
+  }
 }
 
 /**
  * Groups adjacent partitions of the same topic. It keeps their order, because brokers fill a response in that order.
  */
-export const byTopic = <P extends { readonly topic: string }, A>(
+export const byTopic = <P extends { readonly topic: string; readonly topicId?: Uuid }, A>(
   partitions: ReadonlyArray<P>,
   of: (partition: P) => A
 ) => {
-  const topics: Array<{ readonly topic: string; readonly partitions: Array<A> }> = []
+  const topics: Array<{ readonly topic: string; readonly topicId: Uuid; readonly partitions: Array<A> }> = []
   for (const partition of partitions) {
-    if (topics.at(-1)?.topic !== partition.topic) topics.push({ topic: partition.topic, partitions: [] })
+    const { topic, topicId = UUID_ZERO } = partition
+    const last = topics.at(-1)
+    if (last?.topic !== topic || last.topicId !== topicId) topics.push({ topic, topicId, partitions: [] })
     topics.at(-1)!.partitions.push(of(partition))
   }
   return topics
 }
 
 const take = (state: ReaderState, found: ReadPartition, fetched: FetchedPartition): void => {
-  const { topic, partition, offset: fromOffset } = found
+  const { topic, topicId, partition, offset: fromOffset } = found
   const { errorCode, records, highWatermark, logStartOffset, lastStableOffset, divergingEpoch } = fetched
   const operation = `Fetch from ${topic}/${partition}`
   if (errorCode !== errorCodes.NONE) return refused(state, found, errorCode, operation)
@@ -188,7 +211,7 @@ const take = (state: ReaderState, found: ReadPartition, fetched: FetchedPartitio
     const error = unavailable(operation, `the source was truncated to offset ${endOffset}, ${fromOffset} was read`)
     return state.reportProblem(found, { reason: "Truncated", isRetried: false, endOffset, error })
   }
-  const ends = { topic, partition, highWatermark, logStartOffset, lastStableOffset }
+  const ends = { topic, topicId, partition, highWatermark, logStartOffset, lastStableOffset }
   state.ended(found, ends)
   const { batches, nextOffset, leaderEpoch, problem } = takeValidBatches(records ?? NOTHING, fromOffset)
   if (batches.length > 0) state.received(found, { ...ends, fromOffset, nextOffset, batches }, leaderEpoch)

@@ -7,6 +7,7 @@
  */
 import { Effect, Latch } from "effect"
 import { assert } from "#core/model/assert.ts"
+import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type Address, addressText } from "./address-book.ts"
 import { type Cluster, type View } from "./cluster.ts"
 import { type ClusterError } from "./cluster-error.ts"
@@ -22,6 +23,7 @@ import { leaderIn, retryPause } from "./leaders.ts"
 import { clientLimits } from "./limits.ts"
 
 export interface ReadPartition extends SessionPartition {
+  topicId: Uuid
   offset: number
   /** The leader epoch of the last batch, or -1 if it is unknown. */
   leaderEpoch: number
@@ -145,7 +147,7 @@ export class ReaderState {
       if (found.broker === undefined && (found.placeAtMs > nowMs || found.viewNumber >= view.number)) continue
       const leader = leaderIn(view, found.topic, found.partition)
       if (leader === undefined) this.lose(found, view.number)
-      else this.#giveTo(leader, found)
+      else this.#giveTo(leader, found, view.topics.get(found.topic)!.topicId)
     }
   }
 
@@ -205,7 +207,8 @@ export class ReaderState {
   ended(found: ReadPartition, ends: PartitionEnds): void {
     const last = found.ends
     const isSame =
-      last?.highWatermark === ends.highWatermark &&
+      last?.topicId === ends.topicId &&
+      last.highWatermark === ends.highWatermark &&
       last.logStartOffset === ends.logStartOffset &&
       last.lastStableOffset === ends.lastStableOffset
     if (isSame) return
@@ -257,10 +260,11 @@ export class ReaderState {
     this.options.onRetry?.(error)
   }
 
-  #giveTo(leader: Address, found: ReadPartition): void {
+  #giveTo(leader: Address, found: ReadPartition, topicId: Uuid): void {
     const key = addressText(leader)
-    if (found.broker !== undefined && addressText(found.broker.address) === key) return
+    if (found.broker !== undefined && addressText(found.broker.address) === key && found.topicId === topicId) return
     this.#leave(found)
+    found.topicId = topicId
     this.unassigned.delete(found)
     let broker = this.#brokers.get(key)
     const isNew = broker === undefined
@@ -360,6 +364,7 @@ export class ReaderState {
 const newPartition = (key: string, topic: string, partition: number): ReadPartition => ({
   key,
   topic,
+  topicId: UUID_ZERO,
   partition,
   offset: 0,
   leaderEpoch: -1,

@@ -6,6 +6,7 @@
  * - Only one delivery per partition runs at a time. Batches that arrive meanwhile are delivered together, and the
  *   reader stops fetching a partition that has too many buffered batches.
  * - A delivery never combines batches from before and after an interruption (`Fetched.isAfterInterruption`).
+ * - If the cluster has topic ids, all batches and offsets of a delivery belong to the topic with its `topicId`.
  * - A slow or failing partition does not stop the others.
  *
  * Each broker has one request in flight (fetch-session.ts). A broker may be too slow to send a large response, so the

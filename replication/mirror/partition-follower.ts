@@ -8,6 +8,7 @@
  *   record at that offset. If they differ, the partition is marked as diverged in the log. Mirroring of the partition
  *   continues only if the source later returns the copied record again, which can happen if the differing response
  *   came from a deposed leader.
+ * - Batches and offsets of a source topic with another id are never used.
  * - An offset range that the source deleted before it was copied, or that holds a stale write, is recorded in the log
  *   before the mirror skips it.
  * - A partition is marked as unverified before the mirror passes a gap that may hide a tombstone
@@ -146,7 +147,7 @@ export const stopReading = ({ reader }: Following, follower: Follower, problem?:
 }
 
 export const recordEnds = (following: Following, follower: Follower, ends: PartitionEnds): void => {
-  if (isOtherTopic(following, follower)) return
+  if (isOtherTopic(following, follower) || isRecreated(follower.state.topic, ends.topicId)) return
   follower.lag.sourceEnded(ends.highWatermark, following.log.databaseMs())
   follower.contactAtMs = monotonicMsOf(following.clock)
   if (!isDiverged(follower)) follower.sourceStart = ends.logStartOffset
@@ -162,6 +163,9 @@ export const handleFetched = Effect.fnUntraced(function* (
   const { copier, state } = follower
   yield* refreshOtherTopic(following, follower)
   if (isOtherTopic(following, follower)) return yield* failAsDiverged(following, follower)
+  if (isRecreated(state.topic, fetched.topicId)) {
+    return yield* new MirrorError({ message: "the source's brokers disagree about the id of the topic" })
+  }
   const epoch = batchHeader.leaderEpoch(fetched.batches, 0)
   if (fetched.isAfterInterruption || epoch !== follower.checkedEpoch) yield* checkHistory(following, follower)
   follower.checkedEpoch = epoch

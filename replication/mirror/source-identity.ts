@@ -7,10 +7,13 @@
  */
 import { Effect } from "effect"
 import { type BrokerCheck } from "#core/client/cluster.ts"
+import { atLeaders } from "#core/client/leaders.ts"
+import { type PartitionPlace } from "#core/client/list-offsets.ts"
+import { readTopicIds } from "#core/client/topic-ids.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { lastPromotionsOf, linkOf } from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type Failure, requireDone } from "./mirror-error.ts"
+import { type Failure, MirrorError, requireDone } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { sourceNameOf } from "./mirrored-topic.ts"
 import { clusterIdIn, mirrorResource, sourceClusterIdOf, topicsOfMirror, withClusterId } from "./mirrors-in-log.ts"
@@ -85,4 +88,19 @@ export const confirmSource = Effect.fnUntraced(function* ({
     withClusterId(current, clusterIdIn(current) ?? found)
   )
   yield* requireDone(outcome)
+})
+
+/** Fails if the partition's leader no longer has the topic with the recorded id. Call it after reading by name. */
+export const confirmSourceTopic = Effect.fnUntraced(function* (
+  { source }: Pick<OpenMirror, "source">,
+  place: PartitionPlace,
+  recordedId: string | undefined
+): Effect.fn.Return<void, Failure> {
+  if (recordedId === undefined) return
+  const query = { places: [place], name: "Metadata", timeoutMs: mirrorLimits.mirrorQueryMs }
+  const [topicId] = yield* atLeaders(source, query, (leader) =>
+    Effect.map(readTopicIds(source, leader, new Set([place.topic])), (ids) => [ids.get(place.topic)])
+  )
+  if (topicId !== recordedId)
+    return yield* new MirrorError({ message: `the source has deleted or recreated ${place.topic}` })
 })

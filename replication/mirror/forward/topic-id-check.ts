@@ -1,19 +1,15 @@
 /**
  * Confirms that a broker has appended batches to the intended topics, if the request could identify them only by name.
  *
- * A recreated topic accepts such batches, but the mirror never copies them. Topic ids are not reused, so if the same
- * broker still reports the old id after its response, it has appended the batches to the old topic. All responses that
- * arrive during one Metadata request share the next one.
+ * A recreated topic accepts such batches, but the mirror never copies them. All responses that arrive during one
+ * Metadata request share the next one.
  */
 import { Deferred, Effect, Semaphore } from "effect"
 import { type Address } from "#core/client/address-book.ts"
 import { type ClientError } from "#core/client/client-error.ts"
 import { type Cluster } from "#core/client/cluster.ts"
-import { type Uuid } from "#core/model/uuid.ts"
-import { Metadata } from "#core/protocol/api/03-metadata.ts"
+import { readTopicIds, type TopicIds } from "#core/client/topic-ids.ts"
 import { forwardLimits } from "./limits.ts"
-
-type TopicIds = ReadonlyMap<string | null, Uuid>
 
 /** Returns the ids that the topics have at some moment after the call. A missing topic has UUID_ZERO. */
 export type ReadTopicIds = (topics: ReadonlyArray<string>) => Effect.Effect<TopicIds, ClientError>
@@ -32,11 +28,7 @@ export const makeTopicIdReader = (
   let next: Query | undefined
   const send = Effect.fnUntraced(function* ({ names, ids }: Query) {
     next = undefined
-    const body = { topics: Array.from(names, (name) => ({ name })), allowAutoTopicCreation: false }
-    const read = Effect.map(
-      source.request(broker, { api: Metadata, body }),
-      ({ topics }): TopicIds => new Map(topics.map(({ name, topicId }) => [name, topicId]))
-    )
+    const read = readTopicIds(source, broker, names)
     yield* Effect.all([Deferred.complete(ids, read), Effect.sleep(forwardLimits.forwardIdCheckMs)], { concurrency: 2 })
   })
   return (topics) =>

@@ -1,13 +1,14 @@
 /** Sends the queued batches to the source's leaders, with several Produce requests in flight to each broker. */
-import { Effect } from "effect"
+import { Effect, FiberSet, type Scope } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
 import { type Address, addressText } from "#core/client/address-book.ts"
-import { type Uuid } from "#core/model/uuid.ts"
+import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { ACKS_ALL } from "#core/client/producer.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { makeTopicIdReader, type ReadTopicIds } from "../forward/topic-id-check.ts"
 import { failureText } from "../mirror-error.ts"
 import { type FedPartition } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
@@ -16,6 +17,7 @@ import { refusalText } from "./stop-text.ts"
 
 interface Broker {
   readonly address: Address
+  readonly readTopicIds: ReadTopicIds
   requestsInFlight: number
   /** It shrinks after timeouts, so that a slow link or a quota cannot make every request time out. */
   requestBytes: number
@@ -30,11 +32,15 @@ interface Sent {
 
 type PartitionResponse = ResponseOf<typeof Produce>["responses"][number]["partitionResponses"][number]
 
-export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never> {
+export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effect.fn.Return<never, never, Scope.Scope> {
+  const fork = yield* FiberSet.makeRuntime()
   const brokers = new Map<string, Broker>()
   const brokerAt = (address: Address): Broker => {
     const key = addressText(address)
-    if (!brokers.has(key)) brokers.set(key, { address, requestsInFlight: 0, requestBytes: feedLimits.requestBytesMax })
+    if (!brokers.has(key)) {
+      const readTopicIds = makeTopicIdReader(feeding.source, address, fork)
+      brokers.set(key, { address, readTopicIds, requestsInFlight: 0, requestBytes: feedLimits.requestBytesMax })
+    }
     return brokers.get(key)!
   }
   for (;;) {
@@ -47,7 +53,7 @@ export const sendForever = Effect.fnUntraced(function* (feeding: Feeding): Effec
       yield* feeding.fork(send(feeding, broker, sent))
     }
   }
-})
+}, Effect.scoped)
 
 /** Takes one request for each broker that has room. Partitions that do not fit are the first in the next request. */
 const takeRequests = ({ ready, nowMs }: Feeding, brokerAt: (address: Address) => Broker) => {
@@ -93,11 +99,12 @@ const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effec
     feeding.wake.send.openUnsafe()
   }
   // A held request has a connection of its own, so the checks of other partitions do not wait behind it.
-  return Effect.match(source.request(broker.address, { api: Produce, body, isHeld: true }), {
+  return Effect.matchEffect(source.request(broker.address, { api: Produce, body, isHeld: true }), {
     onFailure: (error: ClientError) => {
       if (error.reason === "TimedOut")
         broker.requestBytes = Math.max(broker.requestBytes / 2, feedLimits.requestBytesMin)
       settle(({ partition }) => partition.fail(failureText(error), feeding.nowMs()))
+      return Effect.void
     },
     onSuccess: ({ responses }) => {
       broker.requestBytes = Math.min(broker.requestBytes + feedLimits.requestBytesMin, feedLimits.requestBytesMax)
@@ -114,9 +121,26 @@ const send = (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>): Effec
           byPlace.get(`${topic}/${partition}`) ?? byPlace.get(`${sent.topicId}/${partition}`)
         )
       })
+      return responses.some(({ name }) => name !== "") ? failRecreated(feeding, broker, all) : Effect.void
     }
   })
 }
+
+/**
+ * Interrupts the feed of topics that were written by name and have another id now. The next batches do not wait for this
+ * check, because this cluster has their records, and a rollback compares the ids itself.
+ */
+const failRecreated = Effect.fnUntraced(function* (feeding: Feeding, broker: Broker, all: ReadonlyArray<Sent>) {
+  const unchecked = all.filter(({ topicId }) => topicId !== UUID_ZERO)
+  if (unchecked.length === 0) return
+  const ids = yield* Effect.result(broker.readTopicIds(unchecked.map(({ partition }) => partition.place.topic)))
+  for (const { partition, topicId } of unchecked) {
+    const { route, place } = partition
+    if (route === undefined || (ids._tag === "Success" && ids.success.get(place.topic) === topicId)) continue
+    partition.fail(`the source does not confirm the id of ${place.topic}`, feeding.nowMs())
+    notify(feeding, partition)
+  }
+})
 
 /** Another agent has fed the same records, or an earlier batch has failed. */
 const OUT_OF_SEQUENCE = new Set<number>([errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER, errorCodes.DUPLICATE_SEQUENCE_NUMBER])

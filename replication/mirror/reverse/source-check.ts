@@ -19,6 +19,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { confirmSourceTopic } from "../source-identity.ts"
 import { readCommitted } from "./committed-reads.ts"
 import { type FedPartition, type Route } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
@@ -174,6 +175,7 @@ const catchUp = Effect.fnUntraced(function* (
   while (partition.position.sourceOffset < end && partition.hasRoomForJumps) {
     let { position } = partition
     const batches = yield* fetchFrom(feeding, partition, position.sourceOffset)
+    yield* confirmSourceTopic(feeding, partition.place, partition.promotion.sourceTopicId)
     if (partition.position !== position) return
     if (batches.length === 0) {
       return partition.doubt({ kind: "diverged", detail: removedText(position.sourceOffset, end) }, feeding.nowMs())

@@ -1,6 +1,7 @@
 /** What brokers of the simulated source answer, API by API. */
 import { Effect } from "effect"
 import { PRODUCE_BY_NAME } from "#core/client/producer.ts"
+import { FETCH_BY_NAME } from "#core/client/reader-loops.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
@@ -239,7 +240,9 @@ const ALL: ReadonlyArray<Served> = [
       ...advertise(SERVED.filter((api) => !source.lacking.has(api.name))).map((each) =>
         each.apiKey === Produce.key && !(source.hasTopicIds && source.producesById)
           ? { ...each, maxVersion: PRODUCE_BY_NAME }
-          : each
+          : each.apiKey === Fetch.key && !(source.hasTopicIds && source.fetchesById)
+            ? { ...each, maxVersion: FETCH_BY_NAME }
+            : each
       ),
       { apiKey: InitProducerId.key, minVersion: 0, maxVersion: source.initProducerIdVersion }
     ]

@@ -71,6 +71,8 @@ export class SourceCluster {
   hasTopicIds = true
   /** Brokers before Kafka 4.1 accept no topic ids in Produce requests. */
   producesById = true
+  /** Brokers before Kafka 3.1 accept no topic ids in Fetch requests. */
+  fetchesById = true
   /** Brokers only advertise this API, by which a mirror recognizes Kafka 2.5. */
   initProducerIdVersion = 3
   /** Undefined: there is no authorizer. */

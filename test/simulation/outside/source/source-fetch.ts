@@ -3,6 +3,7 @@
  * told only of partitions with news.
  */
 import { Effect } from "effect"
+import { type Uuid } from "#core/model/uuid.ts"
 import { type Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
@@ -13,7 +14,9 @@ type Response = ResponseInput<typeof Fetch>
 type PartitionAnswer = Response["responses"][number]["partitions"][number]
 
 interface Asked {
+  /** Empty if the request identifies the topic by id. */
   readonly topic: string
+  readonly topicId: Uuid
   readonly partition: number
   readonly fetchOffset: number
   readonly partitionMaxBytes: number
@@ -41,8 +44,11 @@ export class SourceSessions {
 
   /** Answers with an error code where the client must begin anew. */
   open({ sessionId, sessionEpoch, topics, forgottenTopicsData }: Request): Session | number {
-    const asked = topics.flatMap(({ topic, partitions }) =>
-      partitions.map((each): [string, Asked] => [`${topic}/${each.partition}`, { ...each, topic, told: undefined }])
+    const asked = topics.flatMap(({ topic, topicId, partitions }) =>
+      partitions.map((each): [string, Asked] => [
+        `${topic || topicId}/${each.partition}`,
+        { ...each, topic, topicId, told: undefined }
+      ])
     )
     if (sessionEpoch <= 0) {
       this.#sessions.delete(sessionId)
@@ -56,8 +62,8 @@ export class SourceSessions {
     if (session.epoch !== sessionEpoch) return errorCodes.INVALID_FETCH_SESSION_EPOCH
     session.epoch++
     for (const [key, each] of asked) session.partitions.set(key, each)
-    for (const { topic, partitions } of forgottenTopicsData) {
-      for (const partition of partitions) session.partitions.delete(`${topic}/${partition}`)
+    for (const { topic, topicId, partitions } of forgottenTopicsData) {
+      for (const partition of partitions) session.partitions.delete(`${topic || topicId}/${partition}`)
     }
     return session
   }
@@ -93,10 +99,12 @@ const answersOf = (
   { maxBytes, isolationLevel }: Request,
   { partitions }: Session
 ): ReadonlyArray<readonly [Asked, PartitionAnswer]> => {
+  const names = new Map(Array.from(broker.source.topics, ([name, { topicId }]) => [topicId, name]))
   let left = maxBytes
   return Array.from(partitions.values(), (asked) => {
     const { partition: partitionIndex, fetchOffset, partitionMaxBytes } = asked
-    const log = broker.leads(asked.topic, partitionIndex)
+    const name = asked.topic || names.get(asked.topicId)
+    const log = name === undefined ? errorCodes.UNKNOWN_TOPIC_ID : broker.leads(name, partitionIndex)
     const refused = { partitionIndex, highWatermark: -1, abortedTransactions: null, records: null }
     if (typeof log === "number") return [asked, { ...refused, errorCode: log }]
     const { startOffset: logStartOffset, highWatermark, lastStableOffset } = log
@@ -125,9 +133,9 @@ const responseOf = (
   })
   // The next request is filled from the others first.
   for (const [asked, { records }] of news) {
-    const key = `${asked.topic}/${asked.partition}`
+    const key = `${asked.topic || asked.topicId}/${asked.partition}`
     if ((records?.length ?? 0) > 0 && partitions.delete(key)) partitions.set(key, asked)
   }
-  const responses = news.map(([{ topic }, answer]) => ({ topic, partitions: [answer] }))
+  const responses = news.map(([{ topic, topicId }, answer]) => ({ topic, topicId, partitions: [answer] }))
   return { errorCode: errorCodes.NONE, sessionId, responses }
 }
