@@ -28,8 +28,9 @@ export const checkCommit = Effect.fnUntraced(function* (
   services: AgentServices,
   command: EndTransaction
 ): Effect.fn.Return<EndTransaction | undefined, CommitLogError> {
-  const { state, barrier } = services.log
-  if (state.formatLevel < LEVEL_OF_LOST_COPIES) yield* barrier
+  const { state, lease } = services.log
+  // An ordinary barrier would fail during a database failover, and kafkajs does not retry a failed commit.
+  if (state.formatLevel < LEVEL_OF_LOST_COPIES) yield* lease.renew
   const checked = state.formatLevel < LEVEL_OF_LOST_COPIES ? command : { ...command, checkedSeq: state.seq }
   const ranges = rangesInOneRegion(state, command)
   return ranges.length === 0 || (yield* Effect.isSuccess(probeSoleCopies(services, ranges))) ? checked : undefined

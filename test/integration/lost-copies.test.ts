@@ -2,7 +2,9 @@
 // The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import { checkCommit } from "#core/agent/commit-check.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
+import { unavailable } from "#core/log/commit-log.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -61,6 +63,15 @@ it.effect.each([
     lose(WEST)
     yield* abandon()
     assert.equal(yield* unlucky.end(true), "PRODUCER_FENCED")
+  })
+)
+
+it.effect("at format level 5, the check of a commit does not depend on an ordinary barrier", () =>
+  Effect.gen(function* () {
+    const { log } = yield* startAsyncCluster({ formatLevel: 5 })
+    const barrier = Effect.fail(unavailable("definite", "the database is down"))
+    const command = { kind: "end-transaction", transactionalId: "a", outcome: "committed" }
+    assert.equal(yield* checkCommit({ log: { ...log, barrier } }, command), command)
   })
 )
 
