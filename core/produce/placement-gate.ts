@@ -11,7 +11,8 @@
  * cancels its handler. They count against the budget of their requests.
  *
  * Invariants:
- * - Such a batch enters a lane only after a barrier that started after the batch arrived.
+ * - Such a batch enters a lane only after a barrier that started after the batch arrived. If its topic has records,
+ *   a new lease is enough.
  * - The batches of a topic keep their order, and delay no other topic.
  * - One barrier runs at a time, however many batches are waiting.
  */
@@ -83,6 +84,10 @@ export class PlacementGate implements Lane {
     for (const queue of this.#queues.values()) for (const { release } of queue.splice(0)) release()
   }
 
+  #isPlacementKnown(topicId: Uuid): boolean {
+    return this.#parts.log.lease.isValid() && !this.#isFirstWrite(topicId)
+  }
+
   #isFirstWrite(topicId: Uuid): boolean {
     const topic = this.#parts.log.state.topicById(topicId)
     if (topic === undefined || this.#written.has(topic)) return false
@@ -98,7 +103,7 @@ export class PlacementGate implements Lane {
     const delayed: Delayed = { batches, onResolved, release, topicId, admitted, isConfirmed: undefined }
     if (!this.#queues.has(topicId)) this.#queues.set(topicId, [])
     this.#queues.get(topicId)!.push(delayed)
-    if (this.#parts.log.lease.isValid() && !this.#isFirstWrite(topicId)) this.#settle(delayed, true)
+    if (this.#isPlacementKnown(topicId)) this.#settle(delayed, true)
     else this.#unconfirmed.push(delayed)
   }
 
@@ -106,8 +111,12 @@ export class PlacementGate implements Lane {
     while (this.#unconfirmed.length > 0) {
       const count = this.#unconfirmed.length
       const isConfirmed = yield* Effect.isSuccess(this.#parts.log.lease.renew)
-      // A failure also refuses the later batches, so that none of them waits for two timeouts.
-      for (const each of this.#unconfirmed.splice(0, isConfirmed ? count : Infinity)) this.#settle(each, isConfirmed)
+      for (const [index, each] of this.#unconfirmed.splice(0).entries()) {
+        if (this.#isPlacementKnown(each.topicId)) this.#settle(each, true)
+        // A failure also refuses the later batches, so that none of them waits for two timeouts.
+        else if (index < count || !isConfirmed) this.#settle(each, isConfirmed)
+        else this.#unconfirmed.push(each)
+      }
     }
     this.#isConfirming = false
   })

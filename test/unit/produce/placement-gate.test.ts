@@ -117,3 +117,17 @@ it.effect("a batch of a purged topic reaches no bucket", () =>
     assert.include(outcome.value![0], { result: "unknownTopic" })
   })
 )
+
+it.effect("a renewed lease also releases the batches that arrived during its barrier", () =>
+  Effect.gen(function* () {
+    const { append, end, lease, partition, barriers, written, settle, commits } = yield* start
+    partition.highWatermark = 1
+    lease.isValid = () => false
+    for (const sequence of [0, 1]) append(pending(0, "create", 7, sequence))
+    lease.isValid = () => true
+    yield* end(0)
+    yield* Effect.andThen(written(0), settle)
+    assert.lengthOf(commits[0]!.command.runs[0]!.batches, 2)
+    assert.lengthOf(barriers, 1)
+  })
+)
