@@ -54,6 +54,8 @@ export class CopyConfirmations {
     const measured = Effect.tap(quorum, (buckets) => (buckets === undefined ? Effect.void : recordLag))
     const copying = yield* Effect.forkIn(measured, scope, { startImmediately: true })
     const confirm = Effect.map(Fiber.join(copying), (buckets) => {
+      // A commit's result can arrive before a lagging log state has its entry.
+      if (!log.state.atRisk.has(segmentId)) return
       const configs = log.state.configsOf(REGIONS_RESOURCE)
       const hasQuorum = buckets !== undefined && areQuorumMembers(configs, buckets, bucketSet)
       if (!hasQuorum) return

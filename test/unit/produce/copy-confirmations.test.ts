@@ -15,11 +15,15 @@ it.effect.each([
   { members: { a: "counts", b: "counts", c: "leaving" }, isAtRisk: false },
   { members: { a: "counts", b: "leaving", c: "counts" }, isAtRisk: true },
   { members: { a: "counts", b: "left", c: "counts" }, isAtRisk: true },
-  { members: { a: "counts", c: "counts" }, isAtRisk: true }
-])("with $members, a segment in a and b stays at risk: $isAtRisk", ({ members, isAtRisk }) =>
+  { members: { a: "counts", c: "counts" }, isAtRisk: true },
+  { members: { a: "counts", b: "left" }, isAtRisk: true, isLagging: true }
+])("with $members, a segment in a and b stays at risk: $isAtRisk", ({ members, isAtRisk, isLagging = false }) =>
   Effect.gen(function* () {
     const state = stateWithTransactions()
-    const log = { state, submit: (command) => Effect.sync(() => settle(state, [command])) }
+    const log = {
+      state: isLagging ? stateWithTransactions() : state,
+      submit: (command) => Effect.sync(() => settle(state, [command]))
+    }
     const metrics = { record: { copyLagMs: () => {} } }
     const confirmations = new CopyConfirmations({ log, metrics, scope: yield* Effect.scope })
     yield* Effect.forkScoped(confirmations.run)
