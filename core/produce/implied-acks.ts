@@ -8,9 +8,13 @@
  * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
  */
 import { type BatchCommitResult } from "#core/log/format/command.ts"
+import { type PartitionRange } from "#core/log/format/risk.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { sequenceAfter } from "#core/log/state/producer-states.ts"
+import { rememberedRangesOf, sequenceAfter } from "#core/log/state/producer-states.ts"
+import { soleRegionsOf } from "#core/log/state/sole-copies.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
+import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { produceLimits } from "./limits.ts"
 import { keyOf, type ProducedBatch } from "./produced-batch.ts"
 
@@ -35,22 +39,43 @@ export class ImpliedAcks {
 
   /** Returns the result that the producer may see. The results of one producer must arrive in order. */
   screen(batch: ProducedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
-    const isUnsafe = this.#takeRisk(batch, state) && isAcknowledgement(outcome)
+    const isUnsafe = this.#takeRisk(batch, outcome, state) && isAcknowledgement(outcome)
     if (!isUnsafe && outcome.result !== "originalAtRisk") return outcome
     this.noteFailure(batch, true)
     return WITHHELD
   }
 
   /** Forgets the producer's last failure, and returns whether this batch follows one whose original may be at risk. */
-  #takeRisk(batch: ProducedBatch, state: LogState): boolean {
+  #takeRisk(batch: ProducedBatch, { baseOffset }: BatchCommitResult, state: LogState): boolean {
     if (this.#successors.size === 0) return false
     const key = keyOf(batch)
     const successor = this.#successors.get(key)
     this.#successors.delete(key)
     const { producerEpoch, baseSequence } = batch.summary
     if (successor?.producerEpoch !== producerEpoch || successor.baseSequence !== baseSequence) return false
-    return successor.isBehindRisk || state.atRisk.size > 0
+    const mayBeBehindRisk = successor.isBehindRisk || state.atRisk.size + state.usedLocalSets.size > 0
+    return mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, baseOffset)
   }
+}
+
+/** Returns whether the log state shows that the batch at `offset` may vouch for its producer's earlier batches. */
+const areEarlierBatchesSafe = (
+  state: LogState,
+  { topicId, partition, summary }: ProducedBatch,
+  offset: number
+): boolean => {
+  const stored = state.topicById(topicId)?.partitions[partition]
+  if (stored === undefined) return false
+  // Only a mirror writes to such a topic, and it draws no conclusion from an acknowledgement.
+  if (isMirrored(stored.topic)) return true
+  const producer = stored.producers?.get(summary.producerId)
+  const ranges = producer === undefined ? [] : rememberedRangesOf(producer)
+  const index = ranges.findIndex(({ baseOffset }) => baseOffset === offset)
+  const pinnedRegion = pinnedRegionOf(stored.topic.configs)
+  const isDurable = (range: PartitionRange): boolean =>
+    state.abandoned.lastRangeIn(range) === undefined &&
+    soleRegionsOf(state, range).every((region) => region === pinnedRegion)
+  return index > 0 && ranges.slice(0, index).every((range) => isDurable({ topicId, partition, ...range }))
 }
 
 const isAcknowledgement = ({ result }: BatchCommitResult): boolean =>

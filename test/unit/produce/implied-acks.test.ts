@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import { LostBatches } from "#core/produce/lost-batches.ts"
-import { commitOf, idempotent, runOf, settle, stateWithTopic } from "../log/log-builders.ts"
+import { commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
 import { pending, setUp } from "./buffer-world.ts"
 
 const batch = (sequence, producerId = 7) => pending(0, "create", producerId, sequence)
@@ -45,4 +45,23 @@ it.each([
   const lost = new LostBatches()
   lost.add(batch(0), 0)
   assert.equal(lost.impliedAcks.screen(batch(1), { result: "accepted" }, state).result, expected)
+})
+
+const AT_RISK = { atRiskIn: "west", ackedBuckets: ["west"] }
+
+it.each([
+  ["is at risk", AT_RISK, {}, "originalAtRisk"],
+  ["is in the region to which the topic was pinned", { bucketSet: "local=west" }, {}, "originalAtRisk"],
+  ["has a quorum, while another producer's batch is at risk", {}, AT_RISK, "accepted"]
+])("the batches behind a failed retry whose original %s", (_, original, other, expected) => {
+  const state = stateWithTopic()
+  const write = (id, producerId, sequence, where) => commitOf(id, [runOf([idempotent(producerId, 0, sequence)])], where)
+  const writes = [write(1, 7, 0, original), write(2, 7, 1), write(3, 7, 2), write(4, 8, 0, other)]
+  settle(state, [{ kind: "raise-format", level: 5 }, ...writes])
+  const sent = (sequence) => ({ topicId: TOPIC, partition: 0, summary: idempotent(7, 0, sequence) })
+  const lost = new LostBatches()
+  lost.add(sent(0), 0)
+  for (const baseOffset of [1, 2]) {
+    assert.equal(lost.impliedAcks.screen(sent(baseOffset), { result: "accepted", baseOffset }, state).result, expected)
+  }
 })
