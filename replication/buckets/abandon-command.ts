@@ -25,6 +25,7 @@ import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { pinnedTopicsOf } from "#regions/pinned-topics.ts"
 import { type Topology } from "#regions/topology/topology.ts"
@@ -34,7 +35,7 @@ import { bucketLimits } from "./limits.ts"
 import { findLiveSegments, listLostOffsets } from "./lost-offsets.ts"
 import { findWithoutCopy, inspectRegion, readReportedIds, type RegionContents } from "./remaining-copies.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
-import { type RestoreParts, restoreRuns } from "./restore-runs.ts"
+import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">
@@ -71,7 +72,9 @@ export interface AbandonResponse {
   /** The affected topics whose old copies may still exist, but cannot be restored. Older agents omit it. */
   readonly unusableOldCopies?: ReadonlyArray<string>
   /** The offsets that this run has restored from old copies, or that a dry run would restore. Older agents omit it. */
-  readonly restored?: ReadonlyArray<{ readonly name: string; readonly offsetCount: number }>
+  readonly restored?: ReadonlyArray<RestoredOffsets>
+  /** The topics whose old copies a dry run has not read in full. It is omitted if there are none. */
+  readonly unverifiedOldCopies?: ReadonlyArray<string>
 }
 
 /** The result of steps 1 to 3. `command` is undefined if nothing new is lost. */
@@ -91,21 +94,24 @@ export const abandonRegion = Effect.fnUntraced(function* (
   if (!isProduction(parts.directory.self)) {
     return yield* invalid("an agent group cannot abandon a region: send the command to a production agent")
   }
-  let restored: Restorable = new Map()
+  let restored: ReadonlyArray<RestoredOffsets> = []
+  const untilMs = (yield* monotonicMs) + bucketLimits.oldCopiesVerifiedMs
+  const verification = isDryRun
+    ? { region: parts.directory.self.region, untilMs, skipped: new Set<string>() }
+    : undefined
   const partlyUsable = new Set<Uuid>()
   for (let attempt = 1; attempt <= bucketLimits.abandonAttemptsMax; attempt++) {
     if (attempt > 1) yield* Effect.sleep(bucketLimits.abandonRetryMs)
     yield* Effect.mapError(log.barrier, unavailable)
-    const finding = yield* findLoss(parts, region, { hasRestored: restored.size > 0, partlyUsable })
+    const finding = yield* findLoss(parts, region, { hasRestored: restored.length > 0, partlyUsable, verification })
     if (finding === "changed") continue
-    if (isDryRun) return responseOf(log.state, region, finding)
+    if (isDryRun) return responseOf(log.state, region, { ...finding, restored: predictionOf(finding.restorable) })
     const { command, loss, restorable } = finding
     if (restorable.size > 0) {
-      yield* restoreRuns(parts, loss, restorable)
-      restored = new Map([...restorable, ...restored])
+      restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable))]
       continue
     }
-    const done = { ...finding, command: undefined, restorable: restored }
+    const done = { ...finding, command: undefined, restored }
     if (command === undefined) return responseOf(log.state, region, done)
     const { result } = yield* Effect.mapError(log.submit(command), unavailable)
     if (result === "changed") continue
@@ -124,7 +130,7 @@ const TOO_MANY = "the log has no room for the list of lost offsets: delete and p
 const findLoss = Effect.fnUntraced(function* (
   parts: AbandonParts,
   region: string,
-  { hasRestored, partlyUsable }: Pick<Loss, "partlyUsable"> & { readonly hasRestored: boolean }
+  { hasRestored, ...search }: Pick<Loss, "partlyUsable" | "verification"> & { readonly hasRestored: boolean }
 ): Effect.fn.Return<Finding | "changed", CommandRefused> {
   const { state } = parts.log
   const wasAbandoned = state.abandoned.all.some((each) => each.region === region)
@@ -143,7 +149,7 @@ const findLoss = Effect.fnUntraced(function* (
   const ids = new Set(segmentIds)
   const loss = makeLoss({
     region,
-    partlyUsable,
+    ...search,
     buckets: withoutEvacuated(parts).filter((bucket) => bucket.region !== region || contents.responding.length > 0),
     isLost: (segment) =>
       ids.has(segment.segmentId) ||
@@ -253,20 +259,24 @@ const fitIntoEntry = (command: AbandonRegion): Effect.Effect<AbandonRegion, Comm
   return fitting === undefined ? invalid(TOO_MANY) : Effect.succeed(fitting)
 }
 
+const predictionOf = (restorable: Restorable): ReadonlyArray<RestoredOffsets> =>
+  Array.from(restorable, ([{ topic }, { offsetCount }]) => ({ name: topic.name, offsetCount }))
+
 const responseOf = (
   state: LogState,
   region: string,
-  { command, keptSegments, loss, restorable }: Finding
+  { command, keptSegments, loss, restored: counts }: Finding & { readonly restored: ReadonlyArray<RestoredOffsets> }
 ): AbandonResponse => {
   const recorded = state.abandoned.all.filter((each) => each.region === region).map((each) => lossOf(state, each))
   const pending = command === undefined ? [] : [{ ...lossOf(state, command.abandonment), abandonedAtMs: null }]
   const restored = Array.from(
-    Map.groupBy(restorable, ([{ topic }]) => topic.name),
+    Map.groupBy(counts, ({ name }) => name),
     ([name, partitions]) => ({
       name,
-      offsetCount: partitions.reduce((sum, [, { offsetCount }]) => sum + offsetCount, 0)
+      offsetCount: partitions.reduce((sum, { offsetCount }) => sum + offsetCount, 0)
     })
-  )
+  ).filter(({ offsetCount }) => offsetCount > 0)
+  const unverifiedOldCopies = [...(loss.verification?.skipped ?? [])]
   const moved = [...recorded, ...pending]
     .flatMap(({ topics }) => topics)
     .filter((topic) => mayHaveOldCopies(state, region, topic))
@@ -280,6 +290,7 @@ const responseOf = (
     isResponding,
     restored,
     unusableOldCopies: [...new Set(moved)],
+    ...(unverifiedOldCopies.length > 0 && { unverifiedOldCopies }),
     pinnedTopics: pinnedTopicsOf(state, region)
   }
 }

@@ -15,9 +15,11 @@ import { type OffsetRange } from "#core/log/format/risk.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
+import { isForeignSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { SEGMENT_TRAILER_BYTES } from "#core/segment/segment-format.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type IndexSource, walkPages } from "../garbage-collection/page-walk.ts"
@@ -38,6 +40,18 @@ export interface Loss {
   readonly existing: BoundedMap<Uuid, boolean>
   /** Collects the topics whose old copies have transactional batches that cannot be restored. */
   readonly partlyUsable: Set<Uuid>
+  /** Only a dry run has it, because a restore reads the records anyway. */
+  readonly verification: Verification | undefined
+}
+
+/** Makes the search read the records of old copies, so that it notices damaged ones. */
+export interface Verification {
+  /** The agent's region. The agent does not read the local sets of other regions for this. */
+  readonly region: string
+  /** The monotonic time at which the reading stops. */
+  readonly untilMs: number
+  /** Collects the names of the topics with old copies that were not read. */
+  readonly skipped: Set<string>
 }
 
 export const makeLoss = (loss: Omit<Loss, "existing">): Loss => ({
@@ -79,11 +93,13 @@ const searchPartition = Effect.fnUntraced(function* (source: Source, loss: Loss,
   for (const run of lost) {
     const copies = yield* findOldCopies(source, loss, partition, run)
     if (copies.length > 0) gaps.set(run.baseOffset, gapsOf(run, copies))
-    for (const copy of copies)
-      offsetCount += Math.max(0, copy.nextOffset - Math.max(copy.baseOffset, partition.logStartOffset))
+    offsetCount += countLiveOffsets(partition, copies)
   }
   return [partition, { gaps, offsetCount }] as const
 })
+
+export const countLiveOffsets = ({ logStartOffset }: PartitionState, ranges: ReadonlyArray<OffsetRange>): number =>
+  ranges.reduce((sum, range) => sum + Math.max(0, range.nextOffset - Math.max(range.baseOffset, logStartOffset)), 0)
 
 /** Consecutive batches of a run. */
 export interface OldCopy extends OffsetRange {
@@ -113,7 +129,7 @@ export const findOldCopies = Effect.fnUntraced(function* (
   const bytes = copies.reduce((sum, { byteLength }) => sum + byteLength, 0)
   const isUnchanged = bytes === lost.byteLength && gapsOf(lost, copies).length === 0
   if (isUnchanged || generationAt(partition, lost.baseOffset).generation <= LAST_MERGE_GENERATION)
-    return copies.map(wholeCopyOf)
+    return (yield* Effect.filter(copies, (run) => mayBeIntact(source, loss, partition, run))).map(wholeCopyOf)
   // The run may have been compacted since its move.
   const parts = yield* Effect.forEach(copies, (run) =>
     Effect.map(readBatches(source, loss, run), (batches) =>
@@ -155,6 +171,15 @@ const checkExists = Effect.fnUntraced(function* (source: Source, loss: Loss, run
   )
   loss.existing.set(segment.segmentId, footer !== undefined)
   return footer !== undefined
+})
+
+const mayBeIntact = Effect.fnUntraced(function* (source: Source, loss: Loss, { topic }: PartitionState, run: RunRef) {
+  if (loss.verification === undefined) return true
+  const { region, untilMs, skipped } = loss.verification
+  if ((yield* monotonicMs) < untilMs && !isForeignSet(run.segment.bucketSet, region))
+    return (yield* readBatches(source, loss, run)) !== undefined
+  skipped.add(topic.name)
+  return true
 })
 
 /** Returns the run's batches with their offsets, or undefined if no bucket has a valid copy. */

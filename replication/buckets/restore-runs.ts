@@ -30,7 +30,15 @@ import { type StoredRun, unfit } from "../rewrite/rewrite-kind.ts"
 import { loadStoredRuns, pieceOf } from "../rewrite/stored-runs.ts"
 import { bucketLimits } from "./limits.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
-import { findOldCopies, gapsOf, type Loss, readBatches, type Restorable, wholeCopyOf } from "./restorable-runs.ts"
+import {
+  countLiveOffsets,
+  findOldCopies,
+  gapsOf,
+  type Loss,
+  readBatches,
+  type Restorable,
+  wholeCopyOf
+} from "./restorable-runs.ts"
 
 export interface RestoreParts extends BucketAccess {
   readonly log: Pick<CommitLog["Service"], "state" | "submit" | "barrier" | "nowMs" | "databaseMs">
@@ -45,15 +53,24 @@ interface Restore extends RestoreParts {
   readonly partition: PartitionState
   /** Has a permit for each partition that is being restored. */
   readonly turns: Semaphore.Semaphore
+  /** The number of offsets that were read from intact old copies, by the base offset of their lost run. */
+  readonly counts: Map<number, number>
+}
+
+export interface RestoredOffsets {
+  /** The topic's name. */
+  readonly name: string
+  readonly offsetCount: number
 }
 
 type Restoring<A = void> = Effect.fn.Return<A, CommandRefused>
 
+/** Returns what it has restored in each partition. That is less than predicted if an old copy is damaged. */
 export const restoreRuns = Effect.fnUntraced(function* (
   parts: RestoreParts,
   loss: Loss,
   restorable: Restorable
-): Restoring {
+): Restoring<ReadonlyArray<RestoredOffsets>> {
   const topics = new Set(restorable.keys().map(({ topic }) => topic))
   const byRegion = Map.groupBy(topics, ({ configs }) => pinnedRegionOf(configs))
   const hasBuckets = (region: string): boolean => loss.buckets.some((bucket) => bucket.region === region)
@@ -70,18 +87,22 @@ export const restoreRuns = Effect.fnUntraced(function* (
   const isForeign = (region: string | undefined): boolean =>
     region !== undefined && region !== parts.directory.self.region
   const turns = yield* Semaphore.make(bucketLimits.restoredPartitionsAtOnce)
-  yield* Effect.forEach(
+  const restored = yield* Effect.forEach(
     [...restorable].filter(([{ topic }]) => !isForeign(pinnedRegionOf(topic.configs))),
-    ([partition, { gaps }]) => restorePartition({ ...parts, loss, partition, turns }, [...gaps.keys()]),
-    { concurrency: bucketLimits.restoredPartitionsAtOnce, discard: true }
+    ([partition, { gaps }]) =>
+      restorePartition({ ...parts, loss, partition, turns, counts: new Map() }, [...gaps.keys()]),
+    { concurrency: bucketLimits.restoredPartitionsAtOnce }
   )
   const foreign = byRegion.keys().find(isForeign)
-  if (foreign !== undefined) return yield* refuse(foreign, `Send the command to an agent in ${foreign}`)
+  return foreign === undefined ? restored : yield* refuse(foreign, `Send the command to an agent in ${foreign}`)
 })
 
 /** Rewrites the runs that start at these ascending offsets into the next higher generation. */
-const restorePartition = Effect.fnUntraced(function* (restore: Restore, offsets: ReadonlyArray<number>): Restoring {
-  const { partition } = restore
+const restorePartition = Effect.fnUntraced(function* (
+  restore: Restore,
+  offsets: ReadonlyArray<number>
+): Restoring<RestoredOffsets> {
+  const { partition, counts } = restore
   for (const [generation, own] of Map.groupBy(offsets, (offset) => generationAt(partition, offset).generation)) {
     for (let failures = 0; ;) {
       const lastOffset = Math.max(own.at(-1)!, partition.logStartOffset)
@@ -94,6 +115,7 @@ const restorePartition = Effect.fnUntraced(function* (restore: Restore, offsets:
       if (failures > 0) yield* Effect.sleep(bucketLimits.abandonRetryMs)
     }
   }
+  return { name: partition.topic.name, offsetCount: counts.values().reduce((sum, count) => sum + count, 0) }
 })
 
 const cannotRestore = ({ partition: { topic, partition } }: Restore, why: string): CommandRefused =>
@@ -175,6 +197,7 @@ const addRun = Effect.fnUntraced(function* (
     }
   }
   if (added.at(-1)?.nextOffset !== run.nextOffset) builder.add(gapBatchOf(run))
+  if (isLost) restore.counts.set(run.baseOffset, countLiveOffsets(partition, added))
   return gapsOf(run, added)
 })
 

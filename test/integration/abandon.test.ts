@@ -275,3 +275,32 @@ it.effect("records are restored from the old copies of a move, and only the othe
     assert.deepEqual([...(yield* read("eu")).slice(0, 3), ...(yield* read("eu", 3))], [0, "gap@1", 2, "control@3"])
   })
 )
+
+it.effect("a damaged old copy counts as lost, in the dry run and in the restore", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ abandonRetryMs: 10 })
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, west, create, produce, stores, lose, abandon, catchUp } = cluster
+    const place = (placement) =>
+      Effect.andThen(changeTopic(cluster, "eu", { "meridian.placement": placement }), catchUp)
+    yield* create("eu", "quorum")
+    for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
+    const [partition] = log.state.topicByName("eu").partitions
+    const { segment, byteOffset, byteLength } = partition.run(1)
+    yield* place(`local:${WEST}`)
+    yield* flushAll(cluster)
+    yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
+    const damaged = Buffer.from((yield* stores[1].store.get(segmentKey(segment))).bytes)
+    damaged[byteOffset + byteLength - 1] ^= 1
+    for (const { store } of stores) yield* store.replace(segmentKey(segment), [damaged])
+    lose(WEST)
+
+    const expected = [["eu/0 1-1 (1)"], [{ name: "eu", offsetCount: 2 }], undefined]
+    const summaryOf = (response) => [rangesOf(response).flat(), response.restored, response.unverifiedOldCopies]
+    assert.deepEqual(summaryOf(yield* abandon({ isDryRun: true })), expected)
+    yield* withLimits({ oldCopiesVerifiedMs: 0 })
+    assert.deepEqual((yield* abandon({ isDryRun: true })).unverifiedOldCopies, ["eu"])
+    yield* place("quorum")
+    assert.deepEqual(summaryOf(yield* abandon()), expected)
+  })
+)

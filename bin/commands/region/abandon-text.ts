@@ -14,6 +14,7 @@ export const abandonText = ({
   pinnedTopics,
   restored = [],
   unusableOldCopies = [],
+  unverifiedOldCopies = [],
   isResponding = false
 }: AbandonResponse): string =>
   linesText(
@@ -27,6 +28,10 @@ export const abandonText = ({
       ? []
       : [`a bucket still has ${plural(keptSegments, "segment")} of async topics, which repair copies`],
     listed("other regions may have old copies of these topics, which this command cannot use", unusableOldCopies),
+    listed(
+      "some old copies of these topics were not verified, and the damaged ones would be given up too",
+      unverifiedOldCopies
+    ),
     losses.length === 0 ? [] : consequences(region, losses.some(isPending)),
     ...(isResponding ? [] : nextSteps(region, pinnedTopics))
   )
