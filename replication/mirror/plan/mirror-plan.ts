@@ -3,6 +3,7 @@
  * (mirror-status.ts), so it needs no request to the source.
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
+import { reservationsOf } from "#core/log/state/reserved-names.ts"
 import { holdOf, isHeldForPromotion, termOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import {
   type MirrorPlan,
@@ -21,9 +22,10 @@ import { type CollectedReports } from "../collected-reports.ts"
 import { buildStatus, type TopicStatus } from "../mirror-status.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
 import { formatLevelRefusals } from "../open-transactions.ts"
+import { claimsOn } from "../ownership/name-claims.ts"
 import { recordRefusals } from "../ownership/promotion-records.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
-import { groupProblemsOf } from "../problems.ts"
+import { groupProblemsOf, namesText } from "../problems.ts"
 import { type PromotedTopic, promotedOf } from "../promoted-topics.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
 import { isIncluded, isSelected, namesBeforeRenaming } from "../topic-patterns.ts"
@@ -66,7 +68,9 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
     const sourceTopic = namesBeforeRenaming(patterns.rename, topic).findLast((each) => isIncluded(patterns, each))
     return [{ topic, sourceTopic: sourceTopic ?? topic }]
   })
-  const isMirrorDone = fed.size + mirrored.size + unconfirmed.length === 0
+  const hasTopics = fed.size + mirrored.size + unconfirmed.length > 0
+  const awaited = hasTopics ? [] : awaitedTopicProblemsOf(facts)
+  const isMirrorDone = !hasTopics && awaited.length === 0
   const plans = [
     ...topics.filter(isChosen).map((each) => planMirrored(facts, each)),
     ...fedBack.filter(isChosen).map((each) => planFedBack(facts, each)),
@@ -86,7 +90,7 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
       )
     ),
     ...(sync && { sync }),
-    problems: mirrorProblemsOf(facts, mirrored),
+    problems: [...mirrorProblemsOf(facts, mirrored), ...awaited],
     ...(warnings.length > 0 && { warnings }),
     topics: shortenedTo(plans, options.topicsMax)
   }
@@ -132,6 +136,18 @@ const mirrorProblemsOf = ({ state, document, status, troubles }: Facts, mirrored
     ...formatLevelRefusals(state, topics, { allowsTransactional: false }),
     ...recordRefusals(state, document, topics)
   ].slice(0, mirrorLimits.mirrorProblemsShown)
+}
+
+/** During a restart, a mirror topic is only a reserved name. The mirror may recreate it under another name. */
+const awaitedTopicProblemsOf = ({ state, document, promoted }: Facts): ReadonlyArray<string> => {
+  const awaited = reservationsOf(state, document.name).filter(({ name, sourceTopic }) =>
+    sourceTopic === undefined
+      ? claimsOn(state, name).some((claim) => claim.document.name === document.name)
+      : isIncluded(document.topics, sourceTopic) && !promoted.has(sourceTopic)
+  )
+  if (awaited.length === 0) return []
+  const names = namesText(awaited.map(({ name, sourceTopic = name }) => sourceTopic))
+  return [`the mirror has yet to copy ${names}: if the source no longer has a topic, add it to topics.exclude`]
 }
 
 const isSyncing = ({ partitions }: Facts, { topic, lag }: TopicStatus): boolean =>

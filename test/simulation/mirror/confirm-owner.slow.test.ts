@@ -71,3 +71,18 @@ it("mirrors the topic again, and forwards its writes, if the source is confirmed
   assert.include(m.produce("orders"), { error: "NONE", baseOffset: 5 })
   assert.strictEqual(orders.nextOffset, 6)
 })
+
+it("the plan does not advise deleting the mirror while its last mirror topic restarts", () => {
+  const { m } = setUpHeld()
+  m.ask("confirm-owner", { owner: "meridian" })
+  m.write(m.topic("clicks")[0], 1)
+  m.until("the topic is copied", () => m.endOf("clicks") === 1)
+  m.pass(10_000)
+  m.ask("restart", { topicIds: [m.state.topicByName("clicks").topicId] })
+  const { topics, problems } = m.ask("plan")
+  assert.deepEqual(
+    topics.shown.map(({ topic, step }) => `${topic} ${step}`),
+    ["orders none"]
+  )
+  assert.match(problems[0], /has yet to copy clicks/)
+})
