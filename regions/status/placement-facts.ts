@@ -6,6 +6,8 @@ import { type MoveStatus } from "./cluster-status.ts"
 
 export interface PlacementFacts {
   readonly risks: ReadonlyArray<RegionRisk>
+  /** Lists the topics of a region's segments at risk. It visits all runs in memory, so only a problem calls it. */
+  readonly findTopicsAtRisk: (region: string) => ReadonlyArray<string>
   readonly moves: ReadonlyArray<MoveStatus>
   readonly unmoved: ReadonlyArray<UnmovedRecords>
   /** The regions with an agent that is not a member, but serves pinned topics (regions/pinned-lease.ts). */

@@ -15,6 +15,7 @@ import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { risksByRegion } from "#core/log/state/segment-risks.ts"
+import { findTopicsAtRisk } from "#core/log/state/sole-copies.ts"
 import { findUnmoved, type PlacementFacts } from "./placement-facts.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type AgentReport, decodeReport, type Reporter } from "./agent-report.ts"
@@ -118,6 +119,7 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
     transactions: transactionFacts(log.state, log.databaseMs()),
     placement: {
       risks: risksByRegion(log.state, log.nowMs()),
+      findTopicsAtRisk: (region) => findTopicsAtRisk(log.state, region).map(({ name }) => name),
       moves: board.moves(),
       unmoved: findUnmoved(log.state),
       leasedRegions: directory.pinnedOnly().map(({ region }) => region)

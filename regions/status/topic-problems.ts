@@ -174,12 +174,12 @@ const doubtfulRecords = (
 const isStorageDown = ({ buckets }: Known, region: string): boolean =>
   !buckets.some((bucket) => bucket.region === region && bucket.isInQuorumSet && bucket.isInAckPath)
 
-/** The log state does not list the topics of a segment at risk, so all async topics may be affected. */
+/** The next write to any async topic may be affected too. Other topics have such records if they were async before. */
 const recordsAtRisk = (known: Known): ReadonlyArray<TopicProblem> =>
   known.risks
     .filter(({ region, oldestAgeMs }) => oldestAgeMs >= statusLimits.statusAtRiskLongMs || isStorageDown(known, region))
     .map(({ region, bytes, oldestAgeMs }) => {
-      const topics = placedAt(known.topics, "async")
+      const topics = distinct([...placedAt(known.topics, "async"), ...known.findTopicsAtRisk(region)])
       const where = topics.length === 0 ? "" : `, which may affect ${named(topics)}`
       return topicProblem("at-risk", topics, {
         kind: "placement",

@@ -47,6 +47,21 @@ const pagedRegionsOf = (state: LogState, partition: PartitionState, range: Parti
   ]
 }
 
+/** Returns the live topics that may have records in the region's segments at risk, whatever their placement is now. */
+export const findTopicsAtRisk = (state: LogState, region: string): ReadonlyArray<TopicState> => {
+  const paged = stillAtRisk(state, pagedRisksOf(state)).filter((risk) => risk.region === region)
+  const pagedIds = new Set(paged.map(({ topicId }) => topicId))
+  const isAffected = (partition: PartitionState): boolean => {
+    const mayBePaged = pagedIds.has(ANYWHERE.topicId) || pagedIds.has(partition.topic.topicId)
+    if (mayBePaged && partition.logStartOffset < partition.residentOffset) return true
+    for (let index = 0; index < partition.runCount; index++) {
+      if (state.atRisk.get(partition.run(index).segment.segmentId)?.region === region) return true
+    }
+    return false
+  }
+  return state.topics().filter(({ partitions }) => partitions.some(isAffected))
+}
+
 const ANYWHERE: PartitionRange = { topicId: UUID_ZERO, partition: 0, baseOffset: 0, nextOffset: 0 }
 
 /** Below format level 6, checkpoints cannot hold `pagedRisks`, so a paged segment at risk may have runs anywhere. */

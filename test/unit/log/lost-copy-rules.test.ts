@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
+import { findTopicsAtRisk } from "#core/log/state/sole-copies.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
@@ -181,3 +182,14 @@ it.each([
     assert.equal(new StateOverlay(state).mayHaveRecordsIn("local=west"), isNeeded)
   }
 )
+
+it.each([5, 6])("a quorum topic is at risk until its async segment is confirmed (format level %i)", (level) => {
+  let state = stateWithTopic()
+  const counts = () => [AT_RISK.atRiskIn, "elsewhere"].map((region) => findTopicsAtRisk(state, region).length)
+  settle(state, [{ kind: "raise-format", level }, write(0, AT_RISK)])
+  assert.deepEqual(counts(), [1, 0])
+  state = flushAndRestart(state)
+  assert.deepEqual(counts(), [1, 0])
+  settle(state, [{ kind: "confirm-copies", segmentIds: [...state.atRisk.keys()] }])
+  assert.deepEqual(counts(), [0, 0])
+})

@@ -21,10 +21,18 @@ const topic = (name, placement, isInline = false) => ({ name, partitions: 1, rec
 const PINNED = [topic("payments", "quorum", true), topic("people", `local:${EUROPE}`)]
 const TOPICS = [...PINNED, topic("logs", "async")]
 
-const placed = ({ answers = {}, topics = TOPICS, risks = [], moves = [], unmoved = [], leasedRegions = [] } = {}) =>
+const placed = ({
+  answers = {},
+  topics = TOPICS,
+  risks = [],
+  atRisk = [],
+  moves = [],
+  unmoved = [],
+  leasedRegions = []
+} = {}) =>
   statusOf(answers, {
     log: { topics, groups: [], drained: new Set(), members: new Map() },
-    placement: { risks, moves, unmoved, leasedRegions }
+    placement: { risks, findTopicsAtRisk: () => atRisk, moves, unmoved, leasedRegions }
   })
 const reporting = (given) => ({ kind: "report", report: given })
 const writable = ({ placements }) => placements.map(({ placement, writes }) => [placement, writes.goOn])
@@ -169,6 +177,8 @@ describe("the status of records that only one region has", () => {
     const risks = [{ region: EUROPE, segments: 1, bytes: 10, oldestAgeMs: 900 }]
     assert.isFalse(claimsAllReads(placed({ topics: QUORUM, risks, answers: withoutEurope })))
     assert.include(statesOf(placed({ risks, answers: withoutEurope })), "logs at-risk")
+    const changed = placed({ topics: QUORUM, risks, atRisk: ["payments"], answers: withoutEurope })
+    assert.deepEqual(statesOf(changed), ["payments at-risk"])
   })
 
   it("doubts the records of a pinned topic while its bucket is being filled", () => {

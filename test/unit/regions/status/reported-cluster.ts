@@ -73,7 +73,7 @@ export const statusOf = (
     holder: { name: `${EAST}-1`, region: EAST },
     log: { topics: [], groups: [], drained: new Set(), members: new Map() },
     transactions: NO_TRANSACTIONS,
-    placement: { risks: [], moves: [], unmoved: [], leasedRegions: [] },
+    placement: { risks: [], findTopicsAtRisk: () => [], moves: [], unmoved: [], leasedRegions: [] },
     shownMax: 10,
     ...changes
   })
