@@ -37,7 +37,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
     const refused: Array<ProducedBatch> = []
     const services = {
       log: { state, databaseMs: () => databaseMs },
-      cluster: { selfNodeId: 1, isAdvertised: () => isAdvertised },
+      cluster: { selfNodeId: 1, isAdvertised: () => isAdvertised, servesPinned: () => false },
       clock: yield* Clock.Clock,
       metrics: { counters: {} },
       producerAdmission: new ProducerAdmission(state, () => 0),

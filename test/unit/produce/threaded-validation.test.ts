@@ -45,7 +45,7 @@ const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []
   const services = {
     log: { state, databaseMs: () => NOW_MS },
     clock: yield* Clock.Clock,
-    cluster: { selfNodeId: 1, isAdvertised: () => agent.isAdvertised },
+    cluster: { selfNodeId: 1, isAdvertised: () => agent.isAdvertised, servesPinned: () => false },
     metrics: { counters: {} },
     producerAdmission: new ProducerAdmission(state, () => 0),
     traffic: new TopicTraffic(1, () => true),
