@@ -7,7 +7,6 @@ import { type ClaimProducers } from "#core/log/format/producer-claim.ts"
 import { type StateOverlay } from "#core/log/state/state-overlay.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
-import { numbersText } from "#core/model/number-list.ts"
 import { isSuspended, linkIn } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type DecideContext } from "./decide-context.ts"
@@ -58,8 +57,8 @@ export const isOutdatedRollback = (overlay: StateOverlay, { resource, after }: C
   const resumed = linkIn(decodeOwnership(new Map(after)))?.termStarts ?? []
   if (resumed.length === 0 || overlay.isMirrored(resource.name)) return false
   const topic = overlay.topic(resource.name)!
-  const endOffsets = Array.from({ length: topic.partitionCount }, (_, index) => topic.partition(index)!.nextOffset)
-  return numbersText(resumed) !== numbersText(endOffsets)
+  if (resumed.length !== topic.partitionCount) return true
+  return resumed.some((offset, index) => offset !== topic.partition(index)!.nextOffset)
 }
 
 /**

@@ -126,7 +126,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "replication/mirror/ownership/rollback.ts", find: "yield* awaitFed(log.state, fed)", replace: "" },
       {
         file: "core/log/sequencer/mirror-rules.ts",
-        find: "return numbersText(resumed) !== numbersText(endOffsets)",
+        find: "return resumed.some((offset, index) => offset !== topic.partition(index)!.nextOffset)",
         replace: "return false"
       }
     ],
