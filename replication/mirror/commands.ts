@@ -273,8 +273,9 @@ const rollBackTopics: Act<Rollback> = Effect.fnUntraced(function* (cluster, args
     return yield* invalid(`mirror ${document.name} is paused: resume it, so that the source gets the last records`)
   const isDryRun = args["isDryRun"] === true
   const { reports } = yield* collectReports(cluster, document.name)
-  const disputedGroups = new Set(reports.values().flatMap(({ control }) => control?.disputedGroups ?? []))
-  const mirror = { ...(yield* cluster.open(document, "rollback")), disputedGroups }
+  const fedGroups = reports.values().flatMap(({ control }) => control?.fedGroups ?? [])
+  const reportedGroups = new Map(fedGroups.map((each) => [each.group, each]))
+  const mirror = { ...(yield* cluster.open(document, "rollback")), reportedGroups }
   const rollback = yield* rollBack(mirror, { topics: patterns, isDryRun })
   return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun }, rollback)
 })

@@ -107,14 +107,12 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
         [...findings.values()].flatMap((each) => each[kind] ?? [])
       const unchecked = tasks.filter(({ name }) => !findings.has(name)).map(({ name }) => name)
       const starting = unchecked.length === 0 ? [] : [`the first check has not finished yet: ${unchecked.join(", ")}`]
-      const disputedGroups = Array.from(order.disputedGroups(), (group) => truncate(group))
       return {
         troubles: [...starting, ...all("troubles")],
         skipped: all("skipped"),
         warnings: all("warnings"),
         groups: groups.map(withShortName),
         ...(fedGroups.length > 0 && { fedGroups: fedGroups.map(withShortName) }),
-        ...(disputedGroups.length > 0 && { disputedGroups }),
         observed: [...findings.values()].reduce<Observed>((merged, { observed }) => ({ ...merged, ...observed }), {}),
         lateWrites: lateWrites.filter(isLoss)
       }

@@ -114,8 +114,6 @@ const ControlReport = Schema.Struct({
    * lacks an offset that was committed here, and `moved` means that it rejects the offset because the group has members there.
    */
   fedGroups: Schema.optional(Schema.Array(GroupSync)),
-  /** The groups whose offsets only the controller may feed, because the source may have a later commit. */
-  disputedGroups: Schema.optional(Schema.Array(Schema.String)),
   observed: Schema.optional(Observed),
   lateWrites: Schema.Array(LateWrite)
 })

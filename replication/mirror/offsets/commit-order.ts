@@ -10,7 +10,8 @@
  *     only at the source    at the source
  *     both                  unknown, until the group commits again
  *
- * Without an earlier comparison, a source that is behind is taken to wait for the feed.
+ * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
+ * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  */
 import { type CommittedOffset } from "#core/log/state/group-offsets.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
@@ -36,7 +37,6 @@ interface LocalCommit extends Pick<CommittedOffset, "offset" | "committedAtMs"> 
 }
 
 interface Known extends Comparison {
-  readonly groupId: string
   readonly latest: Latest
   /** The last offsets that this agent has sent to the source. */
   sent: ReadonlyArray<number>
@@ -53,14 +53,8 @@ export class CommitOrder {
     const latest = latestOf(before, now)
     // An offset can be marked as fed before a read of the source shows it.
     const sent = before?.sent.slice(now.here === undefined ? -1 : 0) ?? []
-    this.#known.set(key, { ...now, groupId: place.groupId, latest, sent })
+    this.#known.set(key, { ...now, latest, sent })
     return latest
-  }
-
-  /** Returns the groups with a commit in this cluster that may be older than the source's. */
-  disputedGroups(): ReadonlySet<string> {
-    const disputed = this.#known.values().filter(({ here, latest }) => here !== undefined && latest !== "here")
-    return new Set(disputed.map(({ groupId }) => groupId))
   }
 
   /** Must be called before the commit is sent. */
@@ -79,7 +73,7 @@ export class CommitOrder {
 const latestOf = (before: Known | undefined, { here, there }: Comparison): Latest => {
   if (here === undefined) return "source"
   if (there === undefined || there === here.translated || here.hasMembers) return "here"
-  if (before === undefined) return there < here.translated ? "here" : "unknown"
+  if (before === undefined) return "unknown"
   const isChangedThere = there !== before.there && !before.sent.includes(there)
   if (before.here === undefined || isNewCommit(before.here, here)) return isChangedThere ? "unknown" : "here"
   // Another agent may have fed a provisional translation of the same commit.

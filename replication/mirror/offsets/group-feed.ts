@@ -23,6 +23,7 @@ import { type Failure, failureText } from "../mirror-error.ts"
 import { type GroupSync } from "../mirror-report.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
@@ -43,8 +44,8 @@ export type ProvisionalOffsets = Map<string, number>
 export interface OffsetFeeder extends OpenMirror {
   readonly unconfirmed?: UnconfirmedCommits
   readonly order?: CommitOrder
-  /** A command gets these from the controller's report. */
-  readonly disputedGroups?: ReadonlySet<string>
+  /** A command does not know the order of commits, and leaves most groups to the controller. This is its last report. */
+  readonly reportedGroups?: ReadonlyMap<string, GroupSync>
 }
 
 interface Outcome {
@@ -103,18 +104,35 @@ const checkOrder = Effect.fnUntraced(function* (
   own: ReadonlyArray<LocalOffset>
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, source, order = new CommitOrder() } = mirror
-  if (mirror.disputedGroups?.has(truncate(groupId)) === true)
-    return own.map((local) => waiting(local, "may be older than the source's offset"))
   const [readAtMs, outcomes] = [Math.floor(log.databaseMs()), new Array<Outcome>()]
   const found = offsetsByPlace(yield* fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs))
   for (const local of own) {
     const there = found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })
-    if (latest === "unknown") outcomes.push(waiting(local, conflictText(there!)))
+    if (latest === "unknown") outcomes.push(undecided(mirror, local, there!))
     else outcomes.push(latest === "here" ? { local } : waiting(local, "is older than the source's offset"))
   }
   return outcomes
 })
+
+const undecided = ({ order, reportedGroups }: OffsetFeeder, local: LocalOffset, there: number): Outcome => {
+  if (order !== undefined) return waiting(local, conflictText(there))
+  const reported = reportedGroups?.get(truncate(local.groupId))
+  if (reported?.state === "failed" || reported?.state === "moved")
+    return { local, pending: { state: reported.state, why: reported.why } }
+  return waiting(local, "may be older than the source's offset")
+}
+
+/** Gives the controller time to feed the offsets that have been committed so far. */
+export const awaitFedOffsets = (mirror: OpenMirror, topics: ReadonlyArray<TopicState>): Effect.Effect<void> => {
+  const isFed = ({ groupId, topicId, partition }: LocalOffset): boolean => {
+    const current = mirror.log.state.group(groupId)?.offsets.get(topicId, partition)
+    return current === undefined || !isOwnedHere(current)
+  }
+  const due = localOffsetsOf(mirror, topics).flatMap(({ offsets }) => offsets.filter(isOwnedHere))
+  const fed = Effect.forEach(due, (local) => awaitCondition(() => isFed(local)))
+  return Effect.asVoid(Effect.timeoutOption(fed, mirrorLimits.mirrorGroupFeedWaitMs))
+}
 
 const conflictText = (there: number): string =>
   `conflicts with offset ${there} at the source, and either may be newer: the group's next commit in one of the clusters decides`

@@ -13,7 +13,8 @@ import { isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
 
 /**
  * Returns the topics whose name belongs to another topic at the source. Committed offsets refer to a topic by its name,
- * so the ids must be checked after offsets are read there, and before they are written.
+ * so the ids must be checked after offsets are read there, and before they are written. A topic that the source does not
+ * describe is included, because it may be in the middle of its recreation.
  */
 export const findRecreated = Effect.fnUntraced(function* (
   { source, log: { state } }: OpenMirror,
@@ -21,10 +22,11 @@ export const findRecreated = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlySet<TopicState>, Failure> {
   const byName = new Map(Array.from(new Set(topics), (topic) => [sourceTopicOf(state, topic), topic]))
   const found = byName.size === 0 ? [] : yield* listSourceTopics(source, [...byName.keys()])
+  const ids = new Map(found.map(({ name, topicId }) => [name, topicId]))
   return new Set(
-    found.flatMap(({ name, topicId }) => {
-      const topic = byName.get(name)
-      if (topic === undefined) return []
+    byName.entries().flatMap(([name, topic]) => {
+      const topicId = ids.get(name)
+      if (topicId === undefined) return [topic]
       return isRecreated(topic, topicId) || hasNewId(promotionOf(state, topic)?.sourceTopicId, topicId) ? [topic] : []
     })
   )

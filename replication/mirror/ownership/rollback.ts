@@ -24,7 +24,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { offsetForecastOf } from "../offsets/forecast.ts"
-import { feedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
+import { awaitFedOffsets, feedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
 import { isRunning } from "../precondition.ts"
 import { namesText } from "../problems.ts"
 import { promotedOf } from "../promoted-topics.ts"
@@ -182,7 +182,8 @@ const returnUnderHold = Effect.fnUntraced(function* (
   if (outcome === "contested") return NO_FINDINGS
   if (!terms.keys().some(isDue)) {
     const topics = namesText(fed.map(({ topic }) => topic.name))
-    return yield* Effect.as(logEvent("mirror.rolled_back", { mirror: document.name, topics }), groups)
+    yield* logEvent("mirror.rolled_back", { mirror: document.name, topics })
+    return groups.warnings.length === 0 ? groups : yield* awaitLastOffsets(mirror, fed, groups)
   }
   const expired = `writes were held for up to ${durationMs / 1_000} s and are accepted again, because ${awaited}: try again`
   return { refusals: outcome === "expired" ? [expired] : outcome, warnings: [] }
@@ -208,6 +209,19 @@ const feedCommittedOffsets = Effect.fnUntraced(function* (
     warnings: linesOf(["waiting", "moved"], "the source gets its offsets later, so check the status before it returns")
   }
 })
+
+/** Updates the warnings about groups. The rollback is complete, so a failure only leaves them as they are. */
+const awaitLastOffsets = (
+  mirror: OffsetFeeder,
+  fed: ReadonlyArray<FedTopic>,
+  before: Findings
+): Effect.Effect<Findings> => {
+  const topics = fed.map(({ topic }) => topic)
+  return Effect.match(Effect.andThen(awaitFedOffsets(mirror, topics), feedCommittedOffsets(mirror, fed)), {
+    onSuccess: (after) => (after.refusals.length === 0 ? after : before),
+    onFailure: () => before
+  })
+}
 
 const stillOpenText = (transactionalIds: Lines): string =>
   `the ${transactionsText(transactionalIds)} did not end within ${mirrorLimits.mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`

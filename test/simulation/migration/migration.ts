@@ -3,7 +3,6 @@ import { Effect } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { type CopyChange, type PartitionTruth } from "../checkers/truth.ts"
-import { type RunningAgent } from "../cluster/agent.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Fault, type Schedule } from "../faults/fault.ts"
 import { type Injector } from "../faults/inject.ts"
@@ -33,7 +32,6 @@ const APPLY_MS_MAX = 30_000
 const READ_MS_MAX = 120_000
 const PRODUCER_EXPIRY_MS = 3_000
 const EXPIRY_CHECK_MS = 250
-const CONTROLLER_CHECK_MS = 50
 
 export class Migration {
   readonly source: SourceCluster
@@ -46,7 +44,6 @@ export class Migration {
   #injector: Injector | undefined
   #switchFaultsEndMs = 0
   #lastFaultMs = 0
-  #hasControllerChanged = false
 
   constructor(simulation: Simulation, plan: MigrationPlan) {
     this.#simulation = simulation
@@ -70,7 +67,6 @@ export class Migration {
     this.#applyMirror()
     if (this.#simulation.world.failure !== undefined) return []
     this.#expireProducers()
-    this.#watchController()
     const operators = (movesTogether ? [topics] : topics.map((topic) => [topic])).map((own) => {
       const hasLateWriter = own.some(({ applications }) => applications.some(({ lateMs }) => lateMs > 0))
       return this.#startOperator((operator) => switchOwners(operator, hasLateWriter), own)
@@ -164,7 +160,6 @@ export class Migration {
       const group = new MovingGroup(`readers-of-${name}`, topic, {
         source,
         hasHadFaults: () => this.#lastFaultMs > 0 || this.#injector!.hasActiveFaults,
-        hasControllerChanged: () => this.#hasControllerChanged,
         hasConflict: (groupId) => hasConflict(simulation.cluster, groupId)
       })
       this.#groups.set(group.groupId, group)
@@ -178,18 +173,6 @@ export class Migration {
       if (hasForgottenJob) writers.push(start(simulation.actor("job", groupRegion), runJob))
       return [...writers, start(simulation.actor("group", groupRegion, undefined, 5_000), group.run)]
     })
-  }
-
-  /** Notices when the first controller gives up its role, or another process takes it. */
-  #watchController(first?: RunningAgent): void {
-    const { world, cluster } = this.#simulation
-    for (const { running } of cluster.agents) {
-      const report = running?.mirrors.reports()[0]
-      if (report?.control !== undefined) first ??= running
-      if (report !== undefined) this.#hasControllerChanged ||= (report.control !== undefined) !== (running === first)
-    }
-    if (!this.#hasControllerChanged && this.#topics.values().some(({ switches }) => switches < 2))
-      world.after(CONTROLLER_CHECK_MS, undefined, () => this.#watchController(first))
   }
 
   #injectSwitchFaults({ commandedAgent: agent }: MovedTopic): void {

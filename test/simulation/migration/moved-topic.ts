@@ -24,7 +24,6 @@ export class MovedTopic implements PairTopic {
   directWriters = 0
   /** The agent that has received the last command to promote or roll back the topic. */
   commandedAgent = ""
-  wasRollbackSent = false
   readonly #source: SourceCluster
 
   constructor(source: SourceCluster, name: string, partitions: number) {

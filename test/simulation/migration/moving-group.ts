@@ -4,8 +4,8 @@
  * The group reads from the checker's ledgers, and remembers the names of the records that it has consumed. No offset that
  * is stored for it, in either cluster, may ever skip another record. When the group stops in one cluster, its offsets in
  * the other one must come to denote the same next record. Unless there has been a fault, the mirror must not rewind the
- * group where it runs. Unless its controller has changed, it must not overwrite the offsets with which the group has
- * returned to the source before the first promotion.
+ * group where it runs. It must never overwrite the offsets with which the group has returned to the source before the
+ * first promotion.
  */
 import { Effect } from "effect"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
@@ -28,8 +28,6 @@ export interface Surroundings {
   readonly source: SourceCluster
   /** Whether a fault may have delayed a commit. */
   readonly hasHadFaults: () => boolean
-  /** Whether the mirror may have forgotten the order of commits. */
-  readonly hasControllerChanged: () => boolean
   /** Whether the mirror's status reports that the group's offsets conflict. */
   readonly hasConflict: (groupId: string) => boolean
 }
@@ -70,11 +68,8 @@ export class MovingGroup {
       const facts = { group: this.groupId, partition: ledger.name, offset, endOffset: ledger.endOffset, skipped }
       throw new CheckFailed("translated", "a group's offset skips a record that it has not consumed", facts)
     }
-    // A fault can keep the controller's report from the agent that runs a rollback.
-    const { hasControllerChanged, hasHadFaults } = this.#surroundings
-    const mayNotKnowOrder = hasControllerChanged() || (this.topic.wasRollbackSent && hasHadFaults())
     const isOverwritten = side === "source" && this.#returned.has(pair) && offset !== committed.source
-    if (isOverwritten && !mayNotKnowOrder) this.#fail("an old commit overwrites a newer one", pair)
+    if (isOverwritten) this.#fail("an old commit overwrites a newer one", pair)
     committed[side] = offset
   }
 

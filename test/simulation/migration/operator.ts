@@ -42,7 +42,6 @@ export const send = <A>(
     if (hosts.length === 0) return Effect.as(backOff(actor), undefined)
     const { name, process, running } = random.pick(hosts)
     if (["promote", "rollback"].includes(request.action)) for (const topic of topics) topic.commandedAgent = name
-    if (request.action === "rollback") for (const topic of topics) topic.wasRollbackSent = true
     const response = Effect.callback<A | undefined>((resume) => {
       const respond = (value: A | undefined): void => world.task(client.process, () => resume(Effect.succeed(value)))
       let fiber: Fiber.Fiber<unknown, unknown> | undefined

@@ -2,24 +2,28 @@
  * Goal: a group that has returned to the source keeps its offset there.
  * Method: scripts on simulated agents. The group is at offset 1, commits 3 in Meridian, and then 2 at the source.
  */
-import { assert, it } from "vitest"
+import { assert, it, onTestFinished } from "vitest"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { changeLimits } from "../../limits.ts"
 import { promote, rollBack, setUp, setUpPromoted } from "./two-way-mirror.ts"
 
 const withGroup = ({ m, orders }: ReturnType<typeof setUp>) => {
   const group = m.commit("billing", orders, 1)
   m.until("the offset is copied", () => m.committedOffsetOf("billing", "orders") === 1)
-  const tryMeridian = (stayMs: number): void => {
+  const commitHere = (): void => {
     const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, committedOffset: 3, committedMetadata: "" }] }]
     m.request(OffsetCommit, 8, { groupId: "billing", generationIdOrMemberEpoch: -1, memberId: "", topics })
+  }
+  const tryMeridian = (stayMs: number): void => {
+    commitHere()
     m.pass(stayMs)
     m.commit("billing", orders, 2)
   }
-  const offsets = () => {
-    m.pass(5_000)
+  const offsets = (afterMs = 5_000) => {
+    m.pass(afterMs)
     return [m.committedOffsetOf("billing", "orders"), group.committed.get(orders).at(-1).offset]
   }
-  return { m, tryMeridian, offsets }
+  return { m, commitHere, tryMeridian, offsets }
 }
 
 it("is not overwritten by the promotion", () => {
@@ -36,4 +40,12 @@ it("is reported as a conflict after a pause, which a rollback does not decide", 
   assert.include(m.statusText(), "offset 3 of orders/0 conflicts with offset 2 at the source")
   assert.match(rollBack(m).output, /group billing: offset 3 of orders\/0 may be older/)
   assert.deepEqual(offsets(), [3, 2])
+})
+
+it("has its last commit at the source when a rollback returns", () => {
+  onTestFinished(changeLimits({ mirrorGroupFeedMs: 10_000, mirrorGroupFeedWaitMs: 15_000 }))
+  const { m, commitHere, offsets } = withGroup(setUpPromoted())
+  commitHere()
+  assert.notInclude(rollBack(m).output, "group billing")
+  assert.deepEqual(offsets(0), [3, 3])
 })

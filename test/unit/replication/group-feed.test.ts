@@ -276,11 +276,29 @@ describe("a group that commits in both clusters", () => {
     assert.deepEqual(await sync(world), [8, 8])
   })
 
-  it("is not rewound at the source by a new controller", async () => {
-    const world = shifted()
+  it.for([4, 9])(
+    "keeps offset %i at the source when the controller changes, until it commits again",
+    async (offset) => {
+      const world = await synced()
+      world.commit(6)
+      await world.followOffsets()
+      world.mirror.order.clear()
+      commitThere(world, offset)
+      assert.deepEqual([await world.feedOffsets(), ...(await sync(world))], ["waiting", 6, offset])
+      world.commit(7)
+      assert.deepEqual(await sync(world), [7, 7])
+    }
+  )
+
+  it.for([
+    [[], "waiting"],
+    [[[GROUP, { state: "failed", why: "denied" }]], "failed"]
+  ])("is left to the controller by a command that has the report %j", async ([reported, state]) => {
+    const world = await synced()
     world.commit(6)
-    commitThere(world, 9)
-    assert.deepEqual(await sync(world), [6, 9])
+    commitThere(world, 4)
+    Object.assign(world.mirror, { order: undefined, reportedGroups: new Map(reported) })
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], [state, 6, 4])
   })
 
   it("is not confused with another agent that has fed a provisional offset", async () => {
@@ -305,6 +323,15 @@ it.for([0, 25])("exchanges no offsets with another topic of the same name, whose
   assert.deepEqual(await sync(world), [10, offset])
   world.commit(12)
   assert.deepEqual(await sync(world), [12, offset])
+})
+
+it("copies no offset while the source does not describe the topic", async () => {
+  const world = shifted()
+  world.commit(5)
+  await sync(world)
+  world.source.topicError = errorCodes.LEADER_NOT_AVAILABLE
+  commitThere(world, 9)
+  assert.deepEqual(await sync(world), [5, 9])
 })
 
 it("sends no offset beyond the fed records if the feed ends during a round", async () => {

@@ -32,6 +32,7 @@ const LATEST = -1
 class Source {
   committed: { offset: number; metadata: string } | undefined
   topicId = UUID_ZERO
+  topicError: number = errorCodes.NONE
   hasMembers = false
   /** The error with which the source rejects a commit while the group has members. */
   membersError: number = errorCodes.UNKNOWN_MEMBER_ID
@@ -66,7 +67,9 @@ class Source {
   } as unknown as Cluster
 
   readonly #responses = {
-    Metadata: () => ({ topics: [{ name: "orders", errorCode: 0, topicId: this.topicId, partitions: [] }] }),
+    Metadata: () => ({
+      topics: [{ name: "orders", errorCode: this.topicError, topicId: this.topicId, partitions: [] }]
+    }),
     FindCoordinator: () => ({ errorCode: 0, ...BROKER }),
     ListGroups: () => ({
       errorCode: 0,
