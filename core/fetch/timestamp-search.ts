@@ -98,7 +98,7 @@ const ROUNDING_MS = 4_096
  * Searches the batches that may contain a timestamp at or after the given one, in order from the log start, until one
  * contains the record.
  */
-const searchSince = Effect.fnUntraced(function* (
+export const searchSince = Effect.fnUntraced(function* (
   services: SearchServices,
   state: PartitionState,
   timestampMs: Int64,

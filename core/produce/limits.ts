@@ -19,6 +19,8 @@ export const produceLimits = {
   offloadedRequestWorkMin: 1 * MiB,
   /** A request is split into jobs of about this much work, so that several threads can share it. */
   validationJobWork: 8 * MiB,
+  /** How many batches of one request are read back at once, if their producer id may be shared. */
+  confirmationsAtOnce: 16,
   /** A larger batch of an inline topic is written to a segment. */
   inlineBatchBytesMax: 64 * KiB,
   /** How many inline commits of one agent may wait for their results. Further batches wait, and share a command. */

@@ -4,7 +4,7 @@
  */
 import { Effect, Semaphore } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { hasOwnRange, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 
 export interface ProducerIds {
   readonly next: Effect.Effect<number, CommitLogError>
@@ -17,7 +17,7 @@ export const makeProducerIds = (log: CommitLog["Service"]): Effect.Effect<Produc
     let end = 0
     const take = Effect.gen(function* () {
       // A block from before an upgrade is dropped, because a source may issue the same ids.
-      if (next === end || (hasOwnRange(log.state) && producerIdKindOf(log.state, next) === "ambiguous")) {
+      if (next === end || isAmbiguousId(log.state, next)) {
         const block = yield* log.submit({ kind: "allocate-producer-ids" })
         next = block.first
         end = block.first + block.count

@@ -29,6 +29,7 @@ export class SegmentBuffer extends Context.Service<
      */
     readonly refuse: (batch: ProducedBatch) => void
     readonly isForwarded: WriteForwarding["isForwarded"]
+    readonly sharedIds: WriteForwarding["sharedIds"] | undefined
   }
 >()("meridian/core/produce/SegmentBuffer") {
   /** Without `inline`, all batches are written to segments. */
@@ -80,6 +81,7 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, inline: I
   return SegmentBuffer.of({
     append: gate.append,
     refuse: (batch) => lost.add(batch, monotonicMsOf(clock)),
-    isForwarded
+    isForwarded,
+    sharedIds: forwarding?.sharedIds
   })
 })

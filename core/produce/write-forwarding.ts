@@ -4,9 +4,10 @@
  * Forwarding is a lane (lanes.ts). That lane also has the batches that wait while a topic changes its owner. If this
  * cluster turns out to be the owner, the lane declines them, and the router writes them here in their order.
  */
-import { Context } from "effect"
+import { Context, type Effect } from "effect"
+import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isHeldForRollback, promotionOf } from "#core/log/state/topic-ownership.ts"
-import { type TopicState } from "#core/log/state/topic-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type BatchOutcome, DEFERRED, type Lane } from "./lanes.ts"
@@ -18,6 +19,19 @@ export interface WriteForwarding {
   readonly isForwarded: (topic: Pick<TopicState, "configs"> | undefined) => boolean
   /** The lane shares `lost` with the other lanes, because a producer's next batch may take another lane. */
   readonly makeLane: (lost: LostBatches) => Lane
+  readonly sharedIds: SharedIds
+}
+
+/** Protects producers whose id a producer of a mirror's source may have too (replication/mirror/forward/shared-ids.ts). */
+export interface SharedIds {
+  readonly mayBeShared: (summary: SegmentBatch["summary"]) => boolean
+  /** Turns an acknowledgement into a refusal if the batch's records are not stored. Fails if it cannot find out. */
+  readonly confirm: (
+    services: SearchServices,
+    partition: PartitionState,
+    batch: Buffer,
+    outcome: BatchOutcome
+  ) => Effect.Effect<BatchOutcome, { readonly message: string }>
 }
 
 /** Without this service, all writes to mirror topics are rejected. */

@@ -7,7 +7,7 @@ import { requestReport } from "#core/peer/peer-report.ts"
 import { type AgentReport, decodeReport } from "#regions/status/agent-report.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type MirrorReport, mirrorReportsIn } from "./mirror-report.ts"
+import { type GroupSync, type MirrorReport, mirrorReportsIn } from "./mirror-report.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 
 export interface CollectedReports {
@@ -48,6 +48,13 @@ export const collectReports = Effect.fnUntraced(function* (
   )
   return reportsByMirror(log, reports.flat())(mirror)
 })
+
+/** Returns the controller's report on the groups whose offsets it feeds, by their truncated ids. */
+export const collectFedGroups = (collector: Collector, mirror: string): Effect.Effect<ReadonlyMap<string, GroupSync>> =>
+  Effect.map(collectReports(collector, mirror), ({ reports }) => {
+    const groups = reports.values().flatMap(({ control }) => control?.fedGroups ?? [])
+    return new Map(groups.map((each) => [each.group, each]))
+  })
 
 const ownReportOf = ({ reports, coordinator }: Collector): NamedReport["report"] => {
   const coordinated = coordinator.groups()

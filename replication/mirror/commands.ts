@@ -28,7 +28,8 @@ import {
   unconfirmedProblem
 } from "#core/log/state/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
-import { collectReports } from "./collected-reports.ts"
+import { collectFedGroups, collectReports } from "./collected-reports.ts"
+import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
 import { type RangeKeys, readKeys } from "./deleted-keys.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -272,9 +273,7 @@ const rollBackTopics: Act<Rollback> = Effect.fnUntraced(function* (cluster, args
   if (isPaused)
     return yield* invalid(`mirror ${document.name} is paused: resume it, so that the source gets the last records`)
   const isDryRun = args["isDryRun"] === true
-  const { reports } = yield* collectReports(cluster, document.name)
-  const fedGroups = reports.values().flatMap(({ control }) => control?.fedGroups ?? [])
-  const reportedGroups = new Map(fedGroups.map((each) => [each.group, each]))
+  const reportedGroups = yield* collectFedGroups(cluster, document.name)
   const mirror = { ...(yield* cluster.open(document, "rollback")), reportedGroups }
   const rollback = yield* rollBack(mirror, { topics: patterns, isDryRun })
   return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun }, rollback)
@@ -465,6 +464,7 @@ const remove: Act<MirrorResponses["delete"]> = Effect.fnUntraced(function* (clus
     yield* Effect.forEach([...notesOf(log.state, name), ...records, ...reservations], clear, {
       concurrency: mirrorLimits.mirrorCommandsAtOnce
     })
+    yield* noteFormerSource(cluster)
     yield* clear(own)
   }
   yield* log.barrier
@@ -480,11 +480,10 @@ const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, nam
   const [unconfirmed] = unconfirmedTopicsOf(log.state, name)
   if (unconfirmed !== undefined) return yield* invalid(unconfirmedProblem(unconfirmed)!)
   const following = topicsOfMirror(log.state, name).length
-  if (following > 0) {
-    return yield* invalid(
-      `mirror ${name} still copies ${plural(following, "topic")}: run \`meridian mirror promote ${name}\` first, or add --delete-topics`
-    )
-  }
+  if (following === 0) return
+  return yield* invalid(
+    `mirror ${name} still copies ${plural(following, "topic")}: run \`meridian mirror promote ${name}\` first, or add --delete-topics`
+  )
 })
 
 const ACTIONS: { readonly [Action in keyof MirrorResponses]: Act<MirrorResponses[Action]> } = {

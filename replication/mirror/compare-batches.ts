@@ -91,9 +91,12 @@ const digestsOf = (batches: Iterable<Buffer>, range: OffsetRange): Map<number, s
   return digests
 }
 
-export const digestOfRecord = (record: RecordCursor, timestamp: number): string => {
+export const digestOfRecord = (record: RecordCursor, timestamp: number, headerCount = record.headerCount): string => {
   const hash = createHash("sha256").update(String(timestamp))
-  const headers = record.headers().flatMap(({ key, value }) => [key, value])
+  const headers = record
+    .headers()
+    .slice(0, headerCount)
+    .flatMap(({ key, value }) => [key, value])
   for (const part of [record.key(), record.value(), ...headers]) hash.update(` ${part?.length} `).update(part ?? "")
   return hash.digest("base64")
 }

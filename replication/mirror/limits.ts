@@ -151,6 +151,8 @@ export const mirrorLimits = {
   /** The size of a batch of late records before compression, and the time after which a request returns. */
   mirrorCarryBytes: 512 * KiB,
   mirrorCarryMs: 2_000,
+  /** A late batch of an idempotent producer is split only beyond this size, because its retry is then not recognized. */
+  mirrorCarryWholeBytes: 32 * MiB,
   /** The plan treats what the controller has observed at the source as unknown when it is older than this. */
   mirrorObservedKnownMs: 20_000,
   /** The number of clients of each kind that `meridian mirror plan` lists for one topic. */

@@ -23,11 +23,13 @@ import { isMirrored, shiftOf, termOf, termStartOf } from "#core/log/state/topic-
 import { pauseAfter } from "#core/model/backoff.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { hasOwnRange } from "#core/log/state/producer-id-ranges.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ByteLimit } from "./byte-limit.ts"
 import { hasTransactions, splitBatches } from "./copied-batches.ts"
-import { replaceStaleWrites } from "./forward/stale-writes.ts"
+import { RepeatedWrites } from "./forward/repeated-writes.ts"
+import { findStaleWrites, replaceStaleWrites } from "./forward/stale-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { type PartitionReport } from "./mirror-report.ts"
@@ -70,6 +72,7 @@ export interface Follower {
   readonly copier: PartitionCopier
   readonly lag: PartitionLag
   readonly direct: DirectProducers
+  readonly repeated: RepeatedWrites
   isReading: boolean
   /** The time at which reading may restart, or undefined if the backoff has not been computed yet. */
   retryAtMs: number | undefined
@@ -97,12 +100,14 @@ export const newFollower = (following: Following, state: PartitionState, startOf
       const { offsetCount: offsets, maxTimestampMs: timestampMs } = summary
       follower.lag.copied({ nextOffset, offsets, bytes: batch.length, timestampMs })
       follower.direct.add(batch, follower.lag.backlogEnd, following.log.databaseMs())
+      follower.repeated.trim()
       follower.failures = 0
       if (follower.isReading) follower.problem = undefined
       following.bytesCopied += batch.length
     }),
     lag: new PartitionLag(),
     direct: new DirectProducers(following.log.state),
+    repeated: new RepeatedWrites(state),
     isReading: false,
     retryAtMs: 0,
     failures: 0,
@@ -173,7 +178,7 @@ export const handleFetched = Effect.fnUntraced(function* (
     yield* updateLinks(log, [state.topic], () => ({ isTransactional: true }))
   }
   yield* markIfTombstonesMissed(following, follower, fetched)
-  const copied = follower.term === 0 ? fetched : yield* omitStaleWrites(following, follower, fetched)
+  const copied = yield* omitStaleWrites(following, follower, fetched)
   // A partition with little to write waits for the byte limit after it writes, not before, so that its records do not
   // queue behind those of the busy partitions.
   if (copied.batches.length <= mirrorLimits.mirrorQuietBytes && follower.isReading) {
@@ -188,22 +193,25 @@ export const handleFetched = Effect.fnUntraced(function* (
 
 /** Records the offsets of stale writes in the log (forward/stale-writes.ts), and returns what remains to be copied. */
 const omitStaleWrites = Effect.fnUntraced(function* (
-  { log, missed, document }: Following,
-  { state: { topic, partition, producers }, place, term }: Follower,
+  following: Following,
+  { state, place, term, repeated }: Follower,
   fetched: Fetched
 ): Effect.fn.Return<Fetched, Failure> {
-  const { batches, stale } = replaceStaleWrites(log.state, { term, producers }, fetched.batches)
+  const [{ log, missed, document }, { topic, partition }] = [following, state]
+  const found = term === 0 ? [] : findStaleWrites(log.state, state, term, fetched.batches)
   // Another mirror of the same source topic may still be in an earlier term, and its writes are acknowledged.
   const isSibling = (other: TopicState): boolean =>
     other !== topic && isMirrored(other) && sourceNameOf(other) === place.topic
-  if (stale.length === 0 || log.state.topics().some(isSibling)) return fetched
+  const stale = found.length === 0 || log.state.topics().some(isSibling) ? [] : [...found]
+  if (document.forward === true && hasOwnRange(log.state))
+    stale.push(...(yield* repeated.find(following, replaceStaleWrites(fetched.batches, stale))))
   for (const { offset: fromOffset, endOffset: nextOffset } of stale) {
     if (!(yield* missed.note({ topicId: topic.topicId, partition, fromOffset, nextOffset, kind: "stale" }))) {
       return yield* new MirrorError({ message: "the offsets of a stale write could not be recorded in the commit log" })
     }
     yield* logEvent("mirror.stale_write_omitted", { mirror: document.name, ...place, fromOffset, nextOffset })
   }
-  return { ...fetched, batches }
+  return { ...fetched, batches: replaceStaleWrites(fetched.batches, stale) }
 })
 
 export const handleProblem = Effect.fnUntraced(function* (

@@ -22,7 +22,7 @@ const staleLines = ({ missed: { ranges } }: MirrorStatus): Lines =>
     .filter(({ kind }) => kind === "stale")
     .map(
       ({ topic, partition, fromOffset, nextOffset }) =>
-        `${topic}/${partition}: ${plural(nextOffset - fromOffset, "record")} not copied at offset ${fromOffset}: an unacknowledged forwarded write reached the source after a rollback, so the clusters differ until the source deletes it: in a compacted topic, write the current values of its keys again`
+        `${topic}/${partition}: ${plural(nextOffset - fromOffset, "record")} not copied at offset ${fromOffset}: an unacknowledged forwarded write reached the source after a rollback, or a switched producer sent it to both clusters, so the clusters differ until the source deletes it: in a compacted topic, write the current values of its keys again`
     )
 
 /** Describes the records that reached the source and that the mirror does not copy. */

@@ -72,6 +72,12 @@ export const forwardedIdOf = (scope: IdScope, producerId: number): number => idI
 export const clientProducerIdOf = (scope: IdScope, sourceId: number): number | undefined =>
   numberIn(FORWARDED, scope, sourceId)
 
+/** Returns the client's id for a translated id of any term, and any other id unchanged. */
+export const untranslatedIdOf = ({ clusterId = "" }: Issuer, sourceId: number): number => {
+  const distance = distanceIn(FORWARDED, { clusterId, term: 0 }, sourceId)
+  return distance === undefined ? sourceId : distance % IDS_PER_TERM
+}
+
 /** Returns an id of the reverse feed. Brokers keep producer state by partition, so partitions may share a number. */
 export const feedIdOf = (scope: IdScope, number = 0): number => idIn(FEED, scope, number)
 

@@ -181,7 +181,7 @@ export const loadCommitted = Effect.fnUntraced(function* (
 
 /** Reads from the mirror partition, and returns at least one batch. */
 export const readMirrorPartition = Effect.fnUntraced(function* (
-  mirror: OpenMirror,
+  mirror: Pick<OpenMirror, "log" | "pages" | "runs">,
   state: PartitionState,
   { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
 ) {
@@ -206,7 +206,7 @@ export const readMirrorPartition = Effect.fnUntraced(function* (
 
 /** Returns the run of the mirror partition that contains the offset. */
 export const loadRunAt = Effect.fnUntraced(function* (
-  { pages, log }: OpenMirror,
+  { pages, log }: Pick<OpenMirror, "log" | "pages">,
   state: PartitionState,
   offset: number
 ) {

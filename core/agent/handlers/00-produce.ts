@@ -38,6 +38,7 @@ import { confirmIfMissingOrDenied } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { defineHandler } from "../handler.ts"
 import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
+import { prepareConfirmation } from "../produce-confirmation.ts"
 import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
 import { mayBeRefusedRetry, reviewRefusal } from "../refused-retries.ts"
 import { delayWhileHeldBack } from "../snapshot-holds.ts"
@@ -113,7 +114,7 @@ interface Appended {
 }
 
 /** Admits and appends the batches synchronously, and then waits for their outcomes. */
-const append = (pending: PendingProduce): Effect.Effect<Appended> =>
+const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly message: string }> =>
   Effect.callback((resume) => {
     const { services, context } = pending
     const { accepted, responses } = admitBatches(pending)
@@ -127,11 +128,12 @@ const append = (pending: PendingProduce): Effect.Effect<Appended> =>
       fillInOutcomes(services, accepted, outcomes, context.apiVersion)
       return { responses, outcomes }
     }
+    const confirm = prepareConfirmation(services, accepted)
     services.buffer.append(accepted, (outcomes) => {
       releaseBudget()
-      if (!outcomes.some(mayBeRefusedRetry)) return resume(Effect.succeed(finish(outcomes)))
+      if (confirm === undefined && !outcomes.some(mayBeRefusedRetry)) return resume(Effect.succeed(finish(outcomes)))
       const reviewed = Effect.forEach(accepted, (batch, index) => reviewRefusal(services, batch, outcomes[index]!))
-      resume(Effect.map(reviewed, finish))
+      resume(Effect.map(confirm === undefined ? reviewed : Effect.flatMap(reviewed, confirm), finish))
     })
     context.park()
     context.order.leave()

@@ -131,14 +131,21 @@ const STEP_KINDS = ["begun", "committed", "aborted"] as const
 export const writeCopied = (writer: EntryWriter, { expectedOffset, transactions, forwarded }: CopiedRun): void => {
   writer.varint(expectedOffset)
   writeTransactions(writer, transactions, expectedOffset)
-  if (forwarded === undefined) return
+  if (forwarded !== undefined) writeForwarded(writer, forwarded, expectedOffset)
+}
+
+export const writeForwarded = (
+  writer: EntryWriter,
+  forwarded: ReadonlyArray<ForwardedBatch>,
+  runOffset: number
+): void => {
   writer.varint(forwarded.length)
   for (const batch of forwarded) {
     writer.varint(batch.producerId)
     writeEpochAndOwner(writer, batch.producerEpoch, batch.owner)
     writer.varint(batch.baseSequence)
     writer.varint(batch.offsetCount)
-    writer.signed(batch.baseOffset - expectedOffset)
+    writer.signed(batch.baseOffset - runOffset)
     writer.varint(batch.appendTimeMs + 1)
   }
 }
@@ -146,8 +153,11 @@ export const writeCopied = (writer: EntryWriter, { expectedOffset, transactions,
 export const readCopied = (reader: EntryReader, hasForwarded: boolean): CopiedRun => {
   const expectedOffset = reader.varint("run's expected offset")
   const copied = { expectedOffset, transactions: readTransactions(reader, expectedOffset) }
-  if (!hasForwarded) return copied
-  const readForwarded = (): ForwardedBatch => {
+  return hasForwarded ? { ...copied, forwarded: readForwarded(reader, expectedOffset) } : copied
+}
+
+export const readForwarded = (reader: EntryReader, runOffset: number): ReadonlyArray<ForwardedBatch> => {
+  const readBatch = (): ForwardedBatch => {
     const producerId = reader.varint("forwarded batch's producer id")
     const { epoch, owner } = readEpochAndOwner(reader)
     return {
@@ -156,11 +166,11 @@ export const readCopied = (reader: EntryReader, hasForwarded: boolean): CopiedRu
       ...(owner !== undefined && { owner }),
       baseSequence: reader.varint("forwarded batch's sequence"),
       offsetCount: reader.varint("forwarded batch's offset count"),
-      baseOffset: expectedOffset + reader.signed("forwarded batch's offset"),
+      baseOffset: runOffset + reader.signed("forwarded batch's offset"),
       appendTimeMs: reader.varint("forwarded batch's append time") - 1
     }
   }
-  return { ...copied, forwarded: reader.list("forwarded batches", 6, readForwarded) }
+  return reader.list("forwarded batches", 6, readBatch)
 }
 
 /** `baseOffset` is the first offset of the run that contains the transactions. */

@@ -59,11 +59,13 @@ import {
   readConfigs,
   readResource,
   readCopied,
+  readForwarded,
   writeBatches,
   writeBlockOffsets,
   writeConfigs,
   writeResource,
-  writeCopied
+  writeCopied,
+  writeForwarded
 } from "./batch-bytes.ts"
 import { assertCommand } from "./command-check.ts"
 import {
@@ -353,12 +355,13 @@ const writeRuns = (writer: EntryWriter, command: Pick<CommitSegment, "runs" | "c
     writer.u8(
       (run.timestampType === "append" ? RUN_APPEND_TIME : 0) |
         (copied === undefined ? 0 : RUN_COPIED) |
-        (copied?.forwarded === undefined ? 0 : RUN_FORWARDED) |
+        ((copied?.forwarded ?? carried?.sequences) === undefined ? 0 : RUN_FORWARDED) |
         (carried === undefined ? 0 : RUN_CARRIED)
     )
     writeBatches(writer, run.batches, command.createdAtMs)
     if (copied !== undefined) writeCopied(writer, copied)
     if (carried !== undefined) carryStepField.write(writer, carried, new Map())
+    if (carried?.sequences !== undefined) writeForwarded(writer, carried.sequences, 0)
   }
 }
 
@@ -441,7 +444,10 @@ const readRun = (
   const timestampType = (flags & RUN_APPEND_TIME) === 0 ? "create" : "append"
   const batches = readBatches(reader, before.createdAtMs)
   const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches } as const
-  if ((flags & (RUN_COPIED | RUN_CARRIED)) === RUN_CARRIED) return { ...run, carried: carryStepField.read(reader, []) }
+  if ((flags & (RUN_COPIED | RUN_CARRIED)) === RUN_CARRIED) {
+    const step = carryStepField.read(reader, [])
+    return { ...run, carried: (flags & RUN_FORWARDED) === 0 ? step : { ...step, sequences: readForwarded(reader, 0) } }
+  }
   if ((flags & RUN_COPIED) === 0) return run
   return { ...run, copied: readCopied(reader, (flags & RUN_FORWARDED) !== 0) }
 }

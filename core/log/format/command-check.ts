@@ -26,6 +26,7 @@ import {
   type DeleteRecords,
   type TopicPartition,
   type OffsetToCommit,
+  type ForwardedBatch,
   type RunSummary,
   SEQUENCE_MAX,
   type UpkeepCommand
@@ -186,7 +187,8 @@ export const commandBytesMax = (command: Command): number => {
         bytes += RUN_BYTES_MAX + run.batches.length * (BATCH_BYTES_MAX + EXCLUDED_BYTES_MAX)
         if (run.carried !== undefined) bytes += CARRY_STEP_BYTES_MAX
         if (run.copied !== undefined) bytes += VARINT_BYTES_MAX + run.copied.transactions.length * STEP_BYTES_MAX
-        if (run.copied?.forwarded !== undefined) bytes += (1 + 6 * run.copied.forwarded.length) * VARINT_BYTES_MAX
+        const forwarded = run.copied?.forwarded ?? run.carried?.sequences
+        if (forwarded !== undefined) bytes += (1 + 6 * forwarded.length) * VARINT_BYTES_MAX
       }
       return bytes
     }
@@ -451,6 +453,16 @@ const assertRun = (run: RunSummary): void => {
   if (run.carried === undefined) return
   assertCarryStep(run.carried)
   assert(run.copied === undefined && run.batches.length === 1, "a carried run must be one batch that is not mirrored")
+  for (const batch of run.carried.sequences ?? []) {
+    assertForwarded(batch)
+    assert(batch.baseOffset < run.batches[0]!.offsetCount, "a carried run must contain the batches that it lists")
+  }
+}
+
+const assertForwarded = (batch: ForwardedBatch): void => {
+  assertBatch({ ...batch, maxTimestampMs: batch.appendTimeMs }, SEQUENCE_MAX)
+  assertCount(batch.producerId, "producerId")
+  assertCount(batch.baseOffset, "baseOffset")
 }
 
 /** The largest offset. The offset after it must also be a safe integer. */
@@ -458,11 +470,7 @@ const OFFSET_MAX = Number.MAX_SAFE_INTEGER - 1
 
 const assertCopied = ({ batches, timestampType }: RunSummary, copied: CopiedRun): void => {
   const { expectedOffset, transactions, forwarded = [] } = copied
-  for (const batch of forwarded) {
-    assertBatch({ ...batch, maxTimestampMs: batch.appendTimeMs }, SEQUENCE_MAX)
-    assertCount(batch.producerId, "producerId")
-    assertCount(batch.baseOffset, "baseOffset")
-  }
+  forwarded.forEach(assertForwarded)
   assertCount(expectedOffset, "expectedOffset")
   assert(timestampType === "create", "a mirrored run must keep its timestamps")
   assert(

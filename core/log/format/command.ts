@@ -63,7 +63,12 @@ export interface RunSummary {
   /** Set only for a run that a mirror copied. */
   readonly copied?: CopiedRun
   /** Set only for a run of late records. The run is accepted if, and only if, this step of their carry-over is. */
-  readonly carried?: CarryStep
+  readonly carried?: CarriedRun
+}
+
+export interface CarriedRun extends CarryStep {
+  /** The source's batches that their producers may still retry, with offsets from the run's start. Requires format level 6. */
+  readonly sequences?: ReadonlyArray<ForwardedBatch>
 }
 
 /**

@@ -12,6 +12,7 @@ import {
   type Configs,
   type TopicPartition,
   type OffsetToCommit,
+  type ForwardedBatch,
   type RunSummary,
   type SecurityTableName
 } from "./command.ts"
@@ -105,6 +106,8 @@ export interface CommittedRun extends RunSummary {
   readonly baseOffset: number
   /** The batches that were not accepted, in index order. */
   readonly excluded: ReadonlyArray<ExcludedBatch>
+  /** The sequences that a carried run adds to their producers. Requires format level 6. */
+  readonly carriedSequences?: ReadonlyArray<ForwardedBatch>
 }
 
 export interface SegmentCommitted extends Omit<CommitSegment, "kind" | "runs" | "atRiskIn"> {

@@ -55,7 +55,7 @@
  *     run          topic, partition, byte offset - end of the previous run (signed), byte length, crc u32,
  *                  flags u8 (1: LogAppendTime, 2: has excluded batches, 4: mirrored, 8: has forwarded batches),
  *                  base offset + 1, [batch], with flag 2: [excluded], with flag 4: expected offset, [transaction],
- *                  with flag 8: [forwarded]
+ *                  with flag 8: [forwarded], which without flag 4 are the sequences of a carried run
  *     batch        offset count, max timestamp ms - segment's created at ms (signed), producer id + 1,
  *                  if producer id >= 0: epoch (plus 2^15 if the owner follows, plus 2^16 if a role follows), owner,
  *                  role, base sequence (absent for a marker)
@@ -83,12 +83,14 @@ import {
   readExcluded,
   readResource,
   readCopied,
+  readForwarded,
   writeBatches,
   writeBlockOffsets,
   writeConfigs,
   writeExcluded,
   writeResource,
-  writeCopied
+  writeCopied,
+  writeForwarded
 } from "./batch-bytes.ts"
 import { type OffsetToCommit, SECURITY_TABLES } from "./command.ts"
 import { type CommittedRun, type LogEffect, type SegmentCommitted } from "./effect.ts"
@@ -393,17 +395,18 @@ const writeRuns = (
 const writeRun = (writer: EntryWriter, run: CommittedRun, createdAtMs: number): void => {
   writer.varint(run.byteLength)
   writer.u32(run.crc)
-  const { copied } = run
+  const { copied, carriedSequences } = run
   writer.u8(
     (run.timestampType === "append" ? FLAG_APPEND_TIME : 0) |
       (run.excluded.length > 0 ? FLAG_EXCLUDED : 0) |
       (copied === undefined ? 0 : FLAG_COPIED) |
-      (copied?.forwarded === undefined ? 0 : FLAG_FORWARDED)
+      ((copied?.forwarded ?? carriedSequences) === undefined ? 0 : FLAG_FORWARDED)
   )
   writer.varint(run.baseOffset + 1)
   writeBatches(writer, run.batches, createdAtMs)
   if (run.excluded.length > 0) writeExcluded(writer, run.excluded)
   if (copied !== undefined) writeCopied(writer, copied)
+  if (carriedSequences !== undefined) writeForwarded(writer, carriedSequences, run.baseOffset)
 }
 
 const KIND_BY_NUMBER = new Map<number, LogEffect["kind"]>(
@@ -472,6 +475,8 @@ const readRun = (
   const batches = readBatches(reader, before.createdAtMs)
   const excluded = (flags & FLAG_EXCLUDED) === 0 ? [] : readExcluded(reader, batches.length)
   const run = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, baseOffset, excluded } as const
+  if ((flags & (FLAG_COPIED | FLAG_FORWARDED)) === FLAG_FORWARDED)
+    return { ...run, carriedSequences: readForwarded(reader, baseOffset) }
   if ((flags & FLAG_COPIED) === 0) return run
   return { ...run, copied: readCopied(reader, (flags & FLAG_FORWARDED) !== 0) }
 }

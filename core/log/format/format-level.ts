@@ -112,7 +112,8 @@ const levelOf = (effect: LogEffect): number =>
     ? effect.runs.reduce((level, run) => Math.max(level, levelOfRun(run)), 1)
     : (LEVEL_OF_KIND[effect.kind] ?? 1)
 
-const levelOfRun = ({ batches, copied, excluded }: CommittedRun): number => {
+const levelOfRun = ({ batches, copied, excluded, carriedSequences }: CommittedRun): number => {
+  if (carriedSequences !== undefined) return LEVEL_OF_SWITCHED_PRODUCERS
   if (copied?.forwarded?.some(({ owner }) => owner !== undefined)) return LEVEL_OF_SWITCHED_PRODUCERS
   if (excluded.some(({ result }) => result === "originalAtRisk")) return LEVEL_OF_LOST_COPIES
   if (copied?.forwarded !== undefined) return LEVEL_OF_SOURCE_WRITES

@@ -37,9 +37,10 @@ export const isNextCarryStep = (overlay: StateOverlay, place: TopicPartition, st
 export const takeCarryStep = (
   { overlay, effects }: DecideContext,
   { topicId, partition }: TopicPartition,
-  step: CarryStep,
+  { afterOffset, fromOffset, nextOffset }: CarryStep,
   endOffset: number
 ): void => {
+  const step = { afterOffset, fromOffset, nextOffset }
   overlay.carryTo({ topicId, partition }, step.nextOffset)
   effects.push({ kind: "late-records-carried", topicId, partition, step, endOffset })
 }

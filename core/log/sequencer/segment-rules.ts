@@ -22,7 +22,8 @@ import { resultsOfRun } from "#core/log/format/run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { removedAtMsOf } from "#core/log/state/quorum-members.ts"
-import { collisionKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { addCarriedSequences, isOvertakenByRetry } from "./carried-sequences.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { duplicateRefusal } from "./lost-copy-rules.ts"
 import { isHeldByRollback, mirrorRefusal } from "./mirror-rules.ts"
@@ -106,6 +107,7 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
   const ofMirror = isRecoveredCopy ? undefined : mirrorRefusal(overlay, run, baseOffset)
   if (ofMirror !== undefined) return refuseRun(run, ofMirror)
   if (run.carried !== undefined && !isNextCarryStep(overlay, run, run.carried)) return refuseRun(run, "notNext")
+  if (isOvertakenByRetry(partition, run)) return refuseRun(run, "notNext")
   const appendTimeMs = run.timestampType === "append" ? databaseMs : -1
   const moment = { seq: overlay.appliedSeq + 1, atMs: databaseMs }
   let excluded: Array<ExcludedBatch> | undefined
@@ -124,8 +126,11 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
     excluded.push({ index, ...(unsafe === undefined ? refused : refusal(unsafe)) })
   }
   const isAnyAccepted = partition.nextOffset > baseOffset
-  if (isAnyAccepted && run.carried !== undefined) takeCarryStep(context, run, run.carried, partition.nextOffset)
-  return committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)
+  const decided = committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)
+  if (!isAnyAccepted || run.carried === undefined) return decided
+  takeCarryStep(context, run, run.carried, partition.nextOffset)
+  const carriedSequences = addCarriedSequences(partition, run, baseOffset)
+  return carriedSequences.length === 0 ? decided : { ...decided, carriedSequences }
 }
 
 const isDuplicate = ({ result }: Exclusion): boolean => result === "duplicate" || result === "duplicateWithoutOffset"
@@ -166,13 +171,11 @@ export const sequenceExclusion = (
   partition: Pick<PartitionOverlay, "producer">,
   batch: BatchSummary
 ): Exclusion | undefined => {
-  const known = partition.producer(batch.producerId)
+  const known = partition.producer(decidingKeyOf((key) => partition.producer(key), batch))
   if (known === undefined) return undefined
   const at = duplicateIndexOf(known, batch)
   if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }
   const batchResult = sequenceResult(known, batch)
-  if (batchResult === "duplicateWithoutOffset" && partition.producer(collisionKeyOf(batch.producerId)) !== undefined)
-    return refusal("outOfOrderSequence")
   return batchResult === "accepted" ? undefined : refusal(batchResult)
 }
 

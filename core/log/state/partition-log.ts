@@ -167,6 +167,7 @@ export class PartitionLog implements PartitionState {
     }
     assert(excludedAt === run.excluded.length, "excluded batches must be in ascending order")
     run.copied?.forwarded?.forEach((batch) => this.acceptForwarded(batch, at))
+    run.carriedSequences?.forEach((batch) => this.acceptForwarded(batch, at))
     this.expireProducers(producerTimeMs, at.expirationMs, at.totals)
     this.runs ??= new RunTable()
     // The bytes of an inline run have only the accepted batches, which already carry their append time.

@@ -1,14 +1,16 @@
 /** A partition as it would be after further batches [pure]. It is part of a state overlay (state-overlay.ts). */
-import { type BatchSummary } from "#core/log/format/command.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
 import { type ProducerIdentity } from "#core/log/format/transaction.ts"
 import { type PartitionLog } from "./partition-log.ts"
 import {
   type AcceptedBatch,
   copyOfProducerState,
+  expectedSequence,
   newProducerState,
   type ProducerState,
   raiseEpoch,
-  rememberBatch
+  rememberBatch,
+  startEpoch
 } from "./producer-states.ts"
 
 export class PartitionOverlay {
@@ -62,6 +64,15 @@ export class PartitionOverlay {
       beginsTransaction
     }
     if (beginsTransaction) this.setTransactionStart(producerId, baseOffset)
+  }
+
+  /** The counterpart of `ProducerTable.acceptForwarded`, for a batch that is ahead of its producer. */
+  addCarried(batch: ForwardedBatch): void {
+    this.rememberDeferred()
+    const producer = this.producerToChange(batch)
+    if (expectedSequence(producer, batch.producerEpoch) !== batch.baseSequence)
+      startEpoch(producer, batch.producerEpoch)
+    rememberBatch(producer, batch, 0)
   }
 
   addMarker(marker: ProducerIdentity): void {

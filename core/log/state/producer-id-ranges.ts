@@ -9,10 +9,12 @@
  * hash of the cluster id. The ids that it has issued before are *ambiguous*, because a source may have issued them too.
  */
 import { hash } from "node:crypto"
-import { type ConfigResource } from "#core/log/format/command.ts"
+import { type BatchSummary, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { LEVEL_OF_SWITCHED_PRODUCERS } from "#core/log/format/format-level.ts"
+import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type LogState } from "./log-state.ts"
+import { duplicateIndexOf, type ProducerState, sequenceResult } from "./producer-states.ts"
 
 /** This reserved broker has configs once the ids have moved to the base. */
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
@@ -54,8 +56,27 @@ export const producerIdKindOf = (issuer: Issuer, producerId: number): "ambiguous
 export const hasOwnRange = ({ formatLevel }: Pick<Issuer, "formatLevel">): boolean =>
   formatLevel >= LEVEL_OF_SWITCHED_PRODUCERS
 
+/** Below format level 6, all ids are low, and producers cannot be switched. */
+export const isAmbiguousId = (issuer: Issuer, producerId: number): boolean =>
+  producerId >= 0 && hasOwnRange(issuer) && producerIdKindOf(issuer, producerId) === "ambiguous"
+
+const COLLISION_KEYS_FROM = 2 ** 51
+
+/** Returns the key under which a partition follows the source's producer with this ambiguous id. */
+export const collisionKeyOf = (producerId: number): number => COLLISION_KEYS_FROM + producerId
+
+export const producerIdOfKey = (key: number): number => key % COLLISION_KEYS_FROM
+
 /**
- * Returns the key under which a partition remembers that a producer at the source also has this ambiguous id. An old
- * sequence then does not prove that a batch is a duplicate.
+ * Returns the key of the producer state that decides about a batch. It is the collision key if the batch seems to repeat
+ * a write to the source. The agent then compares the records (replication/mirror/forward/shared-ids.ts).
  */
-export const collisionKeyOf = (producerId: number): number => 2 ** 51 + producerId
+export const decidingKeyOf = (producerOf: (key: number) => ProducerState | undefined, batch: BatchSummary): number => {
+  const { producerId } = batch
+  const there = batch.transaction === undefined ? producerOf(collisionKeyOf(producerId)) : undefined
+  if (there?.owner !== SOURCE_OWNER || duplicateIndexOf(there, batch) < 0) return producerId
+  const here = producerOf(producerId)
+  return here === undefined || sequenceResult(here, batch) === "outOfOrderSequence"
+    ? collisionKeyOf(producerId)
+    : producerId
+}

@@ -14,12 +14,16 @@ import { offsetAt } from "#core/client/topics.ts"
 import { type CarryStep } from "#core/log/format/offset-map.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { findOriginalHere } from "../forward/originals.ts"
+import { isRetriedHere } from "../forward/switched-producers.ts"
+import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
@@ -27,6 +31,7 @@ import { addTopicIdToNote } from "../promoted-topics.ts"
 import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
 import { confirmSourceTopic } from "../source-identity.ts"
+import { untranslatedIdOf } from "../source-producer-ids.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
 
@@ -84,7 +89,7 @@ export const carryOver = Effect.fnUntraced(function* (
     if (found === undefined) continue
     const step = { afterOffset, fromOffset: range.fromOffset, nextOffset: found.nextOffset }
     if (isDryRun) nextOffset = step.nextOffset
-    if (isDryRun || (yield* commitStep(mirror, late.state, step, found.batch))) counts = sumOfCounts(counts, found)
+    if (isDryRun || (yield* commitStep(mirror, late.state, step, found))) counts = sumOfCounts(counts, found)
   }
   if (!isDryRun) yield* releaseFeed(mirror, late.state)
   if (!isDryRun && Object.values(counts).some((count) => count > 0)) {
@@ -96,10 +101,11 @@ export const carryOver = Effect.fnUntraced(function* (
 
 /** Returns undefined if the range starts with a transaction that is still open, or behind one. */
 const readStep = Effect.fnUntraced(function* (
-  { log, source, document }: OpenMirror,
+  mirror: OpenMirror,
   { promoted, state }: PromotedPartition,
   { fromOffset, nextOffset }: LateRange
 ): Effect.fn.Return<(LateBatch & CarriedCounts) | undefined, Failure> {
+  const { log, source, document } = mirror
   const place = { topic: promoted.sourceTopic, partition: state.partition }
   const { mirrorCarryBytes: partitionBytes, mirrorQueryMs: timeoutMs } = mirrorLimits
   const options = { partitionBytes, timeoutMs, isReadCommitted: true }
@@ -107,8 +113,9 @@ const readStep = Effect.fnUntraced(function* (
   const unreadable = (why: unknown): MirrorError =>
     new MirrorError({ message: `offset ${fromOffset} of the source cannot be read: ${String(why)}` })
   if (fetched.nextOffset > fromOffset) {
+    const compared = yield* compareUnproven(mirror, state, fetched.batches)
     const promotion = promotionOf(log.state, state.topic)
-    const to = { mirror: document.name, issuer: log.state, promotion, producers: state.producers }
+    const to = { mirror: document.name, issuer: log.state, promotion, producers: state.producers, compared }
     const range = { fromOffset, nextOffset: Math.min(nextOffset, fetched.nextOffset) }
     return {
       ...(yield* Effect.try({ try: () => buildLateBatch(to, fetched.batches, range), catch: unreadable })),
@@ -117,17 +124,49 @@ const readStep = Effect.fnUntraced(function* (
   }
   const startOffset = Math.min(yield* offsetAt(source, place, "earliest", timeoutMs), nextOffset)
   if (startOffset > fromOffset) {
-    return { ...NOTHING_CARRIED, lost: startOffset - fromOffset, batch: undefined, nextOffset: startOffset }
+    return {
+      ...NOTHING_CARRIED,
+      lost: startOffset - fromOffset,
+      batch: undefined,
+      sequences: [],
+      nextOffset: startOffset
+    }
   }
   return fetched.hasOpenTransaction ? undefined : yield* unreadable("the response has no records")
 })
 
-/** Returns false if another request has taken this step. */
+/**
+ * Returns whether this cluster has the records of those batches whose sequences it has accepted, by source offset. It
+ * omits the batches for which the sequences are proof.
+ */
+const compareUnproven = Effect.fnUntraced(function* (
+  services: MirrorServices,
+  state: PartitionState,
+  batches: Buffer
+): Effect.fn.Return<ReadonlyMap<number, boolean>, Failure> {
+  const issuer = services.log.state
+  const [unproven, compared] = [new Map<Buffer, number>(), new Map<number, boolean>()]
+  batchHeader.walkBatches(batches, (at, length) => {
+    if (batchHeader.isTransactional(batches, at) || isRetriedHere(issuer, state.producers, batches, at)) return
+    const sourceId = batchHeader.producerId(batches, at)
+    const producerId = untranslatedIdOf(issuer, sourceId)
+    if (producerId !== sourceId && !isAmbiguousId(issuer, producerId)) return
+    const offset = acceptedOffsetOf(state.producers?.get(producerId), batches, at)
+    if (offset !== undefined) unproven.set(batches.subarray(at, at + length), offset)
+  })
+  for (const [batch, offset] of unproven) {
+    const original = yield* findOriginalHere(services, state, offset, batch)
+    compared.set(batchHeader.baseOffset(batch, 0), original?.isWhole === true)
+  }
+  return compared
+})
+
+/** Returns false if another request has taken this step, or a producer has retried one of its batches. */
 const commitStep = Effect.fnUntraced(function* (
   { log, buffer }: MirrorServices,
   { topic: { topicId }, partition }: PartitionState,
   step: CarryStep,
-  batch: Buffer | undefined
+  { batch, sequences }: LateBatch
 ): Effect.fn.Return<boolean, Failure> {
   if (batch === undefined) {
     return (yield* log.submit({ kind: "skip-late-records", topicId, partition, step })).result === "skipped"
@@ -140,7 +179,14 @@ const commitStep = Effect.fnUntraced(function* (
     baseSequence: -1
   }
   const outcome = yield* Effect.callback<BatchOutcome>((resume) => {
-    const carried = { topicId, partition, timestampType: "create", batch, summary, carried: step } as const
+    const carried = {
+      topicId,
+      partition,
+      timestampType: "create",
+      batch,
+      summary,
+      carried: sequences.length === 0 ? step : { ...step, sequences }
+    } as const
     buffer.append([carried], ([only]) => resume(Effect.succeed(only!)))
   })
   if ("_tag" in outcome) return yield* Effect.fail(outcome)

@@ -5,15 +5,18 @@
  * A forwarded write that arrives late is left out. Its producer got no acknowledgement, so it writes the records again in
  * this cluster, or has done so already. If the source was lost, or if no record of the promotion shows that it took a
  * hold, the write may have been acknowledged. It is then left out only if the producer's sequences show that this
- * cluster has it. The same applies to a batch that a switched producer has sent to both clusters.
+ * cluster has it. The same applies to a batch that a switched producer has sent to both clusters. A retry may also
+ * come later, so the log gets the sequences of the carried batches (core/log/sequencer/carried-sequences.ts).
  */
+import { type ForwardedBatch } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { CARRIED_EPOCH, isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
+import { hasOwnRange, type Issuer } from "#core/log/state/producer-id-ranges.ts"
+import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -21,6 +24,8 @@ import { clientProducerIdOf, feedNumberOf, isForwardedBatch } from "../source-pr
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"
+/** The number of headers that a carry-over appends to a record. */
+export const ORIGIN_HEADERS = 2
 
 export interface LateCounts {
   /** The records that are carried over. */
@@ -34,6 +39,8 @@ export interface LateCounts {
 export interface LateBatch extends LateCounts {
   /** Undefined if there is no record to carry over. */
   readonly batch: Buffer | undefined
+  /** See `CarriedRun`. */
+  readonly sequences: ReadonlyArray<ForwardedBatch>
   /** The source offset after the last one that was handled. */
   readonly nextOffset: number
 }
@@ -43,6 +50,8 @@ export interface Destination {
   readonly issuer: Issuer
   readonly promotion: Pick<PromotionRecord, "term" | "isUndrained"> | undefined
   readonly producers: PartitionState["producers"]
+  /** Whether this cluster has the records of the batches that may be retried or share a producer id, by source offset. */
+  readonly compared?: ReadonlyMap<number, boolean>
 }
 
 /** Takes the records of the range from committed batches, until the new batch is full. Throws RecordError. */
@@ -54,11 +63,17 @@ export const buildLateBatch = (
   const records: Array<NewRecord> = []
   const skipped = { retried: 0, unacknowledged: 0 }
   const cursor = new RecordCursor()
+  /** For each batch that is carried whole, by its position: the index of its first record. */
+  const firstRecords = new Map<number, number>()
   let [nextOffset, bytes, codec] = [range.nextOffset, 0, 0]
   batchHeader.walkBatches(batches, (at) => {
     if (batchHeader.baseOffset(batches, at) >= nextOffset) return
     const origin = originOf(to, batches, at)
     if (origin === "feed") return
+    const firstRecord = records.length
+    const isIdempotent = batchHeader.producerId(batches, at) >= 0 && !batchHeader.isTransactional(batches, at)
+    const bytesMax =
+      isIdempotent && firstRecord === 0 ? mirrorLimits.mirrorCarryWholeBytes : mirrorLimits.mirrorCarryBytes
     for (cursor.open(batches, at); cursor.next() && cursor.offset < nextOffset;) {
       if (cursor.offset < range.fromOffset) continue
       if (origin !== "late") {
@@ -68,13 +83,31 @@ export const buildLateBatch = (
       const record = markedRecordOf(cursor, to.mirror)
       bytes += bytesOf(record)
       if (records.length === 0) codec = batchHeader.codec(batches, at)
-      if (records.length === 0 || fits(records[0]!, record, bytes)) records.push(record)
-      else nextOffset = cursor.offset
+      if (records.length === 0 || (bytes <= bytesMax && isNear(records[0]!, record))) records.push(record)
+      else if (isIdempotent && firstRecord > 0) {
+        // The next step takes the whole batch.
+        records.length = firstRecord
+        nextOffset = batchHeader.baseOffset(batches, at)
+      } else nextOffset = cursor.offset
     }
+    if (records.length - firstRecord === batchHeader.offsetCount(batches, at)) firstRecords.set(at, firstRecord)
   })
   const batch = records.length === 0 ? undefined : buildBatch({ records, codec, producerEpoch: CARRIED_EPOCH })
-  return { ...skipped, records: records.length, batch, nextOffset }
+  return { ...skipped, records: records.length, batch, sequences: sequencesOf(to, batches, firstRecords), nextOffset }
 }
+
+const sequencesOf = (
+  { issuer, promotion, compared }: Destination,
+  batches: Buffer,
+  firstRecords: ReadonlyMap<number, number>
+): ReadonlyArray<ForwardedBatch> =>
+  findForwarded(batches, (sourceId, at) => {
+    const [listed, baseOffset] = [listedAs(issuer, promotion?.term ?? 0, sourceId), firstRecords.get(at)]
+    if (listed === undefined || baseOffset === undefined || !hasOwnRange(issuer)) return undefined
+    // The sequencer would take another producer's batch with the same sequences for a retry, and refuse the step.
+    const isTaken = compared?.has(batchHeader.baseOffset(batches, at)) === true
+    return isTaken ? undefined : { ...listed, baseOffset }
+  })
 
 /** Returns the source offsets of the batch's records, or undefined if `buildLateBatch` did not build the batch. */
 export const readLateRange = (
@@ -109,11 +142,11 @@ export const filterLateBatch = (
 }
 
 /** A batch stores each timestamp as a difference from the first one. */
-const fits = (first: NewRecord, record: NewRecord, bytes: number): boolean =>
-  bytes <= mirrorLimits.mirrorCarryBytes && Math.abs(record.timestampMs! - first.timestampMs!) <= 2 ** 52
+const isNear = (first: NewRecord, record: NewRecord): boolean =>
+  Math.abs(record.timestampMs! - first.timestampMs!) <= 2 ** 52
 
 const originOf = (
-  { issuer, promotion, producers }: Destination,
+  { issuer, promotion, producers, compared }: Destination,
   batches: Buffer,
   at: number
 ): "late" | "feed" | "retried" | "unacknowledged" => {
@@ -121,10 +154,11 @@ const originOf = (
   const sourceId = batchHeader.producerId(batches, at)
   // A feed that was ended has written some batches after its last stored position.
   if (feedNumberOf(scope, sourceId) !== undefined) return "feed"
-  if (isRetriedHere(issuer, producers, batches, at)) return "retried"
+  const isHere = compared?.get(batchHeader.baseOffset(batches, at))
+  if (isHere ?? isRetriedHere(issuer, producers, batches, at)) return "retried"
   if (!isForwardedBatch(issuer, batches, at, producers)) return "late"
   const producer = producers?.get(clientProducerIdOf(scope, sourceId) ?? -1)
-  if (producer !== undefined && hasAccepted(producer, batches, at)) return "retried"
+  if (isHere ?? hasAccepted(producer, batches, at)) return "retried"
   return promotion === undefined || promotion.isUndrained === true ? "late" : "unacknowledged"
 }
 

@@ -13,8 +13,8 @@ import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type Copy } from "../copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source-producer-ids.ts"
 
-/** How the log lists a producer. */
-type Listed = Pick<ForwardedBatch, "producerId" | "owner">
+/** How the log lists a batch. */
+type Listed = Pick<ForwardedBatch, "producerId" | "owner"> & { readonly baseOffset?: number }
 
 /** Adds the batches of idempotent producers to the copy's summary. */
 export const withForwardedBatches = (copy: Copy, issuer: Issuer, term: number): Copy => {
@@ -31,14 +31,14 @@ export const listedAs = (issuer: Issuer, term: number, sourceId: number): Listed
   return { producerId: isAmbiguous ? collisionKeyOf(sourceId) : sourceId, owner: SOURCE_OWNER }
 }
 
-/** Returns the last batches of each producer for which `idOf` returns an id, under that id. */
+/** Returns the last of each producer's batches for which `idOf` returns an id. Its result replaces the header's fields. */
 export const findForwarded = (
   batches: Buffer,
-  idOf: (sourceId: number) => Listed | undefined
+  idOf: (sourceId: number, at: number) => Listed | undefined
 ): ReadonlyArray<ForwardedBatch> => {
   const byProducer = new Map<number, Array<ForwardedBatch>>()
   batchHeader.walkBatches(batches, (at) => {
-    const listed = batchHeader.isTransactional(batches, at) ? undefined : idOf(batchHeader.producerId(batches, at))
+    const listed = batchHeader.isTransactional(batches, at) ? undefined : idOf(batchHeader.producerId(batches, at), at)
     const found = listed && readForwarded(batches, at, listed)
     if (found !== undefined) byProducer.set(found.producerId, appended(byProducer.get(found.producerId) ?? [], found))
   })
@@ -49,14 +49,14 @@ export const findForwarded = (
 const readForwarded = (batches: Buffer, at: number, listed: Listed): ForwardedBatch | undefined => {
   const isAppendTime = batchHeader.timestampType(batches, at) === "append"
   const found = {
-    ...listed,
     producerEpoch: batchHeader.producerEpoch(batches, at),
     baseSequence: batchHeader.baseSequence(batches, at),
     offsetCount: batchHeader.offsetCount(batches, at),
     baseOffset: batchHeader.baseOffset(batches, at),
     appendTimeMs: isAppendTime
       ? Math.max(-1, Math.min(batchHeader.maxTimestamp(batches, at), limits.timestampMsMax))
-      : -1
+      : -1,
+    ...listed
   }
   const isValid = found.producerEpoch >= 0 && found.baseSequence >= 0 && found.offsetCount <= ACCEPTED_COUNT_MAX
   return isValid ? found : undefined

@@ -5,6 +5,7 @@
  * clients before it stops. It therefore has its own layer, and its own client for each source.
  */
 import { Clock, Context, Effect, Exit, FiberSet, Layer, Scope } from "effect"
+import { type Cluster } from "#core/client/cluster.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -30,6 +31,7 @@ import { ForwardingLane } from "./lane.ts"
 import { Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
 import { ProducerClaims } from "./producer-claims.ts"
+import { makeSharedIds } from "./shared-ids.ts"
 import { notSent } from "./source-errors.ts"
 import { makeSourceRoutes, type Route, type SourceRoutes } from "./source-routes.ts"
 import { keepsId, switchedProducerOf } from "./switched-producers.ts"
@@ -52,7 +54,7 @@ export const portLayer = Layer.effect(WriteForwarding, Forwarding)
 interface Forwarder {
   readonly tally: ForwardTally
   isPaused: boolean
-  client?: { readonly key: string; readonly routes: SourceRoutes; readonly scope: Scope.Closeable }
+  client?: { readonly key: string; readonly source: Cluster; readonly routes: SourceRoutes; readonly scope: Scope.Closeable }
   /** The reason why the secrets cannot be read. An existing client continues with the secrets that it has. */
   loginFailure?: ForwardError
 }
@@ -105,6 +107,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   return Forwarding.of({
     isForwarded,
     makeLane: (lost) => lane.entranceFor(lost),
+    sharedIds: makeSharedIds(state, (mirror) => forwarders.get(mirror)?.client?.source),
     reports: () => {
       const running = [...forwarders].filter(([, { isPaused }]) => !isPaused)
       return new Map(running.map(([name, { tally }]) => [name, tally.report(nowMs())]))
@@ -160,12 +163,13 @@ const makeClientKeeper = Effect.fnUntraced(function* (
     if (forwarder.client?.key === key) return
     yield* close(forwarder)
     const scope = yield* Scope.fork(parent)
-    const routes = yield* openSource(document, login.success, brokersOfSource(state, document.name), "forward").pipe(
-      Effect.flatMap((source) => makeSourceRoutes({ mirror: document.name, source, onChange })),
+    const opened = yield* openSource(document, login.success, brokersOfSource(state, document.name), "forward").pipe(
+      Effect.bindTo("source"),
+      Effect.bind("routes", ({ source }) => makeSourceRoutes({ mirror: document.name, source, onChange })),
       Effect.provideService(Scope.Scope, scope),
       Effect.provideContext(context)
     )
-    forwarder.client = { key, routes, scope }
+    forwarder.client = { ...opened, key, scope }
   })
 
   return Effect.gen(function* () {

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"
@@ -34,7 +35,7 @@ const checkObsolete = Effect.fnUntraced(function* (
   const { log } = mirror
   const state = log.state.topicById(topicId)?.partitions[partition]
   // The source's copy no longer matters after the feed has ended.
-  if (state === undefined || !isTwoWay(log.state, state.topic)) return true
+  if (state === undefined || !(isMirrored(state.topic) || isTwoWay(log.state, state.topic))) return true
   if (hasDiverged(log.state, state)) return false
   const offset = Math.max(fromOffset, state.logStartOffset, yield* readSourceOffset(mirror, state, "earliest"))
   if (offset >= nextOffset) return true

@@ -4,37 +4,50 @@
  * A *stale write* is a forwarded batch that reaches the source after a promotion and the next rollback. It was never
  * acknowledged, so its producer has retried it or will do so. The source accepts both, because each term has its own
  * producer ids. The mirror copies an empty batch instead of the stale one, so that later records keep their offsets.
- * A switched producer's id shows no term, so its stale write is recognized by its sequences.
+ * A switched producer's id shows no term, so its stale write is recognized by its sequences. Within one term,
+ * repeated-writes.ts finds the batches that such a producer has sent to both clusters.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
+import { termStartOf } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { type OffsetRange } from "../compare-batches.ts"
 import { type SourceRead } from "../ownership/translated-ranges.ts"
 import { FORWARDED_TERMS, forwardedTermOf } from "../source-producer-ids.ts"
 import { isRetriedHere } from "./switched-producers.ts"
+import { acceptedOffsetOf } from "./write-rules.ts"
 
 const lastOffsetOf = (batches: Buffer, at: number): number => batchHeader.nextOffset(batches, at) - 1
 
-/** Returns the batches that the mirror writes in `term`, and the offsets of the stale writes that it has replaced. */
-export const replaceStaleWrites = (
+/** Returns the offsets of the stale writes among the batches that the mirror copies in `term`. */
+export const findStaleWrites = (
   issuer: Issuer,
-  { term, producers }: { readonly term: number } & Pick<PartitionState, "producers">,
+  state: PartitionState,
+  term: number,
   batches: Buffer
-): { readonly batches: Buffer; readonly stale: ReadonlyArray<OffsetRange> } => {
-  const [parts, stale] = [new Array<Buffer>(), new Array<OffsetRange>()]
-  let start = 0
-  batchHeader.walkBatches(batches, (at, length) => {
-    const sentInTerm = forwardedTermOf(issuer, batchHeader.producerId(batches, at), producers)
-    const isOfEarlierTerm = (sentInTerm ?? term) < term % FORWARDED_TERMS
-    if (!isOfEarlierTerm && !(term > 0 && isRetriedHere(issuer, producers, batches, at))) return
-    const lastOffset = lastOffsetOf(batches, at)
-    stale.push({ offset: batchHeader.baseOffset(batches, at), endOffset: lastOffset + 1 })
-    parts.push(batches.subarray(start, at), buildEmptyBatch({ baseOffset: lastOffset }))
-    start = at + length
+): ReadonlyArray<OffsetRange> => {
+  const [{ producers }, stale] = [state, new Array<OffsetRange>()]
+  batchHeader.walkBatches(batches, (at) => {
+    const producerId = batchHeader.producerId(batches, at)
+    const isOfEarlierTerm = (forwardedTermOf(issuer, producerId, producers) ?? term) < term % FORWARDED_TERMS
+    const isRetriedEarlier =
+      isRetriedHere(issuer, producers, batches, at) &&
+      acceptedOffsetOf(producers?.get(producerId), batches, at)! < termStartOf(state)
+    if (isOfEarlierTerm || isRetriedEarlier)
+      stale.push({ offset: batchHeader.baseOffset(batches, at), endOffset: batchHeader.nextOffset(batches, at) })
   })
-  return { batches: stale.length === 0 ? batches : Buffer.concat([...parts, batches.subarray(start)]), stale }
+  return stale
+}
+
+export const replaceStaleWrites = (batches: Buffer, stale: ReadonlyArray<OffsetRange>): Buffer => {
+  if (stale.length === 0) return batches
+  const [parts, offsets] = [new Array<Buffer>(), new Set(stale.map(({ offset }) => offset))]
+  batchHeader.walkBatches(batches, (at, length) => {
+    const isStale = offsets.has(batchHeader.baseOffset(batches, at))
+    parts.push(isStale ? buildEmptyBatch({ baseOffset: lastOffsetOf(batches, at) }) : batches.subarray(at, at + length))
+  })
+  return Buffer.concat(parts)
 }
 
 /** Separates the source's batches that `replaceStaleWrites` has replaced in `here`, in any term, from all others. */

@@ -10,8 +10,15 @@
  */
 import { type BatchCommitResult, type BatchSummary } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
-import { isHeldForPromotion, isHeldForRollback, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import {
+  isHeldForPromotion,
+  isHeldForRollback,
+  mirrorNameOf,
+  shiftOf,
+  termOf
+} from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
@@ -24,6 +31,7 @@ import { forwardedFieldsOf, IDS_PER_TERM } from "../source-producer-ids.ts"
 import { Channel, type Outgoing, type Sender, type SourceResponse } from "./channel.ts"
 import { type Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
+import { type UnprovenResult } from "./shared-ids.ts"
 import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
 import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
@@ -57,6 +65,8 @@ interface Attempt {
   readonly leaseEndMs: number
   response: SourceResponse | undefined
   respondedAtMs: number
+  /** Set if the batch has to be read back (shared-ids.ts). */
+  sentTo?: Omit<UnprovenResult["atSource"], "offset">
 }
 
 export class Stream implements Sender {
@@ -136,6 +146,8 @@ export class Stream implements Sender {
       respondedAtMs: 0
     }
     write.attempt = attempt
+    if (isAmbiguousId(state, summary.producerId))
+      attempt.sentTo = { mirror: mirrorNameOf(this.state.topic)!, topic: this.topic, partition: this.partition }
     // The client's bytes stay unchanged, because the batch may still be written to this cluster.
     const records = copyChunks([batch])
     if (!keepsId(state, this.state, summary.producerId))
@@ -215,12 +227,12 @@ export class Stream implements Sender {
     }
     if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin)
       return unconfirmed(`the source has truncated or recreated ${this.topic}`)
-    const { term, respondedAtMs, leaseEndMs, shift } = attempt
+    const { term, respondedAtMs, leaseEndMs } = attempt
     const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
     const inLog = fateOf(state, acknowledged, lease.endMs)
     // The offsets of a promotion override the lease, which is wrong if this agent's clocks have stood still.
     const fate = respondedAtMs < leaseEndMs && inLog !== "late" ? "copied" : inLog
-    if (fate === "copied") return resultOf(response.baseOffset, response.appendTimeMs, shift)
+    if (fate === "copied") return resultOf(response.baseOffset, response.appendTimeMs, attempt)
     if (fate === "pending") return undefined
     return fate === "late" || isIdempotent ? DECLINED : unconfirmed(`${this.state.topic.name} was promoted meanwhile`)
   }
@@ -255,10 +267,19 @@ export class Stream implements Sender {
   }
 }
 
-const resultOf = (sourceOffset: number, appendTimeMs: number, shift: number): BatchCommitResult =>
+const resultOf = (
+  sourceOffset: number,
+  appendTimeMs: number,
+  { shift, sentTo }: Attempt
+): BatchCommitResult | UnprovenResult =>
   sourceOffset < 0
     ? { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs }
-    : { result: "accepted", baseOffset: sourceOffset + shift, appendTimeMs }
+    : {
+        result: "accepted",
+        baseOffset: sourceOffset + shift,
+        appendTimeMs,
+        ...(sentTo && { atSource: { ...sentTo, offset: sourceOffset } })
+      }
 
 const foreignProducer = ({ producerId }: BatchSummary): ForwardError =>
   new ForwardError({

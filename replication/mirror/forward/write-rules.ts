@@ -5,6 +5,7 @@ import {
   duplicateIndexOf,
   isAhead,
   NUMBERS_PER_BATCH,
+  originalOffsetsOf,
   type ProducerState,
   sequenceResult
 } from "#core/log/state/producer-states.ts"
@@ -18,7 +19,7 @@ import {
   termStartOf
 } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
-import { collisionKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SourceAck } from "./channel.ts"
 
@@ -27,15 +28,12 @@ import { type SourceAck } from "./channel.ts"
  * source cannot recognize the retry of a batch from an earlier term, because each term has its own producer ids.
  */
 export const resultInLog = ({ producers }: PartitionState, batch: BatchSummary): BatchCommitResult | undefined => {
-  const known = producers?.get(batch.producerId)
+  const known = producers?.get(decidingKeyOf((key) => producers.get(key), batch))
   if (known === undefined || known.epoch < batch.producerEpoch) return undefined
   const at = duplicateIndexOf(known, batch)
   if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }
   if (isAhead(known, batch)) return undefined
-  const result = sequenceResult(known, batch)
-  const isUnproven =
-    result === "duplicateWithoutOffset" && producers?.get(collisionKeyOf(batch.producerId)) !== undefined
-  return { result: isUnproven ? "outOfOrderSequence" : result, baseOffset: -1, appendTimeMs: -1 }
+  return { result: sequenceResult(known, batch), baseOffset: -1, appendTimeMs: -1 }
 }
 
 /**
@@ -49,15 +47,28 @@ export const mayOvertakeFirstBatch = (partition: PartitionState, batch: BatchSum
   return lastBaseOffset < termStartOf(partition) && sequenceResult(known, batch) !== "accepted"
 }
 
-/** Returns whether the log has accepted all sequences of a batch that was read from the source. */
-export const hasAccepted = (producer: ProducerState, batches: Buffer, at: number): boolean =>
-  sequenceResult(producer, {
+/**
+ * Returns undefined unless the log has accepted all sequences of a batch that was read from the source. Otherwise it
+ * returns their offset, or -1 if the log no longer knows it.
+ */
+export const acceptedOffsetOf = (
+  producer: ProducerState | undefined,
+  batches: Buffer,
+  at: number
+): number | undefined => {
+  const batch = {
     producerId: batchHeader.producerId(batches, at),
     producerEpoch: batchHeader.producerEpoch(batches, at),
     baseSequence: batchHeader.baseSequence(batches, at),
     offsetCount: batchHeader.offsetCount(batches, at),
     maxTimestampMs: -1
-  }) === "duplicateWithoutOffset"
+  }
+  if (producer === undefined || sequenceResult(producer, batch) !== "duplicateWithoutOffset") return undefined
+  return originalOffsetsOf(producer, batch, -1).baseOffset
+}
+
+export const hasAccepted = (producer: ProducerState | undefined, batches: Buffer, at: number): boolean =>
+  acceptedOffsetOf(producer, batches, at) !== undefined
 
 /**
  * Returns the lowest offset that the source can give a batch which the log lacks. Without topic ids, only a lower offset

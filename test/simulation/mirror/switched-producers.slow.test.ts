@@ -2,20 +2,41 @@
  * Goal: a running producer can change clusters in each stage of a migration, and each of its records is stored once.
  * Method: scripts on simulated agents and a simulated source. Each batch has one record, whose value is its sequence.
  */
-import { assert, it } from "vitest"
+import { assert, describe, it } from "vitest"
+import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { makeSharedIds } from "#replication/mirror/forward/shared-ids.ts"
+import { forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
 import { carryOverTopics } from "../../../bin/commands/mirror/carry-over.ts"
+import { EPOCH_MS } from "../engine/world.ts"
+import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { promote, record, rollBack, setUp, verify } from "./two-way-mirror.ts"
 
 const INIT = { transactionalId: null, transactionTimeoutMs: 0 }
 
-const withProducer = (issuer: "Kafka" | "another Meridian" | "this cluster" = "Kafka") => {
+/** Gives the log the state of a cluster that has issued the ids 0 to 999 before its upgrade. */
+const issueLowIds = (m: ScriptedMirror): void => {
+  m.pass(500)
+  const before = [...m.state.configsOf(PRODUCER_IDS_RESOURCE)]
+  const after = [...new Map([...before, ["ambiguous", "1000"]])]
+  m.run(m.agent.log.submit({ kind: "configure", resource: PRODUCER_IDS_RESOURCE, before, after }))
+  m.pass(500)
+}
+
+const carryOver = (m: ScriptedMirror): void => {
+  m.untilStatus(/carry-over/)
+  m.pass(12_000)
+  m.command((send) => carryOverTopics(send, { name: "old", topics: [], excludedTopics: [], dryRun: false }))
+}
+
+const withProducer = (issuer: "Kafka" | "another Meridian" | "this cluster" | "both" = "Kafka") => {
   const { m, orders } = setUp()
   const ownId = m.request(InitProducerId, 2, INIT).producerId
-  const producerId = { Kafka: 0, "another Meridian": 2 ** 37, "this cluster": ownId }[issuer]
+  if (issuer === "both") issueLowIds(m)
+  const producerId = { Kafka: 0, both: 0, "another Meridian": 2 ** 37, "this cluster": ownId }[issuer]
   const batchOf = (baseSequence: number) => {
-    return { ...record("key", String(baseSequence)), producerId, producerEpoch: 0, baseSequence }
+    return { ...record("key", String(baseSequence)), producerId, producerEpoch: 0, baseSequence, timestampMs: EPOCH_MS }
   }
   const toMeridian = (...sequences: Array<number>): void => {
     for (const sequence of sequences) assert.strictEqual(m.produce("orders", batchOf(sequence)).error, "NONE")
@@ -32,7 +53,10 @@ const withProducer = (issuer: "Kafka" | "another Meridian" | "this cluster" = "K
     m.pass(2_000)
     return [...m.fetch("orders").values()].slice(3).join(" ")
   }
-  return { m, orders, ownId, toMeridian, toSource, values }
+  /** Returns the error for a batch of another producer with the same id. */
+  const collide = (sequence: number): string =>
+    m.produce("orders", { ...batchOf(sequence), ...record("key", "other") }).error
+  return { m, orders, ownId, batchOf, collide, toMeridian, toSource, values }
 }
 
 it("is not taken for this cluster's first producer", () => {
@@ -68,16 +92,92 @@ it("leaves this cluster and returns", () => {
   assert.strictEqual(values(), "0 1 2")
 })
 
-it("continues after late writes, of which only those that it has not retried are carried over", () => {
-  const { m, toMeridian, toSource, values } = withProducer()
-  toSource(0)
-  assert.strictEqual(promote(m).exitCode, 0)
-  toSource(1, 2)
-  toMeridian(2, 3)
-  m.untilStatus(/carry-over/)
-  m.pass(12_000)
-  m.command((send) => carryOverTopics(send, { name: "old", topics: [], excludedTopics: [], dryRun: false }))
-  assert.strictEqual(values(), "0 2 3 1")
+describe.for(["this cluster", "both"] as const)("with an id of %s, retries across a switch", (issuer) => {
+  it.for([0, 2_000])("to the source after %i ms, which the status reports", (afterMs) => {
+    const { m, toMeridian, toSource, values } = withProducer(issuer)
+    toMeridian(0, 1)
+    m.pass(afterMs)
+    toSource(0, 1, 2)
+    assert.strictEqual(values(), "0 1 2")
+    assert.match(verify(m).output, /stale writes that the mirror has omitted: 2 records/)
+  })
+
+  it.for([
+    ["the retry", record("key", "0"), "0"],
+    ["other records", record("key", "other"), "0 other"]
+  ] as const)("while the mirror lags, and the second batch has %s", ([, second, expected]) => {
+    const { m, orders, batchOf, toSource, values } = withProducer(issuer)
+    toSource(0)
+    const producerId = forwardedIdOf({ clusterId: m.state.clusterId, term: 0 }, batchOf(0).producerId)
+    orders.append({ ...batchOf(0), ...second, producerId })
+    assert.strictEqual(values(), expected)
+  })
+})
+
+describe.for(["Kafka", "both"] as const)("with an id of %s, retries a late write", (issuer) => {
+  const withLateWrites = () => {
+    const made = withProducer(issuer)
+    made.toSource(0)
+    assert.strictEqual(promote(made.m).exitCode, 0)
+    made.toSource(1, 2)
+    return made
+  }
+
+  it("long before the carry-over", () => {
+    const { m, toMeridian, values } = withLateWrites()
+    toMeridian(2, 3, 4, 5, 6, 7)
+    carryOver(m)
+    toMeridian(8)
+    assert.strictEqual(values(), "0 2 3 4 5 6 7 1 8")
+  })
+
+  it("after the carry-over", () => {
+    const { m, toMeridian, values } = withLateWrites()
+    carryOver(m)
+    toMeridian(0, 1, 2, 3)
+    assert.strictEqual(values(), "0 1 2 3")
+  })
+})
+
+describe("with the id of a producer from before the upgrade", () => {
+  const REFUSED = "OUT_OF_ORDER_SEQUENCE_NUMBER"
+
+  it.for(["forwarded", "promoted"])("gets no acknowledgement for the other's records in a %s topic", (stage) => {
+    const { m, batchOf, collide, toMeridian, values } = withProducer("both")
+    if (stage === "promoted") promote(m)
+    toMeridian(0, 1, 2, 3, 4, 5)
+    assert.strictEqual(values(), "0 1 2 3 4 5")
+    assert.deepEqual([0, 5].map(collide), [REFUSED, REFUSED])
+    const retry = (sequence: number): string => m.produce("orders", batchOf(sequence)).error
+    assert.deepEqual([0, 5].map(retry), ["DUPLICATE_SEQUENCE_NUMBER", "NONE"])
+  })
+
+  it("gets none if only the source knows the other's batch", () => {
+    const { m, orders, collide, toMeridian } = withProducer("both")
+    m.apply({ forward: true, reverse: true, limits: { bytesPerSecond: 65_536 } })
+    m.pass(2_000)
+    m.write(orders, 2, { bytes: 500_000 })
+    m.pass(1_000)
+    toMeridian(0, 0)
+    assert.strictEqual(collide(0), REFUSED)
+    assert.isBelow(m.endOf("orders"), orders.nextOffset)
+  })
+
+  it("is still checked by an agent that starts after the mirror is deleted", () => {
+    const { m, batchOf } = withProducer("both")
+    promote(m)
+    m.ask("delete")
+    assert.isTrue(makeSharedIds(m.state, () => undefined).mayBeShared(batchOf(0)))
+  })
+
+  it("has its late write carried over, although the other has used the same sequence", () => {
+    const { m, collide, toSource, values } = withProducer("both")
+    promote(m)
+    toSource(0)
+    collide(0)
+    carryOver(m)
+    assert.strictEqual(values(), "other 0")
+  })
 })
 
 it("has a write that is delayed past a rollback only once in this cluster", () => {

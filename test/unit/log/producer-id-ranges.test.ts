@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { assert, it, onTestFinished } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { buildMoveToBase, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { buildMoveToBase, collisionKeyOf, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -17,7 +17,17 @@ import { keepsId } from "#replication/mirror/forward/switched-producers.ts"
 import { resultInLog } from "#replication/mirror/forward/write-rules.ts"
 import { changeLimits } from "../../limits.ts"
 import { digest } from "../../log-digest.ts"
-import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "./log-builders.ts"
+import {
+  applyEffects,
+  batchOf,
+  commitOf,
+  idempotent,
+  NOW_MS,
+  runOf,
+  settle,
+  stateWithTopic,
+  TOPIC
+} from "./log-builders.ts"
 
 const [AMBIGUOUS, FOREIGN] = [7, 5_000]
 const resource = { type: "topic", name: TOPIC } as const
@@ -80,14 +90,24 @@ it("ignores a direct write that was delayed past its retry", () => {
   assert.deepEqual(produce(FOREIGN, 1), ["duplicate"])
 })
 
-it("does not acknowledge an old sequence of an id that both clusters have issued", () => {
+it("keeps the two producers of an ambiguous id apart, and recognizes the retry of a write to the source", () => {
   const { state, partition, copy, produce } = upgraded()
+  copy(AMBIGUOUS, 2)
   assert.isFalse(keepsId(state, partition, AMBIGUOUS))
-  produce(AMBIGUOUS, 0, 1, 2, 3, 4, 5, 6)
-  assert.deepEqual(produce(AMBIGUOUS, 1), ["duplicateWithoutOffset"])
-  copy(AMBIGUOUS, 0)
-  assert.strictEqual(resultInLog(partition, idempotent(AMBIGUOUS, 0, 1))?.result, "outOfOrderSequence")
-  assert.deepEqual(produce(AMBIGUOUS, 1, 7), ["outOfOrderSequence", "accepted"])
+  assert.strictEqual(resultInLog(partition, idempotent(AMBIGUOUS, 0, 2))?.result, "duplicate")
+  assert.deepEqual(produce(AMBIGUOUS, 2, 0, 2, 1, 2), ["duplicate", "accepted", "duplicate", "accepted", "accepted"])
+})
+
+it.for([FOREIGN, AMBIGUOUS])("appends either a carried batch or its retry, if both are in one entry (id %i)", (id) => {
+  const producerId = id === AMBIGUOUS ? collisionKeyOf(id) : id
+  const sequence = { producerId, owner: SOURCE_OWNER, producerEpoch: 0, baseSequence: 4, offsetCount: 1 }
+  const sequences = [{ ...sequence, baseOffset: 1, appendTimeMs: -1 }]
+  const carried = { afterOffset: 0, fromOffset: 0, nextOffset: 2, sequences }
+  const step = commitOf(1, [runOf([batchOf({ offsetCount: 2 })], { carried })])
+  const retry = commitOf(2, [runOf([idempotent(id, 0, 4)])])
+  const secondOf = (...commands) => settle(upgraded().state, commands)[1].runs[0][0]
+  assert.include(secondOf(step, retry), { result: "duplicate", baseOffset: 1 })
+  assert.include(secondOf(retry, step), { result: "notNext" })
 })
 
 it("follows a limited number of the source's producers", () => {

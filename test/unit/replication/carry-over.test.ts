@@ -6,6 +6,7 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { recordCount } from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -86,6 +87,16 @@ describe("a carry-over", () => {
     const results = [...(await Promise.all([carry(world), carry(world)])), await carry(world)]
     assert.deepEqual([lettersOf(world), world.carried.length], ["abcd", 2])
     assert.equal(results[0].records + results[1].records + results[2].records, 4)
+  })
+
+  it("does not split the batch of an idempotent producer, whose retry has to be recognized", async () => {
+    const world = promoted()
+    const large = ["b", "c", "d"].map((letter) => letter.repeat(mirrorLimits.mirrorCarryBytes * 0.4))
+    writeLate(world, ["a"])
+    writeLate(world, large, { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+    writeLate(world, ["e"])
+    await carry(world)
+    assert.deepEqual([lettersOf(world), ...world.carried.map((batch) => recordCount(batch, 0))], ["abcde", 1, 3, 1])
   })
 
   it("reports the late records that the source has deleted", async () => {

@@ -1,0 +1,84 @@
+/**
+ * Protects producers whose id both this cluster and a mirror's source may have issued
+ * (core/log/state/producer-id-ranges.ts). The batch of one such producer can look like a retry of the other.
+ *
+ * Invariant: such a batch is acknowledged only if the sequencer has appended it, or its records have been read back. A
+ * forwarded batch is always read back, because the source's response does not show whether it took it for a duplicate.
+ */
+import { Effect } from "effect"
+import { type Cluster } from "#core/client/cluster.ts"
+import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { ForwardError } from "#core/produce/forward-error.ts"
+import { type SharedIds } from "#core/produce/write-forwarding.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { MirrorError, requireDone } from "../mirror-error.ts"
+import { type MirrorServices } from "../mirror-services.ts"
+import { mirrorsOf } from "../mirrors-in-log.ts"
+import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
+
+/** This reserved broker has configs if a mirror was deleted. */
+const FORMER_SOURCES: ConfigResource = { type: "broker", name: "former-sources" }
+
+/** Must be called before a mirror is deleted, because its source's producers may continue to run in this cluster. */
+export const noteFormerSource = (services: Pick<MirrorServices, "log">): Effect.Effect<void, MirrorError> =>
+  producerIdKindOf(services.log.state, 0) === "ambiguous"
+    ? Effect.flatMap(
+        changeConfigs(services, FORMER_SOURCES, () => new Map([["exist", "true"]])),
+        requireDone
+      )
+    : Effect.void
+
+/** The result of a forwarded batch with an ambiguous id. */
+export interface UnprovenResult extends BatchCommitResult {
+  readonly atSource: PartitionOffset & { readonly mirror: string }
+}
+
+const isUnproven = (result: BatchCommitResult): result is UnprovenResult => "atSource" in result
+
+/** The produce path calls this for each batch, so it is computed once for each entry. */
+const makeHasHadSource = (state: LogState): (() => boolean) => {
+  let [seq, hasHadSource] = [-1, false]
+  return () => {
+    if (seq !== state.seq) hasHadSource ||= state.configsOf(FORMER_SOURCES).size + mirrorsOf(state).length > 0
+    seq = state.seq
+    return hasHadSource
+  }
+}
+
+type ClientOf = (mirror: string) => Cluster | undefined
+
+export const makeSharedIds = (state: LogState, clientOf: ClientOf): SharedIds => {
+  const hasHadSource = makeHasHadSource(state)
+  return {
+    // The sequencer checks the id of a transactional batch against its transactional id.
+    mayBeShared: ({ producerId, transaction }) =>
+      transaction === undefined && isAmbiguousId(state, producerId) && hasHadSource(),
+    confirm: makeConfirm(clientOf)
+  }
+}
+
+const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
+  Effect.fnUntraced(function* (services, partition, batch, outcome) {
+    if ("_tag" in outcome) return outcome
+    if (isUnproven(outcome)) {
+      const { mirror, ...place } = outcome.atSource
+      const source = clientOf(mirror)
+      if (source === undefined) return yield* new MirrorError({ message: `mirror ${mirror} no longer forwards writes` })
+      return (yield* findOriginalAtSource(source, place, batch)) === undefined ? notStored() : outcome
+    }
+    const { result, baseOffset } = outcome
+    if (result !== "duplicate" && result !== "duplicateWithoutOffset") return outcome
+    if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
+    return (yield* findOriginalHere(services, partition, baseOffset, batch)) === undefined ? notStored() : outcome
+  })
+
+const notStored = (): ForwardError =>
+  new ForwardError({
+    errorCode: errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    message:
+      "another producer with the same id seems to have used these sequences: restart this producer, so that it gets a new id"
+  })
