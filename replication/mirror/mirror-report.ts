@@ -147,7 +147,12 @@ const ForwardedWriter = Schema.Struct({
 export type ForwardedWriter = typeof ForwardedWriter.Type
 
 /** A forwarded producer whose id at the source looks like that of a direct writer (forward/switched-producers.ts). */
-const SwitchedProducer = Schema.Struct({ sourceTopic: Schema.String, producerId: Count, lastAtMs: Count })
+const SwitchedProducer = Schema.Struct({
+  sourceTopic: Schema.String,
+  producerId: Count,
+  partitions: Schema.Array(Count),
+  lastAtMs: Count
+})
 export type SwitchedProducer = typeof SwitchedProducer.Type
 
 /** The writes that an agent has forwarded since it started. */

@@ -54,7 +54,12 @@ export const portLayer = Layer.effect(WriteForwarding, Forwarding)
 interface Forwarder {
   readonly tally: ForwardTally
   isPaused: boolean
-  client?: { readonly key: string; readonly source: Cluster; readonly routes: SourceRoutes; readonly scope: Scope.Closeable }
+  client?: {
+    readonly key: string
+    readonly source: Cluster
+    readonly routes: SourceRoutes
+    readonly scope: Scope.Closeable
+  }
   /** The reason why the secrets cannot be read. An existing client continues with the secrets that it has. */
   loginFailure?: ForwardError
 }
@@ -82,7 +87,8 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
       tally?.addForwarded(topic.name, batch, log.databaseMs())
       const { producerId } = batch.summary
       const switched = switchedProducerOf(state, partition, producerId)
-      if (switched !== undefined) tally?.addSwitched({ ...switched, lastAtMs: Math.round(log.databaseMs()) })
+      if (switched !== undefined)
+        tally?.addSwitched({ ...switched, partition: batch.partition, lastAtMs: Math.round(log.databaseMs()) })
       if (!keepsId(state, partition, producerId)) claims.add(partition, batch)
     }
   }

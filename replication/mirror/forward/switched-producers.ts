@@ -39,12 +39,17 @@ export const isRetriedHere = (
   return hasOwnRange(issuer) && producerIdKindOf(issuer, producerId) !== "ambiguous" && hasAccepted(known, batches, at)
 }
 
+/** A producer can be switched for one broker and still write to another, so its partitions are tracked separately. */
+export interface SwitchedWrite extends Omit<SwitchedProducer, "partitions"> {
+  readonly partition: number
+}
+
 /** Returns what an agent reports about a forwarded batch, or undefined if its id shows that it was forwarded. */
 export const switchedProducerOf = (
   issuer: Issuer,
   partition: PartitionState,
   producerId: number
-): Omit<SwitchedProducer, "lastAtMs"> | undefined => {
+): Pick<SwitchedProducer, "sourceTopic" | "producerId"> | undefined => {
   const sourceTopic = sourceNameOf(partition.topic)
   if (keepsId(issuer, partition, producerId)) return { sourceTopic, producerId }
   if (producerId < 0 || producerIdKindOf(issuer, producerId) !== "foreign") return undefined
@@ -52,17 +57,20 @@ export const switchedProducerOf = (
   return { sourceTopic, producerId: forwardedIdOf(scope, producerId) }
 }
 
-export const switchedKeyOf = ({ sourceTopic, producerId }: Omit<SwitchedProducer, "lastAtMs">): string =>
-  `${sourceTopic}/${producerId}`
+export const switchedKeyOf = ({
+  sourceTopic,
+  producerId
+}: Pick<SwitchedProducer, "sourceTopic" | "producerId">): string => `${sourceTopic}/${producerId}`
 
 /** Returns whether agents were forwarding a producer's writes when its last batch was seen at the source. */
-export type IsSwitched = (seen: SwitchedProducer) => boolean
+export type IsSwitched = (seen: SwitchedWrite) => boolean
 
 export const findSwitched = (reports: ReadonlyMap<string, MirrorReport>): IsSwitched => {
   const all = [...reports.values()].flatMap(({ forwarded }) => forwarded?.switched ?? [])
   const byKey = Map.groupBy(all, switchedKeyOf)
   return (seen) =>
     (byKey.get(switchedKeyOf(seen)) ?? []).some(
-      ({ lastAtMs }) => seen.lastAtMs - lastAtMs <= forwardLimits.forwardSeenWithinMs
+      ({ partitions, lastAtMs }) =>
+        partitions.includes(seen.partition) && seen.lastAtMs - lastAtMs <= forwardLimits.forwardSeenWithinMs
     )
 }

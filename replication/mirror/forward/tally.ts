@@ -5,14 +5,14 @@ import { type Mutable } from "effect/Types"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type ForwardedWriter, type ForwardReport, type SwitchedProducer } from "../mirror-report.ts"
 import { forwardLimits } from "./limits.ts"
-import { switchedKeyOf } from "./switched-producers.ts"
+import { switchedKeyOf, type SwitchedWrite } from "./switched-producers.ts"
 
 export class ForwardTally {
   #records = 0
   #bytes = 0
   #failedBatches = 0
   readonly #writers = new BoundedMap<string, Mutable<ForwardedWriter>>(forwardLimits.forwardWritersReported)
-  readonly #switched = new BoundedMap<string, SwitchedProducer>(forwardLimits.forwardSwitchedReported)
+  readonly #switched = new BoundedMap<string, SwitchedWrite>(forwardLimits.forwardSwitchedPartitionsReported)
   #problem: { readonly message: string; readonly atMs: number } | undefined
 
   /** `atMs` is the database's time. */
@@ -28,8 +28,8 @@ export class ForwardTally {
     this.#writers.set(key, writer)
   }
 
-  addSwitched(producer: SwitchedProducer): void {
-    this.#switched.set(switchedKeyOf(producer), producer)
+  addSwitched(write: SwitchedWrite): void {
+    this.#switched.set(`${switchedKeyOf(write)}/${write.partition}`, write)
   }
 
   /**
@@ -49,9 +49,17 @@ export class ForwardTally {
       bytes: this.#bytes,
       failedBatches: this.#failedBatches,
       problem: this.#problemAt(nowMs),
-      ...(this.#switched.size > 0 && { switched: [...this.#switched.values()] }),
+      ...(this.#switched.size > 0 && { switched: this.#switchedProducers() }),
       writers: Array.from(this.#writers.values(), (writer) => ({ ...writer, lastAtMs: Math.round(writer.lastAtMs) }))
     }
+  }
+
+  #switchedProducers(): ReadonlyArray<SwitchedProducer> {
+    const newestFirst = Map.groupBy([...this.#switched.values()].toReversed(), switchedKeyOf)
+    return Array.from(newestFirst.values().take(forwardLimits.forwardSwitchedReported), (writes) => {
+      const { sourceTopic, producerId, lastAtMs } = writes[0]!
+      return { sourceTopic, producerId, partitions: writes.map(({ partition }) => partition), lastAtMs }
+    })
   }
 
   #problemAt(nowMs: number): string | undefined {

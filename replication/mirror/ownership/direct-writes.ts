@@ -44,7 +44,8 @@ export const watchDirectWrites = Effect.fnUntraced(function* (
     const fetched = yield* fetchOnce(mirror.source, unread, { partitionBytes: mirrorDirectSearchBytes, timeoutMs })
     for (const each of fetched) {
       const direct = directProducersIn(mirror, each).filter(
-        (producerId) => !isSwitched({ sourceTopic: each.topic, producerId, lastAtMs: startMs })
+        (producerId) =>
+          !isSwitched({ sourceTopic: each.topic, partition: each.partition, producerId, lastAtMs: startMs })
       )
       const ids = new Set([...(producers.get(each.topic) ?? []), ...direct])
       if (ids.size > 0) producers.set(each.topic, [...ids].slice(0, mirrorLimits.mirrorLateProducersShown))

@@ -6,7 +6,7 @@ import { BoundedMap } from "#core/model/bounded-map.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type DirectProducer } from "../mirror-report.ts"
+import { type DirectProducer, type PartitionReport } from "../mirror-report.ts"
 import { isForwardedBatch } from "../source-producer-ids.ts"
 import { type IsSwitched } from "../forward/switched-producers.ts"
 
@@ -46,11 +46,13 @@ export const isRecent = (atMs: number, nowMs: number): boolean =>
  * was full, because that list may lack a producer that still writes directly.
  */
 export const withoutSwitched = (
-  lists: ReadonlyArray<ReadonlyArray<DirectProducer>>,
+  partitions: ReadonlyArray<Pick<PartitionReport, "partition" | "direct">>,
   sourceTopic: string,
   isSwitched: IsSwitched
 ): ReadonlyArray<DirectProducer> | undefined => {
-  const direct = lists.flat().filter((producer) => !isSwitched({ ...producer, sourceTopic }))
-  const isAnyFull = lists.some(({ length }) => length >= mirrorLimits.mirrorLateProducersShown)
-  return direct.length === 0 && isAnyFull ? undefined : direct
+  const remaining = partitions.flatMap(({ partition, direct = [] }) =>
+    direct.filter((producer) => !isSwitched({ ...producer, sourceTopic, partition }))
+  )
+  const isAnyFull = partitions.some(({ direct = [] }) => direct.length >= mirrorLimits.mirrorLateProducersShown)
+  return remaining.length === 0 && isAnyFull ? undefined : remaining
 }

@@ -178,8 +178,7 @@ const planMirrored = (facts: Facts, status: TopicStatus): TopicPlan => {
   // The mirror finds producers in the records that it copies, so it must have reached the newest records.
   const areProducersKnown =
     status.lag !== undefined && partitions.every(({ direct, backlog }) => direct !== undefined && backlog === 0)
-  const lists = partitions.map(({ direct = [] }) => direct)
-  const producers = areProducersKnown ? withoutSwitched(lists, status.sourceTopic, facts.isSwitched) : undefined
+  const producers = areProducersKnown ? withoutSwitched(partitions, status.sourceTopic, facts.isSwitched) : undefined
   const problems = facts.troubles.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
   const plan = planTopic(facts, {
     topic,

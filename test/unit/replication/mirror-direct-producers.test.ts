@@ -2,6 +2,8 @@
 import { assert, it } from "vitest"
 import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { findSwitched } from "#replication/mirror/forward/switched-producers.ts"
+import { ForwardTally } from "#replication/mirror/forward/tally.ts"
 import { DirectProducers, withoutSwitched } from "#replication/mirror/plan/direct-producers.ts"
 import { forwardedFieldsOf } from "#replication/mirror/source-producer-ids.ts"
 
@@ -34,6 +36,15 @@ it("trusts an old timestamp only in the backlog, and forgets a producer that has
 
 it("does not claim that no producer is left if switched producers fill a partition's list", () => {
   const full = Array.from({ length: mirrorLimits.mirrorLateProducersShown }, (_, producerId) => ({ producerId }))
-  assert.isUndefined(withoutSwitched([full], "orders", () => true))
-  assert.isEmpty(withoutSwitched([full.slice(1)], "orders", () => true))
+  assert.isUndefined(withoutSwitched([{ partition: 0, direct: full }], "orders", () => true))
+  assert.isEmpty(withoutSwitched([{ partition: 0, direct: full.slice(1) }], "orders", () => true))
+})
+
+it("lists a producer that is forwarded in some partitions, and writes to another one directly", () => {
+  const [tally, producer] = [new ForwardTally(), { producerId: 7, lastAtMs: 1_000 }]
+  for (const partition of [0, 2]) tally.addSwitched({ ...producer, sourceTopic: "orders", partition })
+  const isSwitched = findSwitched(new Map([["agent", { forwarded: tally.report(0) }]]))
+  const countIn = (partition: number) =>
+    withoutSwitched([{ partition, direct: [producer] }], "orders", isSwitched).length
+  assert.deepEqual([0, 1, 2].map(countIn), [0, 1, 0])
 })
