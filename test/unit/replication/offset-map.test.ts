@@ -140,7 +140,10 @@ describe("the stored form of offset maps", () => {
       assert.deepEqual(decodeCommand(encodeCommand(command)), command)
       assert.deepEqual(decodeResult(command, encodeResult(command, { result })), { result })
     }
-    const commit = commitOf(1, [runOf([batchOf()], { carried: step })])
-    assert.deepEqual(decodeCommand(encodeCommand(commit)), commit)
+    const sequence = { producerId: 7, producerEpoch: 1, owner: 0, baseSequence: 4, offsetCount: 1 }
+    for (const carried of [step, { ...step, sequences: [{ ...sequence, baseOffset: 0, appendTimeMs: -1 }] }]) {
+      const commit = commitOf(1, [runOf([batchOf()], { carried })])
+      assert.deepEqual(decodeCommand(encodeCommand(commit)), commit)
+    }
   })
 })
