@@ -150,7 +150,8 @@ export type ForwardedWriter = typeof ForwardedWriter.Type
 const SwitchedProducer = Schema.Struct({
   sourceTopic: Schema.String,
   producerId: Count,
-  partitions: Schema.Array(Count),
+  /** Each partition, and the source's offset of the last forwarded batch in it. */
+  partitions: Schema.Array(Schema.Tuple([Count, Count])),
   lastAtMs: Count
 })
 export type SwitchedProducer = typeof SwitchedProducer.Type

@@ -9,7 +9,7 @@ import { type Cluster } from "#core/client/cluster.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
+import { mirrorNameOf, shiftOf } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
@@ -87,8 +87,14 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
       tally?.addForwarded(topic.name, batch, log.databaseMs())
       const { producerId } = batch.summary
       const switched = switchedProducerOf(state, partition, producerId)
+      const sourceOffset = Math.max(0, outcome.baseOffset - shiftOf(partition))
       if (switched !== undefined)
-        tally?.addSwitched({ ...switched, partition: batch.partition, lastAtMs: Math.round(log.databaseMs()) })
+        tally?.addSwitched({
+          ...switched,
+          partition: batch.partition,
+          sourceOffset,
+          lastAtMs: Math.round(log.databaseMs())
+        })
       if (!keepsId(state, partition, producerId)) claims.add(partition, batch)
     }
   }

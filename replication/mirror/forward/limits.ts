@@ -38,8 +38,8 @@ export const forwardLimits = {
   /** The number of (topic, switched producer) pairs in that report. The others count as direct writers. */
   forwardSwitchedReported: 4_000,
   /** The number of partitions of all those pairs together. */
-  forwardSwitchedPartitionsReported: 50_000,
-  /** A switched producer's batch counts as forwarded if it is seen at the source this soon after a forwarded one. */
+  forwardSwitchedPartitionsReported: 20_000,
+  /** In the plan, a switched producer's batch counts as forwarded if it is seen this soon after a forwarded one. */
   forwardSeenWithinMs: 5_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */
   forwardProblemMs: 10_000

@@ -42,6 +42,7 @@ export const isRetriedHere = (
 /** A producer can be switched for one broker and still write to another, so its partitions are tracked separately. */
 export interface SwitchedWrite extends Omit<SwitchedProducer, "partitions"> {
   readonly partition: number
+  readonly sourceOffset: number
 }
 
 /** Returns what an agent reports about a forwarded batch, or undefined if its id shows that it was forwarded. */
@@ -62,15 +63,21 @@ export const switchedKeyOf = ({
   producerId
 }: Pick<SwitchedProducer, "sourceTopic" | "producerId">): string => `${sourceTopic}/${producerId}`
 
-/** Returns whether agents were forwarding a producer's writes when its last batch was seen at the source. */
-export type IsSwitched = (seen: SwitchedWrite) => boolean
+/** A batch that was seen at the source. The plan knows only its time, so it notices a return a few seconds later. */
+type Seen = Omit<SwitchedWrite, "lastAtMs"> | Omit<SwitchedWrite, "sourceOffset">
+
+/** Returns whether an agent has forwarded this batch, or a later one of the same producer and partition. */
+export type IsSwitched = (seen: Seen) => boolean
 
 export const findSwitched = (reports: ReadonlyMap<string, MirrorReport>): IsSwitched => {
   const all = [...reports.values()].flatMap(({ forwarded }) => forwarded?.switched ?? [])
   const byKey = Map.groupBy(all, switchedKeyOf)
   return (seen) =>
-    (byKey.get(switchedKeyOf(seen)) ?? []).some(
-      ({ partitions, lastAtMs }) =>
-        partitions.includes(seen.partition) && seen.lastAtMs - lastAtMs <= forwardLimits.forwardSeenWithinMs
-    )
+    (byKey.get(switchedKeyOf(seen)) ?? []).some(({ partitions, lastAtMs }) => {
+      const lastOffset = partitions.find(([partition]) => partition === seen.partition)?.[1]
+      if (lastOffset === undefined) return false
+      return "sourceOffset" in seen
+        ? seen.sourceOffset <= lastOffset
+        : seen.lastAtMs - lastAtMs <= forwardLimits.forwardSeenWithinMs
+    })
 }

@@ -58,7 +58,8 @@ export class ForwardTally {
     const newestFirst = Map.groupBy([...this.#switched.values()].toReversed(), switchedKeyOf)
     return Array.from(newestFirst.values().take(forwardLimits.forwardSwitchedReported), (writes) => {
       const { sourceTopic, producerId, lastAtMs } = writes[0]!
-      return { sourceTopic, producerId, partitions: writes.map(({ partition }) => partition), lastAtMs }
+      const partitions = writes.map(({ partition, sourceOffset }) => [partition, sourceOffset] as const)
+      return { sourceTopic, producerId, partitions, lastAtMs }
     })
   }
 

@@ -14,7 +14,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { isForwardedBatch } from "../source-producer-ids.ts"
-import { type IsSwitched } from "../forward/switched-producers.ts"
+import { type IsSwitched, type SwitchedWrite } from "../forward/switched-producers.ts"
 
 export interface DirectWrites {
   /** The producer ids that were found, by the topic's name at the source. A producer that is not idempotent has -1. */
@@ -30,23 +30,25 @@ export const watchDirectWrites = Effect.fnUntraced(function* (
   querySwitched: Effect.Effect<IsSwitched>
 ): Effect.fn.Return<DirectWrites, ClusterError> {
   const { mirrorQuietMs, mirrorQueryMs: timeoutMs, mirrorDirectSearchMs, mirrorDirectSearchBytes } = mirrorLimits
-  const startMs = mirror.log.databaseMs()
   yield* Effect.sleep(mirrorQuietMs)
   const ends = yield* listOffsetsAt(mirror.source, starts, "latest", timeoutMs)
-  const isSwitched = yield* querySwitched
+  // The source can show a batch before the forwarding agent has acknowledged it. Most searches never need the reports.
+  const readSwitched = yield* Effect.cached(Effect.delay(querySwitched, mirrorLimits.mirrorForwardLeaseMs))
   const endOffsets = offsetsByPlace(ends)
   const producers = new Map<string, ReadonlyArray<number>>()
   const isUnread = (next: PartitionOffset): boolean =>
     next.offset < endOffsets.get(placeText(next))! && !producers.has(next.topic)
-  const untilMs = (yield* monotonicMs) + mirrorDirectSearchMs
+  let untilMs = (yield* monotonicMs) + mirrorDirectSearchMs
   let unread = starts.filter(isUnread)
   while (unread.length > 0 && (yield* monotonicMs) < untilMs) {
     const fetched = yield* fetchOnce(mirror.source, unread, { partitionBytes: mirrorDirectSearchBytes, timeoutMs })
     for (const each of fetched) {
-      const direct = directProducersIn(mirror, each).filter(
-        (producerId) =>
-          !isSwitched({ sourceTopic: each.topic, partition: each.partition, producerId, lastAtMs: startMs })
-      )
+      const suspects = suspectsIn(mirror, each, endOffsets.get(placeText(each))!)
+      if (suspects.length === 0) continue
+      const leftMs = untilMs - (yield* monotonicMs)
+      const isSwitched = yield* readSwitched
+      untilMs = (yield* monotonicMs) + leftMs
+      const direct = suspects.filter((suspect) => !isSwitched(suspect)).map(({ producerId }) => producerId)
       const ids = new Set([...(producers.get(each.topic) ?? []), ...direct])
       if (ids.size > 0) producers.set(each.topic, [...ids].slice(0, mirrorLimits.mirrorLateProducersShown))
     }
@@ -59,10 +61,17 @@ export const watchDirectWrites = Effect.fnUntraced(function* (
   return { producers, isComplete: unread.length === 0 }
 })
 
-const directProducersIn = ({ log }: OpenMirror, { batches }: FetchedOnce): ReadonlyArray<number> => {
-  const ids: Array<number> = []
+/** Returns the last batch below `endOffset` of each producer whose id does not show that it was forwarded. */
+const suspectsIn = (
+  { log }: OpenMirror,
+  { topic: sourceTopic, partition, batches }: FetchedOnce,
+  endOffset: number
+): ReadonlyArray<Omit<SwitchedWrite, "lastAtMs">> => {
+  const lastOffsets = new Map<number, number>()
   batchHeader.walkBatches(batches, (at) => {
-    if (!isForwardedBatch(log.state, batches, at)) ids.push(batchHeader.producerId(batches, at))
+    const offset = batchHeader.baseOffset(batches, at)
+    if (offset < endOffset && !isForwardedBatch(log.state, batches, at))
+      lastOffsets.set(batchHeader.producerId(batches, at), offset)
   })
-  return ids
+  return Array.from(lastOffsets, ([producerId, sourceOffset]) => ({ sourceTopic, partition, producerId, sourceOffset }))
 }

@@ -205,4 +205,6 @@ it("counts as a direct writer only while it writes to the source", () => {
     return [dryRun.pollUnsafe().value.refusals.length, planned.length]
   }
   assert.deepEqual([toSource, toMeridian, toSource].flatMap(findingsOf), [1, 1, 0, 0, 1, 1])
+  toMeridian(sequence++)
+  assert.strictEqual(findingsOf(toSource)[0], 1, "a write that was just forwarded does not excuse later ones")
 })

@@ -42,7 +42,7 @@ it("does not claim that no producer is left if switched producers fill a partiti
 
 it("lists a producer that is forwarded in some partitions, and writes to another one directly", () => {
   const [tally, producer] = [new ForwardTally(), { producerId: 7, lastAtMs: 1_000 }]
-  for (const partition of [0, 2]) tally.addSwitched({ ...producer, sourceTopic: "orders", partition })
+  for (const partition of [0, 2]) tally.addSwitched({ ...producer, sourceTopic: "orders", partition, sourceOffset: 5 })
   const isSwitched = findSwitched(new Map([["agent", { forwarded: tally.report(0) }]]))
   const countIn = (partition: number) =>
     withoutSwitched([{ partition, direct: [producer] }], "orders", isSwitched).length
