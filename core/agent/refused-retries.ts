@@ -18,6 +18,7 @@ import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { type OffsetRange } from "#core/log/format/risk.ts"
 import { sequenceExclusion } from "#core/log/sequencer/segment-rules.ts"
 import { type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
+import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
 import { originalOffsetsOf, rememberedRangesOf } from "#core/log/state/producer-states.ts"
 import { soleRegionOf } from "#core/log/state/sole-copies.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
@@ -40,10 +41,11 @@ export const reviewRefusal = Effect.fnUntraced(
     // A transaction that may have lost records is aborted as a whole, so nothing is written twice.
     const isOfLiveTransaction = transactionStart !== undefined && outcome.result !== "outOfOrderSequence"
     if (summary.transaction !== undefined && !isOfLiveTransaction) return outcome
-    const duplicate = sequenceExclusion({ producer: (id) => partition.producers?.get(id) }, summary)
+    const producerOf = (key: number) => partition.producers?.get(key)
+    const duplicate = sequenceExclusion({ producer: producerOf }, summary)
     if (duplicate?.result !== "duplicate" && duplicate?.result !== "duplicateWithoutOffset") return outcome
 
-    const producer = partition.producers!.get(summary.producerId)!
+    const producer = producerOf(decidingKeyOf(producerOf, summary))!
     if (duplicate.result === "duplicate" && outcome.result !== "outOfOrderSequence") {
       // For librdkafka, an acknowledgement also vouches for the batches before it.
       const vouched = rememberedRangesOf(producer).filter(({ baseOffset }) => baseOffset <= duplicate.baseOffset)
