@@ -190,8 +190,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: SEGMENT_RULES,
-        find: "  return committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)\n",
-        replace: "  return committed(run, isAnyAccepted ? baseOffset + 1 : -1, excluded ?? NOTHING_EXCLUDED)\n"
+        find: "  const decided = committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)\n",
+        replace: "  const decided = committed(run, isAnyAccepted ? baseOffset + 1 : -1, excluded ?? NOTHING_EXCLUDED)\n"
       }
     ],
     scenario: "calm",
