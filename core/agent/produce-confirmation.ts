@@ -1,38 +1,79 @@
 /**
- * Checks the outcomes of batches whose producer id another producer may have too (`SharedIds`).
+ * Compares a duplicate with the stored records before it is acknowledged, if its sequences do not prove that it is a retry.
+ *
+ *     the reason for doubt                                 the batch is refused if the stored records are
+ *     its client has the trait `reusesSequences`           different
+ *     another producer may have its id (`SharedIds`)       different, or absent
  *
  * If a check fails, the handler must close the connection. After a retriable error, librdkafka would take the success
  * of its next batch as proof that this one is stored.
  */
 import { Effect } from "effect"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { compareWithStored } from "#core/fetch/original-records.ts"
+import { type BatchCommitResult } from "#core/log/format/command.ts"
+import { originalOffsetsOf } from "#core/log/state/producer-states.ts"
+import { bufferPool } from "#core/model/buffer-pool.ts"
+import { type Client } from "#core/model/client-libraries.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { type AgentServices } from "./handler.ts"
 import { type Accepted } from "./produce-response.ts"
 
 type Outcomes = ReadonlyArray<BatchOutcome>
-type Confirm = (outcomes: Outcomes) => Effect.Effect<Outcomes, { readonly message: string }>
+type Checked<A> = Effect.Effect<A, { readonly message: string }>
 
-/** Returns undefined if no batch needs the check. Call it before the append, which releases the request's bytes. */
+export interface Confirmation {
+  readonly confirm: (outcomes: Outcomes) => Checked<Outcomes>
+  /** Releases the bytes of the batches. */
+  readonly release: () => void
+}
+
+const REUSED: BatchCommitResult = { result: "outOfOrderSequence", baseOffset: -1, appendTimeMs: -1 }
+
+/** Returns undefined if no batch can need the check. Otherwise it retains the batches, so call it before `park`. */
 export const prepareConfirmation = (
   services: AgentServices,
+  { traits }: Client,
   accepted: ReadonlyArray<Accepted>
-): Confirm | undefined => {
+): Confirmation | undefined => {
   const { sharedIds } = services.buffer
-  if (sharedIds === undefined || !accepted.some(({ summary }) => sharedIds.mayBeShared(summary))) return undefined
-  const copies = accepted.map(({ summary, batch }) =>
-    sharedIds.mayBeShared(summary) ? copyChunks([batch]) : undefined
-  )
-  return (outcomes) =>
-    Effect.forEach(
-      outcomes,
-      (outcome, index) => {
-        const copy = copies[index]
-        return copy === undefined
-          ? Effect.succeed(outcome)
-          : sharedIds.confirm(services, accepted[index]!.state, copy, outcome)
-      },
-      { concurrency: produceLimits.confirmationsAtOnce }
-    )
+  const reusesSequences = traits.has("reusesSequences")
+  const isInDoubt = ({ summary }: Accepted): boolean =>
+    summary.producerId >= 0 && (reusesSequences || sharedIds?.mayBeShared(summary) === true)
+  if (!accepted.some(isInDoubt)) return undefined
+  const confirmBatch = (outcome: BatchOutcome, index: number): Checked<BatchOutcome> => {
+    const { state, batch, summary } = accepted[index]!
+    if (sharedIds?.mayBeShared(summary) === true)
+      return sharedIds.confirm(services, state, { batch, comparesTimestamps: !reusesSequences }, outcome)
+    return reusesSequences && isDuplicate(outcome)
+      ? refuseIfReused(services, accepted[index]!, outcome)
+      : Effect.succeed(outcome)
+  }
+  return {
+    confirm: (outcomes) => Effect.forEach(outcomes, confirmBatch, { concurrency: produceLimits.confirmationsAtOnce }),
+    release: bufferPool.hold(accepted.map(({ batch }) => batch))
+  }
+}
+
+const isDuplicate = (outcome: BatchOutcome): outcome is BatchCommitResult =>
+  "result" in outcome && (outcome.result === "duplicate" || outcome.result === "duplicateWithoutOffset")
+
+const refuseIfReused = Effect.fnUntraced(function* (
+  services: AgentServices,
+  accepted: Accepted,
+  duplicate: BatchCommitResult
+) {
+  const { state, batch } = accepted
+  if (duplicate.baseOffset < 0 || duplicate.baseOffset >= state.highWatermark) yield* services.log.barrier
+  const offset = duplicate.baseOffset < 0 ? rememberedOffsetOf(accepted) : duplicate.baseOffset
+  // The client rewinds only by its last request, so an older duplicate has not reused its sequences.
+  if (offset < 0) return duplicate
+  const match = yield* compareWithStored(services, state, offset, { batch, comparesTimestamps: false })
+  return match === "different" ? REUSED : duplicate
+})
+
+/** Returns the offset of the batch's first sequence, or -1 if the partition has forgotten it. */
+const rememberedOffsetOf = ({ state, summary }: Accepted): number => {
+  const producer = state.producers?.get(summary.producerId)
+  return producer?.epoch === summary.producerEpoch ? originalOffsetsOf(producer, summary, -1).baseOffset : -1
 }

@@ -30,6 +30,11 @@ export type ClientTrait =
   /** The client has one Produce request in flight to each broker, and its retry may use other partitions. */
   | "repartitionsRetries"
   /**
+   * After a failed Produce request, the client gives its sequences to whichever records it sends next, even if the
+   * request was stored. It encodes each retry again, with new timestamps.
+   */
+  | "reusesSequences"
+  /**
    * While its cached group coordinator is down, the client does not send TxnOffsetCommit. It looks for another
    * coordinator only when one of its connections changes state.
    */
@@ -87,7 +92,7 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
       TxnOffsetCommit: 1,
       EndTxn: 1
     },
-    traits: ["needsSingleLeader", "skipsTransactionRetries", "repartitionsRetries"]
+    traits: ["needsSingleLeader", "skipsTransactionRetries", "repartitionsRetries", "reusesSequences"]
   }
 ]
 

@@ -9,6 +9,7 @@ import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isHeldForRollback, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
+import { type Retry } from "#core/records/compare-records.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type BatchOutcome, DEFERRED, type Lane } from "./lanes.ts"
 import { type LostBatches } from "./lost-batches.ts"
@@ -29,7 +30,7 @@ export interface SharedIds {
   readonly confirm: (
     services: SearchServices,
     partition: PartitionState,
-    batch: Buffer,
+    retry: Retry,
     outcome: BatchOutcome
   ) => Effect.Effect<BatchOutcome, { readonly message: string }>
 }

@@ -11,5 +11,8 @@ import * as batchHeader from "./batch-header.ts"
 /** This value is stored in the log of the topic, so it must never change. */
 export const CARRIED_EPOCH = 0x4d43
 
+/** The number of headers that a carry-over appends to a record. */
+export const ORIGIN_HEADERS = 2
+
 export const isCarriedBatch = (batches: Buffer, at: number): boolean =>
   batchHeader.producerEpoch(batches, at) === CARRIED_EPOCH && batchHeader.producerId(batches, at) < 0

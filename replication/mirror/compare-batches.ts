@@ -6,9 +6,9 @@
  * record by record, because equal records can be in different batches for two reasons. The source may have compacted a
  * batch since it was copied. And messages in old formats are not always converted into the same batches.
  */
-import { createHash } from "node:crypto"
 import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
+import { digestOfRecord } from "#core/records/compare-records.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 
 export interface OffsetRange {
@@ -89,14 +89,4 @@ const digestsOf = (batches: Iterable<Buffer>, range: OffsetRange): Map<number, s
     }
   }
   return digests
-}
-
-export const digestOfRecord = (record: RecordCursor, timestamp: number, headerCount = record.headerCount): string => {
-  const hash = createHash("sha256").update(String(timestamp))
-  const headers = record
-    .headers()
-    .slice(0, headerCount)
-    .flatMap(({ key, value }) => [key, value])
-  for (const part of [record.key(), record.value(), ...headers]) hash.update(` ${part?.length} `).update(part ?? "")
-  return hash.digest("base64")
 }

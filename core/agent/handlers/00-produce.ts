@@ -9,6 +9,7 @@
  *    The batches of a mirror with `forward` go to its source instead (core/produce/write-forwarding.ts).
  * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts). If a retry was refused
  *    because its original may be lost, the handler first looks for that original (refused-retries.ts).
+ *    Some duplicates are first compared with the stored records (produce-confirmation.ts).
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
  * acks=0 there is no response, and any error closes the connection, as in Kafka.
@@ -114,21 +115,30 @@ interface Appended {
 }
 
 /** Admits and appends the batches synchronously, and then waits for their outcomes. */
-const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly message: string }> =>
-  Effect.callback((resume) => {
+const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly message: string }> => {
+  let endConfirmation: (() => void) | undefined
+  return Effect.callback<Appended, { readonly message: string }>((resume) => {
     const { services, context } = pending
     const { accepted, responses } = admitBatches(pending)
     if (accepted.length === 0) {
       context.order.leave()
       return resume(Effect.succeed({ responses, outcomes: [] }))
     }
-    // The batches count against the request budget until their outcome is known, even if the client has disconnected.
-    const releaseBudget = context.takeBudget()
+    const confirmation = prepareConfirmation(services, context.client, accepted)
+    // The batches count against the request budget until their outcome is known, even if the client has disconnected,
+    // and for as long as a confirmation retains them.
+    const releaseBudget = afterCalls(confirmation === undefined ? 1 : 2, context.takeBudget())
+    if (confirmation !== undefined) {
+      endConfirmation = () => {
+        confirmation.release()
+        releaseBudget()
+      }
+    }
     const finish = (outcomes: ReadonlyArray<BatchOutcome>): Appended => {
       fillInOutcomes(services, accepted, outcomes, context.apiVersion)
       return { responses, outcomes }
     }
-    const confirm = prepareConfirmation(services, accepted)
+    const confirm = confirmation?.confirm
     services.buffer.append(accepted, (outcomes) => {
       releaseBudget()
       if (confirm === undefined && !outcomes.some(mayBeRefusedRetry)) return resume(Effect.succeed(finish(outcomes)))
@@ -137,7 +147,15 @@ const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly mes
     })
     context.park()
     context.order.leave()
-  })
+  }).pipe(Effect.ensuring(Effect.sync(() => endConfirmation?.())))
+}
+
+const afterCalls = (count: number, action: () => void): (() => void) => {
+  let calls = 0
+  return () => {
+    if (++calls === count) action()
+  }
+}
 
 const isOverProducerLimit = ({ partitionResponses }: TopicResponses[number]): boolean =>
   partitionResponses.some(({ errorCode }) => errorCode === errorCodes.THROTTLING_QUOTA_EXCEEDED)

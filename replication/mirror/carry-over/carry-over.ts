@@ -21,7 +21,7 @@ import { type BatchOutcome } from "#core/produce/lanes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { findOriginalHere } from "../forward/originals.ts"
+import { findOriginalHere, retryOf } from "../forward/originals.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -155,7 +155,7 @@ const compareUnproven = Effect.fnUntraced(function* (
     if (offset !== undefined) unproven.set(batches.subarray(at, at + length), offset)
   })
   for (const [batch, offset] of unproven) {
-    const original = yield* findOriginalHere(services, state, offset, batch)
+    const original = yield* findOriginalHere(services, state, offset, retryOf(issuer, batch))
     compared.set(batchHeader.baseOffset(batch, 0), original?.isWhole === true)
   }
   return compared

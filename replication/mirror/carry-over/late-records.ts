@@ -24,8 +24,6 @@ import { clientProducerIdOf, feedNumberOf, isForwardedBatch } from "../source-pr
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"
-/** The number of headers that a carry-over appends to a record. */
-export const ORIGIN_HEADERS = 2
 
 export interface LateCounts {
   /** The records that are carried over. */

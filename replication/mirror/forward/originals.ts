@@ -6,18 +6,15 @@ import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { compareWithBatch, compareWithStored } from "#core/fetch/original-records.ts"
 import { NOT_FOUND, type SearchServices, searchSince } from "#core/fetch/timestamp-search.ts"
+import { isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
-import { causeText } from "#core/model/cause-text.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { isCarriedBatch } from "#core/records/carried-batch.ts"
-import { RecordCursor } from "#core/records/record-cursor.ts"
-import { ORIGIN_HEADERS } from "../carry-over/late-records.ts"
-import { digestOfRecord } from "../compare-batches.ts"
+import { type Match, matchOf, type Retry } from "#core/records/compare-records.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type Failure } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source-producer-ids.ts"
-import { readMirrorPartition } from "../verify.ts"
 
 export interface Original {
   readonly offset: number
@@ -27,10 +24,19 @@ export interface Original {
 
 type Finding = Effect.Effect<Original | undefined, Failure>
 
-export const findOriginalAtSource = (source: Cluster, place: PartitionOffset, retry: Buffer): Finding =>
-  Effect.flatMap(
-    fetchOnce(source, [place], { partitionBytes: retry.length, timeoutMs: mirrorLimits.mirrorQueryMs }),
-    ([fetched]) => compareFirst(fetched!.batches, place.offset, retry)
+/**
+ * Describes a batch that was read from the source. Its client is unknown, and may give each attempt new timestamps, so
+ * these count only where they must distinguish two producers.
+ */
+export const retryOf = (issuer: Issuer, batch: Buffer): Retry => ({
+  batch,
+  comparesTimestamps: isAmbiguousId(issuer, untranslatedIdOf(issuer, batchHeader.producerId(batch, 0)))
+})
+
+export const findOriginalAtSource = (source: Cluster, place: PartitionOffset, retry: Retry): Finding =>
+  fetchOnce(source, [place], { partitionBytes: retry.batch.length, timeoutMs: mirrorLimits.mirrorQueryMs }).pipe(
+    Effect.flatMap(([fetched]) => compareWithBatch(fetched!.batches, place.offset, retry)),
+    Effect.map((match) => originalOf(match, place.offset))
   )
 
 /** `offset` is where the original must be, or -1 if the log no longer knows that. */
@@ -38,27 +44,27 @@ export const findOriginalHere = (
   services: SearchServices,
   state: PartitionState,
   offset: number,
-  retry: Buffer
-): Finding => {
-  if (offset < 0) return searchByTime(services, state, retry)
-  if (offset < state.logStartOffset || offset >= state.highWatermark) return Effect.undefined
-  const read = readMirrorPartition(services, state, { offset, endOffset: offset + 1, bytesMax: retry.length })
-  return Effect.flatMap(read, ({ batches }) => compareFirst(batches, offset, retry))
-}
+  retry: Retry
+): Finding =>
+  offset < 0
+    ? searchByTime(services, state, retry)
+    : Effect.map(compareWithStored(services, state, offset, retry), (match) => originalOf(match, offset))
 
 /** The search starts at the retry's first timestamp, and ends at a later batch with its producer id. */
-const searchByTime = (services: SearchServices, state: PartitionState, retry: Buffer): Finding => {
+const searchByTime = (services: SearchServices, state: PartitionState, retry: Retry): Finding => {
+  const { batch } = retry
   const clientIdOf = (batches: Buffer, at: number): number =>
     untranslatedIdOf(services.log.state, batchHeader.producerId(batches, at))
   let original: Original | undefined
-  const search = searchSince(services, state, batchHeader.baseTimestamp(retry, 0), (stored, at) => {
-    if (clientIdOf(stored, at) !== clientIdOf(retry, 0)) return undefined
-    if (batchHeader.producerEpoch(stored, at) !== batchHeader.producerEpoch(retry, 0)) return undefined
-    const index = batchHeader.baseSequence(retry, 0) - batchHeader.baseSequence(stored, at)
-    if (index < 0 && batchHeader.producerId(stored, at) === batchHeader.producerId(retry, 0)) return NOT_FOUND
+  const search = searchSince(services, state, batchHeader.baseTimestamp(batch, 0), (stored, at) => {
+    if (clientIdOf(stored, at) !== clientIdOf(batch, 0)) return undefined
+    if (batchHeader.producerEpoch(stored, at) !== batchHeader.producerEpoch(batch, 0)) return undefined
+    const index = batchHeader.baseSequence(batch, 0) - batchHeader.baseSequence(stored, at)
+    if (index < 0 && batchHeader.producerId(stored, at) === batchHeader.producerId(batch, 0)) return NOT_FOUND
     if (index < 0 || index >= batchHeader.offsetCount(stored, at)) return undefined
-    original = compare(stored.subarray(at), batchHeader.baseOffset(stored, at) + index, retry)
-    return original && { offset: original.offset, timestampMs: -1 }
+    const offset = batchHeader.baseOffset(stored, at) + index
+    original = originalOf(matchOf(stored.subarray(at), offset, retry), offset)
+    return original && { offset, timestampMs: -1 }
   })
   return Effect.matchEffect(search, {
     onSuccess: () => Effect.succeed(original),
@@ -68,28 +74,5 @@ const searchByTime = (services: SearchServices, state: PartitionState, retry: Bu
   })
 }
 
-const compareFirst = (batches: Buffer, offset: number, retry: Buffer): Finding =>
-  Effect.try({
-    try: () => (batches.length === 0 ? undefined : compare(batches, offset, retry)),
-    catch: (cause) => new MirrorError({ message: `offset ${offset} cannot be decoded: ${causeText(cause)}` })
-  })
-
-/** Returns undefined unless the first stored batch has records of the retry at `offset`, and no others. Throws RecordError. */
-const compare = (stored: Buffer, offset: number, retry: Buffer): Original | undefined => {
-  // A carried batch does not show whether its timestamps were the producer's.
-  const isCarried = isCarriedBatch(stored, 0)
-  const hasOwnTimes = !isCarried && [stored, retry].every((batch) => batchHeader.timestampType(batch, 0) === "create")
-  const cursor = new RecordCursor()
-  const digestOf = (headerCount: number): string =>
-    digestOfRecord(cursor, hasOwnTimes ? cursor.timestamp : 0, headerCount)
-  const expected = new Map<number, string>()
-  for (cursor.open(retry); cursor.next();) expected.set(offset + cursor.offsetDelta, digestOf(cursor.headerCount))
-  let equal = 0
-  for (cursor.open(stored); cursor.next();) {
-    if (!expected.has(cursor.offset)) continue
-    if (expected.get(cursor.offset) !== digestOf(cursor.headerCount - (isCarried ? ORIGIN_HEADERS : 0)))
-      return undefined
-    equal += 1
-  }
-  return equal === 0 ? undefined : { offset, isWhole: equal === expected.size }
-}
+const originalOf = (match: Match, offset: number): Original | undefined =>
+  match === "whole" || match === "partial" ? { offset, isWhole: match === "whole" } : undefined

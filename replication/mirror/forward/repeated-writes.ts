@@ -16,7 +16,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { sourcePlaceOf } from "../mirrored-topic.ts"
 import { clientProducerIdOf } from "../source-producer-ids.ts"
-import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
+import { findOriginalAtSource, findOriginalHere, retryOf } from "./originals.ts"
 import { acceptedOffsetOf } from "./write-rules.ts"
 
 interface Attempt {
@@ -97,13 +97,15 @@ const checkRepeated = (
   state: PartitionState,
   first: number,
   batch: Buffer
-): Effect.Effect<boolean, Failure> =>
-  first < state.highWatermark
+): Effect.Effect<boolean, Failure> => {
+  const retry = retryOf(mirror.log.state, batch)
+  return first < state.highWatermark
     ? Effect.map(
-        findOriginalHere(mirror, state, first, batch),
+        findOriginalHere(mirror, state, first, retry),
         (original) => original?.isWhole === true && original.offset < batchHeader.baseOffset(batch, 0)
       )
     : Effect.map(
-        findOriginalAtSource(mirror.source, { ...sourcePlaceOf(state), offset: first - shiftOf(state) }, batch),
+        findOriginalAtSource(mirror.source, { ...sourcePlaceOf(state), offset: first - shiftOf(state) }, retry),
         (original) => original?.isWhole === true
       )
+}

@@ -62,18 +62,18 @@ export const makeSharedIds = (state: LogState, clientOf: ClientOf): SharedIds =>
 }
 
 const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
-  Effect.fnUntraced(function* (services, partition, batch, outcome) {
+  Effect.fnUntraced(function* (services, partition, retry, outcome) {
     if ("_tag" in outcome) return outcome
     if (isUnproven(outcome)) {
       const { mirror, ...place } = outcome.atSource
       const source = clientOf(mirror)
       if (source === undefined) return yield* new MirrorError({ message: `mirror ${mirror} no longer forwards writes` })
-      return (yield* findOriginalAtSource(source, place, batch)) === undefined ? notStored() : outcome
+      return (yield* findOriginalAtSource(source, place, retry)) === undefined ? notStored() : outcome
     }
     const { result, baseOffset } = outcome
     if (result !== "duplicate" && result !== "duplicateWithoutOffset") return outcome
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
-    return (yield* findOriginalHere(services, partition, baseOffset, batch)) === undefined ? notStored() : outcome
+    return (yield* findOriginalHere(services, partition, baseOffset, retry)) === undefined ? notStored() : outcome
   })
 
 const notStored = (): ForwardError =>

@@ -92,6 +92,17 @@ it("leaves this cluster and returns", () => {
   assert.strictEqual(values(), "0 1 2")
 })
 
+it.for([
+  ["this cluster", "0"],
+  ["both", "0 0"]
+] as const)("with an id of %s, repeats a record at the source with a new timestamp", ([issuer, expected]) => {
+  const { m, orders, batchOf, toMeridian, values } = withProducer(issuer)
+  toMeridian(0)
+  orders.append({ ...batchOf(0), timestampMs: EPOCH_MS + 1 })
+  m.source.changed()
+  assert.strictEqual(values(), expected)
+})
+
 describe.for(["this cluster", "both"] as const)("with an id of %s, retries across a switch", (issuer) => {
   it.for([0, 2_000])("to the source after %i ms, which the status reports", (afterMs) => {
     const { m, toMeridian, toSource, values } = withProducer(issuer)

@@ -372,7 +372,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "budget-not-released",
     doc: "the memory of a produce request stays reserved",
-    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "      releaseBudget()\n", replace: "" }],
+    edits: [{ file: "core/agent/handlers/00-produce.ts", find: "=> {\n      releaseBudget()\n", replace: "=> {\n" }],
     scenario: "calm",
     caughtBy: ["bounded"]
   },

@@ -39,6 +39,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
   yield* TestClock.adjust(100)
   const agent = {
     isAdvertised: true,
+    heldBudgets: 0,
     lister: SELF,
     wouldClose: () => false,
     onBarrier: (): unknown => undefined
@@ -109,7 +110,7 @@ export const makeTransactionAgent = Effect.fnUntraced(function* (
       requestNumber: connection.history.noteArrival(0),
       principal: "User:app",
       order: new ProduceOrder(undefined),
-      takeBudget: () => () => {},
+      takeBudget: () => (agent.heldBudgets++, () => agent.heldBudgets--),
       park: () => {},
       closeLater: (_ms: number, isNeeded: () => boolean) => (agent.wouldClose = isNeeded)
     } as unknown as RequestContext

@@ -10,6 +10,7 @@ import { TopicTraffic } from "#core/agent/topic-traffic.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { produce } from "#core/agent/handlers/00-produce.ts"
+import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { ProducerAdmission } from "#core/produce/producer-admission.ts"
 import { type ProducedBatch } from "#core/produce/produced-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
@@ -54,6 +55,7 @@ const send = (batches: ReadonlyArray<Buffer>, databaseMs = NOW_MS, isAdvertised 
     const context = {
       apiVersion: 9,
       park: () => {},
+      client: UNKNOWN_CLIENT,
       takeBudget: () => () => {},
       order: { isFirst: true, leave: () => {} }
     } as unknown as RequestContext

@@ -7,6 +7,7 @@ import { Clock, Deferred, Effect, Fiber } from "effect"
 import { onTestFinished } from "vitest"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { produce } from "#core/agent/handlers/00-produce.ts"
+import { UNKNOWN_CLIENT } from "#core/model/client-libraries.ts"
 import { TopicTraffic } from "#core/agent/topic-traffic.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -74,7 +75,14 @@ const setUp = Effect.fnUntraced(function* (configs: Array<[string, string]> = []
   const send = (batches: ReadonlyArray<Buffer>, acks = -1) => {
     order = new ProduceOrder(order)
     const countWork = (ms: number) => (agent.threadMs += ms)
-    const context = { apiVersion: 9, order, countWork, park: () => {}, takeBudget: () => () => {} }
+    const context = {
+      apiVersion: 9,
+      order,
+      countWork,
+      park: () => {},
+      client: UNKNOWN_CLIENT,
+      takeBudget: () => () => {}
+    }
     const partitionData = batches.map((records, index) => ({ index, records }))
     const request = { acks, transactionalId: null, topicData: [{ name: "events", topicId: UUID_ZERO, partitionData }] }
     return produce
