@@ -158,3 +158,20 @@ it.live("no part of a copy that a promotion refused before the backup is appende
     assert.deepEqual(yield* read(), ["0 own"])
   })
 )
+
+for (const [first, last, appended] of [
+  [4, 7, []],
+  [3, 7, ["8 source 3"]],
+  [4, 8, ["8 source 8"]]
+] as const) {
+  it.live(`a carry-over of offsets ${first} to ${last} adds only the records that copies with a gap lack`, () =>
+    Effect.gen(function* () {
+      const { put, recover, read, buckets } = yield* mirroredWorld
+      const batches = [copied(0, 1), copied(2, 3), copied(4, 5), copied(6, 7), carried(first, last)]
+      const keys = yield* Effect.forEach(batches, (batch, index) => put(1 + index, [batch]))
+      for (const { store } of buckets) yield* store.replace(keys[1], [Buffer.from("damaged")])
+      yield* recover({ ...ACCEPT, acceptGaps: true })
+      assert.deepEqual(yield* read(), [...[0, 1, 4, 5, 6, 7].map((at) => `${at} source ${at}`), ...appended])
+    })
+  )
+}
