@@ -46,6 +46,8 @@ export const workersOf = (process: Process, faults: RandomFaults<WorkerFault>): 
           return
         }
         isLost = true
+        // A thread that still hangs ends with its process.
+        process.onDeath(release)
         world.trace.add(name, () => `loses the thread of the job ${job}: ${fault}`)
         world.at(freeAtMs, process, () => resume(Effect.fail(new WorkerLost({ message: `simulated ${fault}` }))))
         world.at(freeAtMs + (fault === "hang" ? random.magnitude(...HANG_MS) : 0), process, () => {
