@@ -270,9 +270,10 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     clocks,
     topics,
     keyedTopics: scenario.compacts === true ? keyedTopicsOf(streamOf(seed, "plan/keyed")) : [],
-    producers: producersOf(random, topics, scenario.pace ?? 1).map((producer) =>
-      restore === undefined ? producer : repeatingRecords(producer)
-    ),
+    producers: producersOf(random, topics, scenario.pace ?? 1).map((producer) => ({
+      ...(restore === undefined ? producer : repeatingRecords(producer)),
+      mayShareId: source !== undefined
+    })),
     fetchers: fetchersOf(random, topics, activeMs),
     probers: probersOf(random, scenario.pace ?? 1),
     members: scenario.hasGroups === true ? membersOf(streamOf(seed, "plan/members"), topics) : [],

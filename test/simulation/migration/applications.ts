@@ -46,7 +46,7 @@ export const runApplication = Effect.fnUntraced(function* (application: Applicat
         topic: topic.name,
         partitions,
         isIdempotent,
-        repeatsRecords: isIdempotent,
+        mayShareId: true,
         mayBeForwarded: true,
         resendChance: isIdempotent ? RESEND_CHANCE : 0,
         restartChance: RESTART_CHANCE

@@ -12,6 +12,7 @@
  * Plain: the same without producer id: what was sent again may be there twice, each attempt once.
  */
 import { Effect } from "effect"
+import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
@@ -37,6 +38,8 @@ export interface ProducerOptions {
   readonly countsUnknown: boolean
   /** Every attempt of a batch has the same records, as with real clients. Otherwise the records show the number of the attempt. */
   readonly repeatsRecords?: boolean
+  /** A mirror's source may have issued the same producer id. Only a batch with the same timestamps then counts as a retry. */
+  readonly mayShareId?: boolean
   /** The topic's writes may be forwarded to Kafka, which recognizes only the last five batches of a producer. */
   readonly mayBeForwarded?: true
   /** The probability that an idle producer gets a new producer id before its next batch. */
@@ -75,6 +78,7 @@ export interface Batch {
   readonly baseSequence: number
   readonly numbers: ReadonlyArray<number>
   readonly payloadBytes: number
+  readonly createdAtMs: number
   attempts: number
   state: "waiting" | "sent"
   /** Its last attempt may have been appended. */
@@ -99,7 +103,11 @@ interface State {
   news: number
 }
 
-export const produce = Effect.fnUntraced(function* (actor: Actor, options: ProducerOptions) {
+export const produce = Effect.fnUntraced(function* (actor: Actor, planned: ProducerOptions) {
+  // Agents compare such retries with their originals, so the records must not show the attempt.
+  const isCompared =
+    planned.mayShareId === true || clientOfRequest("Produce", planned.version).traits.has("reusesSequences")
+  const options = planned.isIdempotent && isCompared ? { ...planned, repeatsRecords: true } : planned
   actor.acknowledgements.register(options)
   const state: State = {
     actor,
@@ -184,6 +192,7 @@ const newBatch = (state: State, partition: number, baseSequence: number, count: 
     baseSequence,
     numbers,
     payloadBytes,
+    createdAtMs: actor.client.process.clock.currentTimeMillisUnsafe(),
     attempts: 0,
     state: "waiting",
     isUnknown: false,
@@ -253,7 +262,7 @@ const bytesOf = (state: State, batch: Batch, records: ReadonlyArray<RecordName>)
   const key = recordKeyOf(actor.truth.topicNamed(options.topic)!)
   return buildBatch({
     records: records.map((record) => ({ key, value: encodePayload(record, batch.payloadBytes) })),
-    timestampMs: actor.client.process.clock.currentTimeMillisUnsafe(),
+    timestampMs: options.mayShareId === true ? batch.createdAtMs : actor.client.process.clock.currentTimeMillisUnsafe(),
     codec: options.codec,
     ...(options.isIdempotent ? { producerId, producerEpoch: 0, baseSequence: batch.baseSequence } : {})
   })
