@@ -30,7 +30,7 @@ describe("credentials of a token server that hangs", () => {
     vi.stubEnv("AWS_WEB_IDENTITY_TOKEN_FILE", file)
     vi.stubEnv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/agent")
     vi.stubEnv("AWS_ENDPOINT_URL_STS", `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
     const options = { bucket: "logs", region: "us-east-1", endpoint: "http://127.0.0.1:1", pathStyle: true }
     const { client } = connect({ ...options, isExpress: false, credentials: undefined })
     onTestFinished(() => {
@@ -77,7 +77,7 @@ describe("credentials of a command that hangs", () => {
       vi.stubEnv("AWS_SHARED_CREDENTIALS_FILE", join(directory, "none"))
       vi.stubEnv("AWS_PROFILE", source === "environment" ? "keys" : undefined)
       vi.stubEnv("AWS_ENDPOINT_URL_STS", "http://127.0.0.1:1")
-      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
       const { client } = connect({
         bucket: "logs",
         region: "us-east-1",
