@@ -31,7 +31,7 @@ import { type RequiredPermission } from "./access-rule.ts"
 import { checkCommit } from "./commit-check.ts"
 import { waitForFormatLevel } from "./format-level-wait.ts"
 import { type AgentServices } from "./handler.ts"
-import { isNeverRetried, type ProducerCommand, submitUnlessLate } from "./late-requests/transactions.ts"
+import { isRetryUnsafe, type ProducerCommand, submitUnlessLate } from "./late-requests/transactions.ts"
 import { agentLimits } from "./limits.ts"
 
 /** The identity is the one that the producer must use from now on. With an error, it is -1 and -1. */
@@ -98,7 +98,7 @@ export const submitTransactionCommand = Effect.fnUntraced(function* (
     ...identity
   })
   if (transactionalIdProblem(transactionalId) !== undefined) return failedReply(errorCodes.INVALID_REQUEST)
-  const isLastAttempt = isNeverRetried(context, command)
+  const isLastAttempt = isRetryUnsafe(log.state, context, command)
   if (!isLastAttempt && !cluster.isAdvertised(context.listener)) return failedReply(errorCodes.NOT_COORDINATOR)
   if (!(yield* waitForTransactions(services, context, transactionalId))) {
     return replyOf({ result: "too-early", ...NO_PRODUCER })

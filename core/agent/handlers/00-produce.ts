@@ -38,6 +38,7 @@ import { type TopicState } from "#core/log/state/topic-state.ts"
 import { confirmIfMissingOrDenied } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { defineHandler } from "../handler.ts"
+import { delayIfLate } from "../late-requests/transactions.ts"
 import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
 import { prepareConfirmation } from "../produce-confirmation.ts"
 import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
@@ -77,6 +78,7 @@ export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (reque
     return prepare(pending).pipe(
       Effect.flatMap(() => untilFirst(context)),
       Effect.flatMap(() => delayWhileHeldBack(services, context, producerIds, references)),
+      Effect.flatMap(() => delayIfLate(services, context, request)),
       Effect.flatMap(() =>
         isAuthorizedById && !access.authorize("Write", resource)
           ? denial()

@@ -7,6 +7,7 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
+import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
 import {
   type EndTransaction,
   type ExtendTransaction,
@@ -27,6 +28,8 @@ import { waitForClose } from "./close-wait.ts"
 
 export type ProducerCommand = InitProducer | ExtendTransaction | EndTransaction
 
+type ProduceRequest = RequestOf<typeof Produce>
+
 /** Submits a command with the `seenSeq` that its connection has proved, so that the sequencer refuses a late one. */
 export const submitUnlessLate = Effect.fnUntraced(function* (
   { log }: AgentServices,
@@ -41,8 +44,8 @@ export const submitUnlessLate = Effect.fnUntraced(function* (
   const isBump = arrived.kind === "init-producer" && arrived.current !== undefined
   let command = isBump ? arrived : { ...arrived, seenSeq: Math.min(arrived.seenSeq, progress.seq) }
   let decided = yield* log.submit(command)
-  if (decided.result === "stale" && isNeverRetried(context, command) && !progress.isOpen) {
-    // The error would fail the transaction, and nothing shows that the client has left this connection.
+  if (decided.result === "stale" && isRetryUnsafe(log.state, context, command) && !progress.isOpen) {
+    // The error would harm the transaction, and nothing shows that the client has left this connection.
     yield* waitForClose()
     command = arrived
     decided = yield* log.submit(command)
@@ -69,9 +72,15 @@ const closeIfLeft = (state: LogState, context: RequestContext, transactionalId: 
     return false
   })
 
-/** Returns whether the client treats every error of this command as the failure of its transaction. */
-export const isNeverRetried = ({ client }: RequestContext, command: ProducerCommand): boolean =>
-  client.traits.has("skipsTransactionRetries") && (command.kind === "end-transaction" || addsGroup(command))
+/** Returns whether a retriable error for this command can make the client fail its transaction or omit records. */
+export const isRetryUnsafe = (state: LogState, context: RequestContext, command: ProducerCommand): boolean =>
+  command.kind === "end-transaction" || addsGroup(command)
+    ? context.client.traits.has("skipsTransactionRetries")
+    : command.kind === "extend-transaction" && mayOmitRecordsInRetry(state, context)
+
+/** An old agent may have given the client several leaders, which a new agent would replace before the retry. */
+const mayOmitRecordsInRetry = ({ formatLevel }: LogState, { client }: RequestContext): boolean =>
+  formatLevel < LEVEL_OF_LEADER_EPOCHS && client.traits.has("needsSingleLeader")
 
 const addsGroup = (command: ProducerCommand): boolean =>
   command.kind === "extend-transaction" && command.groupIds.length > 0
@@ -110,11 +119,24 @@ export const mayBeOfAbortedTransaction = (
  * Returns whether the request's transactional batches must get a retriable error. The client's retry is then accepted.
  * All batches get the same verdict, because some clients repeat the whole request if one of its batches fails.
  */
-export const refuseIfLate = (
+export const refuseIfLate = (services: AgentServices, context: RequestContext, request: ProduceRequest): boolean =>
+  !mayOmitRecordsInRetry(services.log.state, context) && noteIfLate(services, context, request)
+
+/**
+ * Replaces that error with the close wait if the client's retry could omit records. Such a client has one Produce
+ * request in flight, so its next one is as good a proof as a retry.
+ */
+export const delayIfLate = (
   services: AgentServices,
   context: RequestContext,
-  request: RequestOf<typeof Produce>
-): boolean => {
+  request: ProduceRequest
+): Effect.Effect<void> =>
+  mayOmitRecordsInRetry(services.log.state, context) && noteIfLate(services, context, request)
+    ? waitForClose()
+    : Effect.void
+
+/** Returns whether the request may be late. If so, the connection remembers it, in order to recognize the retry. */
+const noteIfLate = (services: AgentServices, context: RequestContext, request: ProduceRequest): boolean => {
   const { transactionalId } = request
   if (transactionalId === null || !mayBeOfAbortedTransaction(services, context, transactionalId)) return false
   const { history, client, requestNumber } = context
@@ -126,7 +148,7 @@ export const refuseIfLate = (
 }
 
 /** The batches have not been validated yet. */
-const batchKeysOf = ({ topicData }: RequestOf<typeof Produce>): ReadonlyArray<string> =>
+const batchKeysOf = ({ topicData }: ProduceRequest): ReadonlyArray<string> =>
   topicData.flatMap(({ name, topicId, partitionData }) =>
     partitionData.flatMap(({ index, records }) =>
       records === null || records.length < BATCH_HEADER_BYTES

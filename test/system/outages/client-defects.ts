@@ -7,7 +7,7 @@ import { type Activity } from "./workload.ts"
 
 const PAUSES: ReadonlyArray<{ client: RegExp; faults: readonly FaultName[]; activities: readonly Activity[] }> = [
   // The consumer's socket timeout must exceed the shortest session timeout, and it rejoins only after that.
-  { client: /^kafkajs/, faults: ["hang"], activities: ["group"] }
+  { client: /^kafkajs/, faults: ["hang", "cut", "freeze"], activities: ["group"] }
 ]
 
 const ERRORS: ReadonlyArray<{ client: RegExp; error: RegExp }> = [

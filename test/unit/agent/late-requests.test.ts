@@ -8,6 +8,7 @@ import { Clock, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { produce } from "#core/agent/handlers/00-produce.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"
+import { agentLimits } from "#core/agent/limits.ts"
 import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
@@ -26,8 +27,8 @@ const offsetsAt = (committedOffset: number) => ({
 })
 
 /** The producer begins a transaction, ends it through another connection, and begins the next one there. */
-const failOver = Effect.fnUntraced(function* (committed: boolean, client?: typeof KAFKAJS) {
-  const parts = yield* start()
+const failOver = Effect.fnUntraced(function* (committed: boolean, client?: typeof KAFKAJS, formatLevel?: number) {
+  const parts = yield* start({ formatLevel })
   const { connect, use, init, addPartitions, addOffsets, end, state } = parts
   const [left, unused] = [connect(client), connect(client)]
   use(left)
@@ -142,6 +143,42 @@ describe("a producer that has not left its connections", () => {
       use(unused)
       agent.isAdvertised = false
       assert.equal(yield* end(1), "NONE")
+    })
+  )
+})
+
+describe("a send of kafkajs, to which an old agent may have given several leaders", () => {
+  const withWait = Effect.fnUntraced(function* (request: Effect.Effect<string>) {
+    const startMs = yield* Clock.currentTimeMillis
+    const code = yield* request
+    return { code, hasWaited: (yield* Clock.currentTimeMillis) - startMs >= agentLimits.closeWaitMs }
+  })
+
+  it.effect("waits for the close once after an abort, and gets no error", () =>
+    Effect.gen(function* () {
+      const { use, unused, write } = yield* failOver(false, KAFKAJS, 5)
+      use(unused)
+      assert.deepEqual(yield* withWait(write(7)), { code: "NONE", hasWaited: true })
+      assert.deepEqual(yield* withWait(write(7, "payments", undefined, 1)), { code: "NONE", hasWaited: false })
+    })
+  )
+
+  it.effect.each([
+    { formatLevel: 5, code: "NONE", hasWaited: true },
+    { formatLevel: 6, code: STALE, hasWaited: false }
+  ])(
+    "gets $code when it adds partitions on an older connection at level $formatLevel",
+    ({ formatLevel, ...expected }) =>
+      Effect.gen(function* () {
+        const { use, unused, addPartitions } = yield* failOver(false, KAFKAJS, formatLevel)
+        use(unused)
+        assert.deepEqual(yield* withWait(addPartitions([1])), expected)
+      })
+  )
+
+  it.effect("does not relax the rule for other clients", () =>
+    Effect.gen(function* () {
+      assert.equal(yield* (yield* failOver(false, undefined, 5)).write(9), "NOT_ENOUGH_REPLICAS")
     })
   )
 })

@@ -46,11 +46,11 @@ export const start = Effect.fnUntraced(function* (options?: Parameters<typeof ma
     },
     end: (version: number, changes: Changes = {}) =>
       named(send(endTxn, version, { ...PRODUCER, committed: true, ...changes }), topLevel),
-    write: (version: number, transactionalId: string | null = "payments", seenSeq?: number) => {
+    write: (version: number, transactionalId: string | null = "payments", seenSeq?: number, baseSequence = 0) => {
       const records = buildBatch({
         ...PRODUCER,
         records: [{ key: null, value: null }],
-        baseSequence: 0,
+        baseSequence,
         isTransactional: true
       })
       const topicData = [{ name, partitionData: [{ index: 0, records }] }]
