@@ -21,7 +21,13 @@ const Lag = Schema.Struct({
 export type Lag = typeof Lag.Type
 
 /** A producer that writes to the source directly. An id of -1 stands for all producers that are not idempotent. */
-const DirectProducer = Schema.Struct({ producerId: Count, isTransactional: Schema.Boolean, lastAtMs: Count })
+const DirectProducer = Schema.Struct({
+  producerId: Count,
+  isTransactional: Schema.Boolean,
+  lastAtMs: Count,
+  /** The source's offset of the producer's last batch. Older agents omit it. */
+  sourceOffset: Schema.optional(Count)
+})
 export type DirectProducer = typeof DirectProducer.Type
 
 const PartitionReport = Schema.Struct({
@@ -151,8 +157,7 @@ const SwitchedProducer = Schema.Struct({
   sourceTopic: Schema.String,
   producerId: Count,
   /** Each partition, and the source's offset of the last forwarded batch in it. */
-  partitions: Schema.Array(Schema.Tuple([Count, Count])),
-  lastAtMs: Count
+  partitions: Schema.Array(Schema.Tuple([Count, Count]))
 })
 export type SwitchedProducer = typeof SwitchedProducer.Type
 

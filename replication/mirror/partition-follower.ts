@@ -106,7 +106,7 @@ export const newFollower = (following: Following, state: PartitionState, startOf
       following.bytesCopied += batch.length
     }),
     lag: new PartitionLag(),
-    direct: new DirectProducers(following.log.state),
+    direct: new DirectProducers(following.log.state, shiftOf(state)),
     repeated: new RepeatedWrites(state),
     isReading: false,
     retryAtMs: 0,

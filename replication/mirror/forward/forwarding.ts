@@ -88,13 +88,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
       const { producerId } = batch.summary
       const switched = switchedProducerOf(state, partition, producerId)
       const sourceOffset = Math.max(0, outcome.baseOffset - shiftOf(partition))
-      if (switched !== undefined)
-        tally?.addSwitched({
-          ...switched,
-          partition: batch.partition,
-          sourceOffset,
-          lastAtMs: Math.round(log.databaseMs())
-        })
+      if (switched !== undefined) tally?.addSwitched({ ...switched, partition: batch.partition, sourceOffset })
       if (!keepsId(state, partition, producerId)) claims.add(partition, batch)
     }
   }

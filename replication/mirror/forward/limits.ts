@@ -39,8 +39,6 @@ export const forwardLimits = {
   forwardSwitchedReported: 4_000,
   /** The number of partitions of all those pairs together. */
   forwardSwitchedPartitionsReported: 20_000,
-  /** In the plan, a switched producer's batch counts as forwarded if it is seen this soon after a forwarded one. */
-  forwardSeenWithinMs: 5_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */
   forwardProblemMs: 10_000
 } as const

@@ -13,7 +13,6 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type MirrorReport, type SwitchedProducer } from "../mirror-report.ts"
 import { forwardedIdOf } from "../source-producer-ids.ts"
 import { sourceNameOf } from "../mirrored-topic.ts"
-import { forwardLimits } from "./limits.ts"
 import { hasAccepted } from "./write-rules.ts"
 
 /**
@@ -63,21 +62,14 @@ export const switchedKeyOf = ({
   producerId
 }: Pick<SwitchedProducer, "sourceTopic" | "producerId">): string => `${sourceTopic}/${producerId}`
 
-/** A batch that was seen at the source. The plan knows only its time, so it notices a return a few seconds later. */
-type Seen = Omit<SwitchedWrite, "lastAtMs"> | Omit<SwitchedWrite, "sourceOffset">
-
 /** Returns whether an agent has forwarded this batch, or a later one of the same producer and partition. */
-export type IsSwitched = (seen: Seen) => boolean
+export type IsSwitched = (seen: SwitchedWrite) => boolean
 
 export const findSwitched = (reports: ReadonlyMap<string, MirrorReport>): IsSwitched => {
   const all = [...reports.values()].flatMap(({ forwarded }) => forwarded?.switched ?? [])
   const byKey = Map.groupBy(all, switchedKeyOf)
   return (seen) =>
-    (byKey.get(switchedKeyOf(seen)) ?? []).some(({ partitions, lastAtMs }) => {
-      const lastOffset = partitions.find(([partition]) => partition === seen.partition)?.[1]
-      if (lastOffset === undefined) return false
-      return "sourceOffset" in seen
-        ? seen.sourceOffset <= lastOffset
-        : seen.lastAtMs - lastAtMs <= forwardLimits.forwardSeenWithinMs
-    })
+    (byKey.get(switchedKeyOf(seen)) ?? []).some(({ partitions }) =>
+      partitions.some(([partition, lastOffset]) => partition === seen.partition && seen.sourceOffset <= lastOffset)
+    )
 }

@@ -57,9 +57,9 @@ export class ForwardTally {
   #switchedProducers(): ReadonlyArray<SwitchedProducer> {
     const newestFirst = Map.groupBy([...this.#switched.values()].toReversed(), switchedKeyOf)
     return Array.from(newestFirst.values().take(forwardLimits.forwardSwitchedReported), (writes) => {
-      const { sourceTopic, producerId, lastAtMs } = writes[0]!
+      const { sourceTopic, producerId } = writes[0]!
       const partitions = writes.map(({ partition, sourceOffset }) => [partition, sourceOffset] as const)
-      return { sourceTopic, producerId, partitions, lastAtMs }
+      return { sourceTopic, producerId, partitions }
     })
   }
 

@@ -66,7 +66,7 @@ const suspectsIn = (
   { log }: OpenMirror,
   { topic: sourceTopic, partition, batches }: FetchedOnce,
   endOffset: number
-): ReadonlyArray<Omit<SwitchedWrite, "lastAtMs">> => {
+): ReadonlyArray<SwitchedWrite> => {
   const lastOffsets = new Map<number, number>()
   batchHeader.walkBatches(batches, (at) => {
     const offset = batchHeader.baseOffset(batches, at)

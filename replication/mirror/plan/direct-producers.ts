@@ -12,10 +12,12 @@ import { type IsSwitched } from "../forward/switched-producers.ts"
 
 export class DirectProducers {
   readonly #issuer: Issuer
+  readonly #shift: number
   readonly #byId = new BoundedMap<number, DirectProducer>(mirrorLimits.mirrorLateProducersShown)
 
-  constructor(issuer: Issuer) {
+  constructor(issuer: Issuer, shift: number) {
     this.#issuer = issuer
+    this.#shift = shift
   }
 
   /**
@@ -29,7 +31,9 @@ export class DirectProducers {
       if (!isRecent(atMs, nowMs) || isForwardedBatch(this.#issuer, batches, at)) return
       const producerId = batchHeader.producerId(batches, at)
       const isTransactional = batchHeader.isTransactional(batches, at)
-      this.#byId.set(producerId, { producerId, isTransactional, lastAtMs: Math.round(Math.min(atMs, nowMs)) })
+      const lastAtMs = Math.round(Math.min(atMs, nowMs))
+      const sourceOffset = batchHeader.baseOffset(batches, at) - this.#shift
+      this.#byId.set(producerId, { producerId, isTransactional, lastAtMs, sourceOffset })
     })
   }
 
@@ -51,7 +55,9 @@ export const withoutSwitched = (
   isSwitched: IsSwitched
 ): ReadonlyArray<DirectProducer> | undefined => {
   const remaining = partitions.flatMap(({ partition, direct = [] }) =>
-    direct.filter((producer) => !isSwitched({ ...producer, sourceTopic, partition }))
+    direct.filter(
+      ({ producerId, sourceOffset = Infinity }) => !isSwitched({ sourceTopic, partition, producerId, sourceOffset })
+    )
   )
   const isAnyFull = partitions.some(({ direct = [] }) => direct.length >= mirrorLimits.mirrorLateProducersShown)
   return remaining.length === 0 && isAnyFull ? undefined : remaining

@@ -217,5 +217,5 @@ it("counts as a direct writer only while it writes to the source", () => {
   }
   assert.deepEqual([toSource, toMeridian, toSource].flatMap(findingsOf), [1, 1, 0, 0, 1, 1])
   toMeridian(sequence++)
-  assert.strictEqual(findingsOf(toSource)[0], 1, "a write that was just forwarded does not excuse later ones")
+  assert.deepEqual(findingsOf(toSource), [1, 1], "a write that was just forwarded does not excuse later ones")
 })

@@ -15,7 +15,7 @@ const batch = (fields: Partial<NewBatch>): Buffer =>
   buildBatch({ baseOffset: BACKLOG_END, timestampMs: NOW_MS, records: [{ key: null, value: null }], ...fields })
 
 const idsAfter = (batches: ReadonlyArray<Buffer>, laterMs = 0): ReadonlyArray<number> => {
-  const producers = new DirectProducers(SCOPE)
+  const producers = new DirectProducers(SCOPE, 0)
   producers.add(Buffer.concat(batches), BACKLOG_END, NOW_MS)
   return producers.report(NOW_MS + laterMs).map(({ producerId }) => producerId)
 }
@@ -41,10 +41,21 @@ it("does not claim that no producer is left if switched producers fill a partiti
 })
 
 it("lists a producer that is forwarded in some partitions, and writes to another one directly", () => {
-  const [tally, producer] = [new ForwardTally(), { producerId: 7, lastAtMs: 1_000 }]
-  for (const partition of [0, 2]) tally.addSwitched({ ...producer, sourceTopic: "orders", partition, sourceOffset: 5 })
+  const [tally, producer] = [new ForwardTally(), { producerId: 7, sourceOffset: 5 }]
+  for (const partition of [0, 2]) tally.addSwitched({ ...producer, sourceTopic: "orders", partition })
   const isSwitched = findSwitched(new Map([["agent", { forwarded: tally.report(0) }]]))
   const countIn = (partition: number) =>
     withoutSwitched([{ partition, direct: [producer] }], "orders", isSwitched).length
   assert.deepEqual([0, 1, 2].map(countIn), [0, 1, 0])
+})
+
+it.each([0, 10, -10])("lists a producer that writes directly just after a forwarded batch (shift %i)", (shift) => {
+  const [tally, producers] = [new ForwardTally(), new DirectProducers(SCOPE, shift)]
+  tally.addSwitched({ sourceTopic: "orders", partition: 0, producerId: 7, sourceOffset: 200 })
+  const isSwitched = findSwitched(new Map([["agent", { forwarded: tally.report(0) }]]))
+  const countAfter = (sourceOffset: number) => {
+    producers.add(batch({ producerId: 7, baseOffset: sourceOffset + shift }), BACKLOG_END, NOW_MS)
+    return withoutSwitched([{ partition: 0, direct: producers.report(NOW_MS) }], "orders", isSwitched).length
+  }
+  assert.deepEqual([200, 201].map(countAfter), [0, 1])
 })
