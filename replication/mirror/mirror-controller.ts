@@ -29,6 +29,7 @@ import { pageOffsetMaps } from "./offsets/map-pages.ts"
 import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { UnconfirmedCommits } from "./offsets/unconfirmed-commits.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { shortenNames } from "./ownership/local-topics.ts"
 import { GroupActivity, observeWayBack } from "./plan/observations.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { release } from "./promotion.ts"
@@ -166,7 +167,7 @@ const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
   yield* confirmSource(controller)
   controller.sourceTopics = survey.all
   const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
-  const observed = { nameConflicts: takenNamesOf(controller.log.state, survey) }
+  const observed = { nameConflicts: shortenNames(takenNamesOf(controller.log.state, survey)) }
   return { observed, skipped: survey.skipped, troubles: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
 })
 

@@ -96,7 +96,7 @@ export type ActiveGroup = typeof ActiveGroup.Type
 /** What the controller has observed at the source, and when (plan/observations.ts). A failed check has no entry. */
 const Observed = Schema.Struct({
   /** The ordinary topics whose names the mirror needs for topics of the source. */
-  nameConflicts: Schema.optional(Schema.Array(Schema.String)),
+  nameConflicts: Schema.optional(Schema.Struct({ total: Count, shown: Texts })),
   groups: Schema.optional(Schema.Struct({ atMs: Count, active: Schema.Array(ActiveGroup) })),
   wayBack: Schema.optional(
     Schema.Struct({ atMs: Count, topics: Schema.Array(Schema.Struct({ topic: Schema.String, refusals: Texts })) })

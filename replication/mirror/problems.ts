@@ -42,7 +42,7 @@ export const nameConflictLines = ({ nameConflicts }: Pick<MirrorStatus, "nameCon
   const text = nameConflicts.isConfirmed
     ? "these topics exist in both clusters, and the source's records are not copied"
     : "these topics were created in this cluster, and it is unknown whether the source has other records under their names"
-  return [`${text}: ${namesText(nameConflicts.topics)}`]
+  return [`${text}: ${namesText(nameConflicts.shown, nameConflicts.total)}`]
 }
 
 export const contactText = (lastContactAtMs: number | undefined, nowMs: number): string =>
@@ -125,8 +125,8 @@ const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines
     : [`the offsets of ${plural(failed.length, "group")} cannot be ${action}: ${namesText(failed)}`]
 }
 
-export const namesText = (names: Lines): string =>
-  firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), names.length)
+export const namesText = (names: Lines, total: number = names.length): string =>
+  firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), total)
 
 const lateText = (mirror: string, { topic, partition, records, producerIds }: LateWrite): string =>
   records === 0

@@ -5,6 +5,8 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { type Shortened } from "#regions/status/mirror-plan.ts"
+import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
 import { namesText } from "../problems.ts"
@@ -28,9 +30,13 @@ export const unfedTopicWarnings = (state: LogState, document: MirrorDocument): R
   return names.length === 0 ? [] : [`${text}: ${namesText(names)}`]
 }
 
-export interface NameConflicts {
-  readonly topics: ReadonlyArray<string>
-  /** False if the source's topics are unknown. `topics` then lists every name that the source may have too. */
+export const shortenNames = (names: ReadonlyArray<string>): Shortened<string> => ({
+  total: names.length,
+  shown: names.slice(0, mirrorLimits.mirrorProblemsShown)
+})
+
+export interface NameConflicts extends Shortened<string> {
+  /** False if the source's topics are unknown. The list then has the names that the source may have too. */
   readonly isConfirmed: boolean
 }
 
@@ -38,8 +44,8 @@ export interface NameConflicts {
 export const nameConflictsOf = (
   state: LogState,
   document: MirrorDocument,
-  observed: ReadonlyArray<string> | undefined
+  observed: Shortened<string> | undefined
 ): NameConflicts | undefined => {
-  const topics = observed ?? localNamesOf(state, document)
-  return topics.length === 0 ? undefined : { topics, isConfirmed: observed !== undefined }
+  const names = observed ?? shortenNames(localNamesOf(state, document))
+  return names.total === 0 ? undefined : { ...names, isConfirmed: observed !== undefined }
 }

@@ -185,6 +185,26 @@ describe("a name that exists in both clusters", () => {
     assert.deepEqual([nextStep(), m.ask("status").nameConflicts], ["delete", undefined])
   })
 
+  it("keeps each side's records and offsets apart, and cannot be promoted", () => {
+    const m = start()
+    const [there] = m.source.topics.get("both").partitions
+    m.commit("billing", there, 3)
+    m.produce("both")
+    m.pass(3_000)
+    assert.match(m.ask("promote", { ...AT_ONCE, isDryRun: true }).refusals.join(), /ordinary topic both/)
+    assert.deepEqual([m.endOf("both"), there.nextOffset, m.committedOffsetOf("billing", "both")], [1, 3, undefined])
+  })
+
+  it("is counted if the list is full", () => {
+    const m = start()
+    onTestFinished(changeLimits({ mirrorProblemsShown: 1 }))
+    create(m, "second")
+    m.topic("second")
+    m.untilStatus(/in both clusters.*: both and 1 more/)
+    m.ask("pause")
+    m.untilStatus(/unknown whether.*: both and 1 more/)
+  })
+
   it.each([
     ["runs", () => {}, /exist in both clusters.*: both/],
     ["is paused", (m) => m.ask("pause"), /unknown whether the source has other records.*: both/],
