@@ -15,7 +15,7 @@ import { sampleBatches, withProducers } from "./batch-sample.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { placesOf, placeText } from "./mirrored-topic.ts"
+import { hasNewId, placesOf, placeText } from "./mirrored-topic.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
 import { progressSince } from "#core/log/state/feed-progress.ts"
@@ -34,12 +34,18 @@ export interface WatchedPartition extends LateWrite {
 
 export const isLoss = ({ records, commits }: WatchedPartition): boolean => records > 0 || commits > 0
 
+interface LateWrites {
+  readonly watched: ReadonlyArray<WatchedPartition>
+  /** The source's topics that were truncated or recreated, and are not empty. Their late records cannot be counted. */
+  readonly diverged: ReadonlyArray<string>
+}
+
 /** `there` lists the topics that the source still has. `before` is the result of the previous check. */
 export const findLateWrites = Effect.fnUntraced(function* (
   { source, log, document }: OpenMirror,
   there: ReadonlyArray<SourceTopic>,
   before: ReadonlyArray<WatchedPartition>
-): Effect.fn.Return<ReadonlyArray<WatchedPartition>, ClusterError> {
+): Effect.fn.Return<LateWrites, ClusterError> {
   const promoted = promotedOf(log.state, document.name)
   const records = new Map(lastPromotionsOf(log.state, document.name).map((record) => [record.sourceTopic, record]))
   const places = there.flatMap(({ name, partitions }) => {
@@ -49,8 +55,12 @@ export const findLateWrites = Effect.fnUntraced(function* (
   })
   const known = new Map(before.map((late) => [placeText(late), late]))
   const ends = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
+  const ids = new Map(there.map(({ name, topicId }) => [name, topicId]))
+  const diverged = new Set<string>()
   const late = ends.flatMap(({ offset: nextOffset, ...place }) => {
-    const { topic, copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
+    const { topic, sourceTopicId, copiedOffsets, sourceOffsets = copiedOffsets } = promoted.get(place.topic)!
+    const isOther = hasNewId(sourceTopicId, ids.get(place.topic)!) || nextOffset < (sourceOffsets[place.partition] ?? 0)
+    if (isOther && nextOffset > 0) diverged.add(place.topic)
     const record = records.get(place.topic)
     const progress = record && progressSince(log.state, record, place.partition)
     const topicId = log.state.topicByName(topic)?.topicId
@@ -67,7 +77,7 @@ export const findLateWrites = Effect.fnUntraced(function* (
     .filter(({ last, nextOffset }) => nextOffset > last.nextOffset)
     .toSorted((left, right) => left.last.producerIds.length - right.last.producerIds.length)
   const sampled = new Set(unnamedFirst.slice(0, mirrorLimits.mirrorProblemsShown))
-  return yield* Effect.forEach(
+  const watched = yield* Effect.forEach(
     late,
     Effect.fnUntraced(function* (each) {
       const { last, nextOffset } = each
@@ -91,4 +101,5 @@ export const findLateWrites = Effect.fnUntraced(function* (
     }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
   )
+  return { watched, diverged: [...diverged] }
 })

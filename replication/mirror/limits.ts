@@ -17,6 +17,10 @@ export const mirrorLimits = {
    */
   mirrorSampleBytes: 64 * KiB,
   mirrorLateProducersShown: 8,
+  /** The number of samples of a partition in which to search for a record that both clusters have (source-history.ts). */
+  mirrorHistorySamples: 4,
+  /** How long committed offsets wait for a copy or a feed to advance (offsets/source-positions.ts). */
+  mirrorAdvanceMs: 2_000,
   /** The number of topics in one DescribeConfigs request. */
   mirrorTopicsPerRequest: 500,
   /**

@@ -31,6 +31,7 @@ import { UnconfirmedCommits } from "./offsets/unconfirmed-commits.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { shortenNames } from "./ownership/local-topics.ts"
 import { GroupActivity, observeWayBack } from "./plan/observations.ts"
+import { namesText } from "./problems.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { release } from "./promotion.ts"
 import { type SourceTopic, listSourceTopics } from "./source-cluster.ts"
@@ -235,7 +236,8 @@ const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
     return {}
   }
   const there = controller.sourceTopics ?? (yield* listSourceTopics(controller.source))
-  controller.lateWrites = yield* findLateWrites(controller, there, controller.lateWrites)
+  const { watched, diverged } = yield* findLateWrites(controller, there, controller.lateWrites)
+  controller.lateWrites = watched
   for (const late of controller.lateWrites.filter(isLoss)) {
     if (known.has(late.topic)) continue
     known.add(late.topic)
@@ -244,5 +246,9 @@ const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
       ...late
     })
   }
-  return { observed: { lateWrites: { atMs: Math.round(controller.log.databaseMs()) } } }
+  const problem = `the source has truncated or recreated these promoted topics, and may have records that \`carry-over\` cannot find: ${namesText(diverged)}: if you need those records, copy them with another mirror and topics.rename`
+  return {
+    observed: { lateWrites: { atMs: Math.round(controller.log.databaseMs()) } },
+    troubles: diverged.length === 0 ? [] : [problem]
+  }
 })

@@ -8,7 +8,8 @@
  *   record at that offset. If they differ, the partition is marked as diverged in the log. Mirroring of the partition
  *   continues only if the source later returns the copied record again, which can happen if the differing response
  *   came from a deposed leader.
- * - Batches and offsets of a source topic with another id are never used.
+ * - Batches and offsets of a source topic with another id are never used. If the source has no ids, the history is
+ *   checked after every fetch (source-history.ts).
  * - An offset range that the source deleted before it was copied, or that holds a stale write, is recorded in the log
  *   before the mirror skips it.
  * - A partition is marked as unverified before the mirror passes a gap that may hide a tombstone
@@ -50,6 +51,7 @@ import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "./partition-lag.ts"
 import { DirectProducers } from "./plan/direct-producers.ts"
 import { updateContact } from "./source-contact.ts"
+import { type BatchMark, compareOldest, isStillAtSource, lacksSourceId, markOfLast } from "./source-history.ts"
 import { updateLinks } from "./topic-changes.ts"
 import { compareRange } from "./verify.ts"
 
@@ -87,6 +89,8 @@ export interface Follower {
    * partition.
    */
   checkedEpoch: number | undefined
+  /** The last batch that was fetched. It is set only if the source has no topic ids. */
+  lastBatch?: BatchMark | undefined
 }
 
 export const newFollower = (following: Following, state: PartitionState, startOffset: number): Follower => {
@@ -172,8 +176,13 @@ export const handleFetched = Effect.fnUntraced(function* (
     return yield* new MirrorError({ message: "the source's brokers disagree about the id of the topic" })
   }
   const epoch = batchHeader.leaderEpoch(fetched.batches, 0)
-  if (fetched.isAfterInterruption || epoch !== follower.checkedEpoch) yield* checkHistory(following, follower)
+  const isContinuous =
+    !fetched.isAfterInterruption &&
+    epoch === follower.checkedEpoch &&
+    (follower.lastBatch === undefined || (yield* isStillAtSource(following, state, follower.lastBatch)))
+  if (!isContinuous) yield* checkHistory(following, follower)
   follower.checkedEpoch = epoch
+  follower.lastBatch = lacksSourceId(state.topic) ? markOfLast(fetched.batches) : undefined
   if (!isTransactional(state.topic) && hasTransactions(fetched.batches)) {
     yield* updateLinks(log, [state.topic], () => ({ isTransactional: true }))
   }
@@ -267,7 +276,7 @@ const refreshOtherTopic = (following: Following, follower: Follower): Effect.Eff
 
 const isDiverged = ({ state }: Follower): boolean => divergedOf(state.topic).includes(state.partition)
 
-/** Fails if the source's log has diverged from the mirror partition. Only the last copied record is compared. */
+/** Fails if the source's log has diverged from the mirror partition. */
 const checkHistory = Effect.fnUntraced(function* (following: Following, follower: Follower) {
   const { state, copier, startOffset } = follower
   yield* copier.settled
@@ -277,8 +286,11 @@ const checkHistory = Effect.fnUntraced(function* (following: Following, follower
   const hasRecords = last.offset >= Math.max(startOffset, state.logStartOffset, termStartOf(state))
   const found = hasRecords ? yield* compareRange(following, state, last) : undefined
   if (found?.differsAt !== undefined) return yield* failAsDiverged(following, follower)
+  const isCompared = found !== undefined && found.records + found.markers > 0
+  if (!isCompared && lacksSourceId(state.topic) && (yield* compareOldest(following, state)) === "other")
+    return yield* failAsDiverged(following, follower)
   if (!isDiverged(follower)) return
-  const isContinued = endOffset === state.highWatermark && found !== undefined && found.records + found.markers > 0
+  const isContinued = endOffset === state.highWatermark && isCompared
   yield* isContinued ? mark(following, follower, "continued") : failAsDiverged(following, follower)
 })
 

@@ -32,6 +32,8 @@ export interface PromotedTopic {
   readonly sourceOffsets?: ReadonlyArray<number>
   /** The topic's id in this cluster. A note from before format level 5 gets it from the first carry-over. */
   readonly topicId?: Uuid
+  /** The topic's id at the source. It is unknown if the source has no ids, and in a note from before version 0.4.0. */
+  readonly sourceTopicId?: string | undefined
 }
 
 /** Returns, for each partition, the offset of the first record that a producer writes after the promotion. */
@@ -49,19 +51,23 @@ export const promotedOf = (
   const promoted = new Map<string, PromotedTopic>()
   for (let part = 0; part < PARTS; part++) {
     for (const [sourceTopic, text] of state.configsOf(resourceOf(mirror, part))) {
-      const [topic = "", offsets, aborted, topicId] = text.split(" ")
+      const [topic = "", offsets, aborted, topicId, sourceTopicId] = text.split(" ")
       const ends = { copiedOffsets: numbersIn(offsets), aborted: numbersIn(aborted) }
-      promoted.set(sourceTopic, { topic, sourceTopic, ...ends, ...(topicId !== undefined && { topicId }) })
+      promoted.set(sourceTopic, {
+        topic,
+        sourceTopic,
+        ...ends,
+        ...(topicId !== undefined && { topicId, sourceTopicId })
+      })
     }
   }
-  for (const { topicId, topic, sourceTopic, term, offsets, sourceOffsets, aborted } of lastPromotionsOf(
-    state,
-    mirror
-  )) {
+  for (const record of lastPromotionsOf(state, mirror)) {
+    const { topicId, topic, sourceTopic, sourceTopicId, term, offsets, sourceOffsets, aborted } = record
     const current = state.topicById(topicId)
     const copiedOffsets = offsets.map((offset, partition) => offset - aborted[partition]!)
     if (current !== undefined && termOf(current) > term) promoted.delete(sourceTopic)
-    else promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets, aborted, sourceOffsets, topicId })
+    else
+      promoted.set(sourceTopic, { topic, sourceTopic, copiedOffsets, aborted, sourceOffsets, topicId, sourceTopicId })
   }
   return promoted
 }
@@ -165,10 +171,10 @@ const withNotes = (
   { formatLevel }: Pick<LogState, "formatLevel">
 ) => {
   const notes = new Map(current)
-  for (const { topic, sourceTopic, copiedOffsets, aborted, topicId } of topics) {
+  for (const { topic, sourceTopic, copiedOffsets, aborted, topicId, sourceTopicId } of topics) {
     if (notes.has(sourceTopic)) continue
-    const id = topicId !== undefined && formatLevel >= LEVEL_OF_SOURCE_WRITES ? [topicId] : []
-    notes.set(sourceTopic, [topic, numbersText(copiedOffsets), numbersText(aborted), ...id].join(" "))
+    const ids = topicId !== undefined && formatLevel >= LEVEL_OF_SOURCE_WRITES ? [topicId, sourceTopicId] : []
+    notes.set(sourceTopic, [topic, numbersText(copiedOffsets), numbersText(aborted), ...ids].join(" ").trimEnd())
     if (sizeProblem(notes) !== undefined) notes.delete(sourceTopic)
   }
   return notes

@@ -13,7 +13,7 @@
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, mirrorNameOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
@@ -28,6 +28,7 @@ import { sealUnderHold } from "./ownership/held-seal.ts"
 import { liftExpiredHolds } from "./ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "./ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
+import { checkHistories } from "./source-history.ts"
 import { changeOwnership } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 
@@ -106,6 +107,9 @@ const advance = Effect.fnUntraced(function* (
   const { topics, isComplete, behind, ...found } =
     "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(document, unsealed)
   const refusals = [...found.refusals, ...refusalsOf(topics)]
+  // A dry run repeats the check, because its last response must list all refusals.
+  if ("source" in mirror && refusals.length === 0 && (options.since === "now" || options.isDryRun))
+    refusals.push(...(yield* checkHistories(mirror, topics)))
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
     if ("source" in mirror && needsHold()) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
@@ -179,6 +183,7 @@ export const release = Effect.fnUntraced(function* (
   const promoted = topics.map((topic) => ({
     topic: topic.name,
     sourceTopic: sourceNameOf(topic),
+    sourceTopicId: linkOf(topic)?.sourceTopicId,
     copiedOffsets: topic.partitions.map(({ highWatermark }) => highWatermark),
     aborted: topic.partitions.map(({ transactions }) => transactions?.open.size ?? 0)
   }))

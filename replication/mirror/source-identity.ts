@@ -11,13 +11,14 @@ import { atLeaders } from "#core/client/leaders.ts"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { readTopicIds } from "#core/client/topic-ids.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { lastPromotionsOf, linkOf } from "#core/log/state/topic-ownership.ts"
+import { linkOf } from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError, requireDone } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { sourceNameOf } from "./mirrored-topic.ts"
 import { clusterIdIn, mirrorResource, sourceClusterIdOf, topicsOfMirror, withClusterId } from "./mirrors-in-log.ts"
 import { changeConfigsWhile, isRunning } from "./precondition.ts"
+import { promotedOf } from "./promoted-topics.ts"
 
 /** What a broker reports about its cluster. */
 export interface ReportedIds {
@@ -33,7 +34,7 @@ export const sourceTopicIdsOf = (state: LogState, mirror: string): ReadonlyMap<s
   new Map(
     [
       ...topicsOfMirror(state, mirror).map((topic) => ({ ...linkOf(topic), sourceTopic: sourceNameOf(topic) })),
-      ...lastPromotionsOf(state, mirror)
+      ...promotedOf(state, mirror).values()
     ].flatMap(({ sourceTopic, sourceTopicId }) => (sourceTopicId === undefined ? [] : [[sourceTopic, sourceTopicId]]))
   )
 

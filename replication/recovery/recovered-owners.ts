@@ -21,7 +21,7 @@
 import { Effect } from "effect"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { lastPromotionOf, mirrorNameOf, ownershipOf, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionOf, linkOf, mirrorNameOf, ownershipOf, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
 import { claimsOn } from "../mirror/ownership/name-claims.ts"
@@ -47,7 +47,9 @@ export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topi
   const mirror = mirrorNameOf(topic)!
   const promoted = {
     topic: topic.name,
+    topicId: topic.topicId,
     sourceTopic: sourceNameOf(topic),
+    sourceTopicId: linkOf(topic)?.sourceTopicId,
     copiedOffsets: topic.partitions.map(({ highWatermark }) => highWatermark),
     aborted: topic.partitions.map(() => 0)
   }

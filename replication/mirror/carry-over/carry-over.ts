@@ -30,7 +30,7 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { addTopicIdToNote } from "../promoted-topics.ts"
 import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
-import { confirmSourceTopic } from "../source-identity.ts"
+import { confirmPromotedSource } from "../source-history.ts"
 import { untranslatedIdOf } from "../source-producer-ids.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
@@ -75,7 +75,6 @@ export const carryOver = Effect.fnUntraced(function* (
   const { topic, partition } = late.state
   if (!isDryRun && late.promoted.topicId === undefined)
     yield* addTopicIdToNote(log, document.name, late.promoted, topic.topicId)
-  const sourceTopicId = promotionOf(log.state, topic)?.sourceTopicId
   const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorCarryMs
   let [counts, nextOffset, isBlocked] = [NOTHING_CARRIED, fromOffset, false]
   const remaining = () => lateRangesOf(log.state, late, { fromOffset: nextOffset, nextOffset: endOffset })
@@ -84,7 +83,7 @@ export const carryOver = Effect.fnUntraced(function* (
     if (range === undefined) break
     const afterOffset = log.state.offsetMaps.get(topic.topicId, partition).carriedOffset
     const found = yield* readStep(mirror, late, range)
-    yield* confirmSourceTopic(mirror, { topic: late.promoted.sourceTopic, partition }, sourceTopicId)
+    yield* confirmPromotedSource(mirror, late)
     isBlocked = found === undefined
     if (found === undefined) continue
     const step = { afterOffset, fromOffset: range.fromOffset, nextOffset: found.nextOffset }

@@ -96,7 +96,9 @@ export const findLatePartitions = Effect.fnUntraced(function* (
   const places = promotedTopicsOf(log.state, document.name).flatMap(({ promoted, topic }) => {
     const found = there.get(promoted.sourceTopic)
     if (found === undefined || !isSelected(patterns, topic.name)) return []
-    const problem = isRecreatedHere(promoted, topic) ? RECREATED_HERE : topicProblemOf(log.state, topic, found)
+    const problem = isRecreatedHere(promoted, topic)
+      ? RECREATED_HERE
+      : topicProblemOf(log.state, promoted, topic, found)
     if (problem !== undefined) problems.push(`topic ${topic.name}: ${problem}`)
     const states = problem === undefined ? topic.partitions.slice(0, found.partitions) : []
     return states.map((state) => ({ promoted, state, topic: found.name, partition: state.partition }))
@@ -138,8 +140,13 @@ const isChecked = (log: LogState, state: PartitionState, endOffset: number): boo
 const RECREATED_HERE =
   "it was deleted and recreated here after the promotion, so late records are not carried over into it: leave it out with --exclude-topic"
 
-const topicProblemOf = (log: LogState, topic: TopicState, { topicId, partitions }: SourceTopic): string | undefined => {
-  if (hasNewId(promotionOf(log, topic)?.sourceTopicId, topicId)) {
+const topicProblemOf = (
+  log: LogState,
+  { sourceTopicId }: PromotedTopic,
+  topic: TopicState,
+  { topicId, partitions }: SourceTopic
+): string | undefined => {
+  if (hasNewId(sourceTopicId, topicId)) {
     return "the source has recreated the topic, so its offsets do not show which records are late"
   }
   if (topic.partitions.some((state) => feedProgressOf(log, state)?.stop?.kind === "diverged")) {

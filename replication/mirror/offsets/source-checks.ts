@@ -2,12 +2,13 @@
 import { Effect } from "effect"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { linkOf, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { hasNewId, isRecreated } from "../mirrored-topic.ts"
+import { hasNewId } from "../mirrored-topic.ts"
 import { listSourceTopics } from "../source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
+import { findUnrecognized } from "./source-positions.ts"
 import { toSourceOffset } from "./translation.ts"
 import { isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
 
@@ -17,19 +18,22 @@ import { isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
  * describe is included, because it may be in the middle of its recreation.
  */
 export const findRecreated = Effect.fnUntraced(function* (
-  { source, log: { state } }: OpenMirror,
+  mirror: OpenMirror,
   topics: Iterable<TopicState>
 ): Effect.fn.Return<ReadonlySet<TopicState>, Failure> {
+  const [{ source }, { state }] = [mirror, mirror.log]
   const byName = new Map(Array.from(new Set(topics), (topic) => [sourceTopicOf(state, topic), topic]))
   const found = byName.size === 0 ? [] : yield* listSourceTopics(source, [...byName.keys()])
-  const ids = new Map(found.map(({ name, topicId }) => [name, topicId]))
-  return new Set(
-    byName.entries().flatMap(([name, topic]) => {
-      const topicId = ids.get(name)
-      if (topicId === undefined) return [topic]
-      return isRecreated(topic, topicId) || hasNewId(promotionOf(state, topic)?.sourceTopicId, topicId) ? [topic] : []
-    })
-  )
+  const recreated = new Set(byName.values())
+  const withoutId: Array<ReadonlyArray<PartitionState>> = []
+  for (const { name, topicId, partitions } of found) {
+    const topic = byName.get(name)
+    if (topic === undefined) continue
+    const recordedId = (linkOf(topic) ?? promotionOf(state, topic))?.sourceTopicId
+    if (!hasNewId(recordedId, topicId)) recreated.delete(topic)
+    if (recordedId === undefined) withoutId.push(topic.partitions.slice(0, partitions))
+  }
+  return new Set([...recreated, ...(yield* findUnrecognized(mirror, withoutId.flat()))])
 })
 
 /** Compares a group's current offset in this cluster with the one that was read at the source (commit-order.ts). */

@@ -34,14 +34,15 @@ export interface SourceRead {
 export const readTranslated = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { topic, partition }: PartitionState,
-  { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number }
+  { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number },
+  sourceTopic: string = sourceTopicOf(mirror.log.state, topic)
 ): Effect.fn.Return<SourceRead, Failure> {
   const { source, log } = mirror
   const map = log.state.offsetMaps.get(topic.topicId, partition)
   const isResident = offset >= map.jumps[HERE]!
   const jumps = isResident ? map.jumps : (yield* findPage(mirror, map, HERE, offset))?.jumps
   if (jumps === undefined) return yield* new MirrorError({ message: `offset ${offset} has been deleted: try again` })
-  const start = { topic: sourceTopicOf(log.state, topic), partition, offset: translateIn(jumps, HERE, offset) }
+  const start = { topic: sourceTopic, partition, offset: translateIn(jumps, HERE, offset) }
   const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs, isReadCommitted: true }
   const [fetched] = yield* fetchOnce(source, [start], bounds)
   return {

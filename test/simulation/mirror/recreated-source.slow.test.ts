@@ -1,32 +1,34 @@
 /**
  * Goal: no part of a mirror takes a recreated source topic for the original.
- * Method: the topic is replaced between two requests. It keeps its leader and its epoch, so only its id reveals the change.
+ * Method: the topic is replaced between two requests. It keeps its leader and its epoch, so only its id or its records reveal the change.
  */
 import { assert, describe, it } from "vitest"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { divergedOf } from "#replication/mirror/mirrored-topic.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
-import { AT_ONCE } from "./two-way-mirror.ts"
+import { AT_ONCE, promote, record, rollBack } from "./two-way-mirror.ts"
+
+const setUpSource = (version: object, fields: object) => {
+  const m = new ScriptedMirror()
+  Object.assign(m.source, version)
+  const [[orders], [other]] = [m.topic("orders"), m.topic("other")]
+  other.leader = orders.leader
+  m.until("the cluster can forward", () => m.state.formatLevel >= 5)
+  m.write(orders, 3)
+  m.apply({ forward: true, ...fields })
+  m.untilCopied()
+  const recreate = (records: number) => {
+    m.pass(2_000)
+    const [log] = m.topic("orders")
+    log.leader = orders.leader
+    for (let count = 0; count < records; count++) m.write(log, 1)
+    return log
+  }
+  return { m, orders, other, recreate, topic: m.state.topicByName("orders") }
+}
 
 describe.for([true, false])("a recreated source topic (requests have topic ids: %s)", (isById) => {
-  const setUp = (fields = {}) => {
-    const m = new ScriptedMirror()
-    Object.assign(m.source, { fetchesById: isById, producesById: isById })
-    const [[orders], [other]] = [m.topic("orders"), m.topic("other")]
-    other.leader = orders.leader
-    m.until("the cluster can forward", () => m.state.formatLevel >= 5)
-    m.write(orders, 3)
-    m.apply({ forward: true, ...fields })
-    m.untilCopied()
-    const recreate = (records: number) => {
-      m.pass(2_000)
-      const [log] = m.topic("orders")
-      log.leader = orders.leader
-      for (let count = 0; count < records; count++) m.write(log, 1)
-      return log
-    }
-    return { m, other, recreate, topic: m.state.topicByName("orders") }
-  }
+  const setUp = (fields = {}) => setUpSource({ fetchesById: isById, producesById: isById }, fields)
 
   it("is copied only after a restart, and does not stop other topics", () => {
     const { m, other, recreate, topic } = setUp()
@@ -45,13 +47,22 @@ describe.for([true, false])("a recreated source topic (requests have topic ids: 
     assert.strictEqual(topic.partitions[0].logStartOffset, 0)
   })
 
-  it("is not carried over by a command that has already started", () => {
-    const { m, recreate } = setUp()
+  it.each([true, false])("is not carried over by a command that has already started (forward: %s)", (forward) => {
+    const { m, recreate } = setUp({ forward })
     m.ask("promote", AT_ONCE)
     recreate(10)
     const request = { topic: "orders", partition: 0, fromOffset: 0, endOffset: 5, isDryRun: false }
     assert.throws(() => m.ask("carry-over", request), /deleted or recreated/)
     assert.strictEqual(m.endOf("orders"), 3)
+  })
+
+  it("is reported after a promotion, even if it ends at the same offset", () => {
+    const { m, recreate } = setUp({ forward: false })
+    m.ask("promote", AT_ONCE)
+    recreate(3)
+    m.untilStatus(/recreated these promoted topics.*: orders/)
+    assert.strictEqual(m.ask("plan").topics.shown[0].step, "inspect")
+    assert.match(m.ask("late-partitions").problems[0], /recreated/)
   })
 
   it("has no late records for the reverse feed", () => {
@@ -71,5 +82,77 @@ describe.for([true, false])("a recreated source topic (requests have topic ids: 
       m.pass(500)
     }
     assert.strictEqual(log.nextOffset, isById ? 3 : 4)
+  })
+})
+
+describe("a source without topic ids", () => {
+  const setUp = (fields = {}) => setUpSource({ hasTopicIds: false }, fields)
+  const LATE = { topic: "orders", partition: 0, fromOffset: 0, endOffset: 5, isDryRun: false }
+
+  it.each([false, true])("is not copied from a recreated topic (the last copied offset is compacted: %s)", (isGone) => {
+    const { m, recreate, topic } = setUp()
+    const log = recreate(10)
+    if (isGone) log.compact(log.present[2], "whole")
+    m.pass(3_000)
+    assert.deepEqual([m.endOf("orders"), divergedOf(topic)], [3, [0]])
+  })
+
+  it("keeps a forwarded write to a recreated topic, which is not promoted without it", () => {
+    const { m, recreate, topic } = setUp()
+    recreate(3)
+    assert.strictEqual(m.produce("orders", record("key", "new")).error, "NONE")
+    assert.match(m.ask("promote", AT_ONCE).refusals.join(), /recreated/)
+    m.ask("restart", { topicIds: [topic.topicId] })
+    m.until("the new topic is copied", () => m.endOf("orders") === 4)
+    assert.strictEqual(m.fetch("orders").get(3), "new")
+  })
+
+  it.each([true, false])("refuses to promote a recreated topic with the same end (dry run: %s)", (dryRun) => {
+    const { m, recreate } = setUp({ forward: false })
+    recreate(3)
+    assert.match(promote(m, { dryRun }).output, /orders: the source has truncated or recreated/)
+    assert.isEmpty(m.ask("status").promoted)
+  })
+
+  it("reports a recreated topic after a promotion, and does not carry it over", () => {
+    const { m, recreate } = setUp({ forward: false })
+    m.ask("promote", AT_ONCE)
+    const log = recreate(2)
+    m.untilStatus(/recreated these promoted topics/)
+    m.write(log, 3)
+    assert.throws(() => m.ask("carry-over", LATE), /deleted or recreated/)
+  })
+
+  it.each([
+    ["mirrored", 2],
+    ["mirrored", 10],
+    ["fed back", 2],
+    ["fed back", 10]
+  ])("gives a topic that is %s no offset of a recreated one with %i records", (stage, records) => {
+    const { m, orders, recreate } = setUp({ reverse: true })
+    const group = m.commit("billing", orders, 1)
+    if (stage === "fed back") m.ask("promote", AT_ONCE)
+    m.pass(3_000)
+    m.whilePaused(() => {
+      group.committed.clear()
+      m.commit("billing", recreate(records), 2)
+    })
+    m.pass(5_000)
+    assert.strictEqual(m.committedOffsetOf("billing", "orders"), 1)
+  })
+
+  it("supports every step of a migration with the original topic", () => {
+    const { m, orders } = setUp({ reverse: true })
+    for (let term = 0; term < 2; term++) {
+      m.produce("orders")
+      assert.strictEqual(promote(m).exitCode, 0)
+      m.write(orders, 2)
+      m.produce("orders")
+      const [late] = m.ask("late-partitions").partitions
+      assert.strictEqual(m.ask("carry-over", { ...LATE, ...late }).records, 2)
+      m.commit("billing", orders, term + 1)
+      m.until("the offset is copied", () => m.committedOffsetOf("billing", "orders") === term + 1)
+      assert.strictEqual(rollBack(m).exitCode, 0)
+    }
   })
 })

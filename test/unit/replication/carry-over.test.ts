@@ -156,7 +156,9 @@ describe("a carry-over", () => {
 
     world.submit(buildFeedEnd(world.state, lastPromotionOf(world.state, TOPIC)!))
     const findLate = (before) =>
-      Effect.runPromise(findLateWrites(world.mirror, [{ name: "orders", partitions: 1 }], before))
+      Effect.runPromise(findLateWrites(world.mirror, [{ name: "orders", partitions: 1 }], before)).then(
+        ({ watched }) => watched
+      )
     const late = await findLate([])
     assert.deepEqual(
       late.map(({ records }) => records),
