@@ -302,7 +302,8 @@ const confirmOwners: Act<MirrorResponses["confirm-owner"]> = Effect.fnUntraced(f
     ...unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
   ]
   const patterns = yield* patternsOf(args, names)
-  if (args["owner"] === "source") yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
+  if (args["owner"] === "source" && args["isWithoutSource"] !== true)
+    yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
   return yield* confirmOwner(cluster.log, { mirror: name, owner: args["owner"], patterns })
 })
 
@@ -414,10 +415,12 @@ const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(f
  */
 const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster
-  yield* requireSource(cluster, yield* findMirror(cluster, args))
+  const mirror = yield* findMirror(cluster, args)
+  // Older programs omit the argument, and their `delete --delete-topics` sends this request after a pause.
+  if ((args["isWithoutSource"] ?? mirror.isPaused) !== true) yield* requireSource(cluster, mirror)
   const ids = new Set(textsOf(args["topicIds"]))
   const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
-  const { name } = (yield* findMirror(cluster, args)).document
+  const { name } = mirror.document
   // The notes of several topics share a resource, so they are changed one at a time.
   for (const topic of chosen.filter((each) => termOf(each) > 0)) {
     const { topicId } = topic

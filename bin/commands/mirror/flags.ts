@@ -109,6 +109,11 @@ const endFeed = command(
   (flags) => lazily(async () => (await load()).endFeed(flags))
 )
 
+const withoutSource = toggle(
+  "without-source",
+  "Delete the topics without checking the source, although this cluster may have their last copy"
+)
+
 const confirmOwner = command(
   "confirm-owner",
   "States which cluster owns the topics that a recovery of the database holds, and ends the hold",
@@ -119,6 +124,7 @@ const confirmOwner = command(
     ),
     topics: requiredTopics,
     excludedTopics,
+    withoutSource,
     ...clusterFlags
   },
   (flags) => lazily(async () => (await load()).confirmOwner(flags))
@@ -156,6 +162,7 @@ const restart = command(
     name,
     topics: requiredTopics,
     excludedTopics,
+    withoutSource,
     ...clusterFlags
   },
   (flags) => lazily(async () => (await load()).restart(flags))

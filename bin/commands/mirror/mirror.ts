@@ -148,7 +148,7 @@ export const deleteMirror = Effect.fnUntraced(function* (
     // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
     yield* deletableTopics(send, name, [])
     yield* send("pause", { name })
-    yield* deleteCopies(send, name, [])
+    yield* deleteCopies(send, name, [], { withoutSource: true })
   }
   const endedFeeds = (yield* send("delete", { name }))?.endedFeeds ?? []
   if (endedFeeds.length > 0) {
@@ -161,12 +161,16 @@ export const deleteMirror = Effect.fnUntraced(function* (
   yield* print(`mirror ${name} is deleted\n`)
 })
 
-export const restart = ({ name, ...flags }: TopicFlags) =>
+interface DiscardFlags {
+  readonly withoutSource: boolean
+}
+
+export const restart = ({ name, ...flags }: TopicFlags & DiscardFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
     ? invalid("--topic: name the topics to restart, or write '*' for all")
     : withCluster(flags, (send) =>
         Effect.andThen(
-          deleteCopies(send, name, patternsOf(flags)),
+          deleteCopies(send, name, patternsOf(flags), flags),
           print("topics that still match the mirror will be copied again\n")
         )
       )
@@ -186,14 +190,20 @@ export const endFeed = ({ name, ...flags }: TopicFlags) =>
 
 const CONFIRMED = { meridian: "accepts writes again", source: "is deleted, and will be copied from the source again" }
 
-export const confirmOwner = ({ name, owner, ...flags }: TopicFlags & { readonly owner: keyof typeof CONFIRMED }) =>
+export const confirmOwner = ({
+  name,
+  owner,
+  ...flags
+}: TopicFlags & DiscardFlags & { readonly owner: keyof typeof CONFIRMED }) =>
   withCluster(flags, (send) =>
-    Effect.flatMap(send("confirm-owner", { name, owner, topics: patternsOf(flags) }), (topics) =>
-      print(
-        topics.length === 0
-          ? "the owner of all selected topics is already known\n"
-          : linesText(topics.map((topic) => `topic ${topic} ${CONFIRMED[owner]}`))
-      )
+    Effect.flatMap(
+      send("confirm-owner", { name, owner, topics: patternsOf(flags), isWithoutSource: flags.withoutSource }),
+      (topics) =>
+        print(
+          topics.length === 0
+            ? "the owner of all selected topics is already known\n"
+            : linesText(topics.map((topic) => `topic ${topic} ${CONFIRMED[owner]}`))
+        )
     )
   )
 
@@ -201,9 +211,14 @@ export const confirmOwner = ({ name, owner, ...flags }: TopicFlags & { readonly 
 const deletableTopics = (send: Send, name: string, topics: ReadonlyArray<string>) =>
   send("topics", { name, topics, isForDeletion: true })
 
-const deleteCopies = Effect.fnUntraced(function* (send: Send, name: string, topics: ReadonlyArray<string>) {
+const deleteCopies = Effect.fnUntraced(function* (
+  send: Send,
+  name: string,
+  topics: ReadonlyArray<string>,
+  { withoutSource }: DiscardFlags
+) {
   for (const some of chunksOf(yield* deletableTopics(send, name, topics), programLimits.mirrorTopicIdsPerRequest)) {
-    yield* send("restart", { name, topicIds: some.map(({ topicId }) => topicId) })
+    yield* send("restart", { name, topicIds: some.map(({ topicId }) => topicId), isWithoutSource: withoutSource })
     yield* print(linesText(some.map((topic) => `mirror topic ${topic.name} is deleted`)))
   }
 })

@@ -10,18 +10,17 @@ import { invalid } from "#core/agent/cluster-commands.ts"
 import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { lastPromotionOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { lostPinProblem } from "../mirror-placement.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { hasNewId } from "../mirrored-topic.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
 import { forgetPromotions, promotedOf } from "../promoted-topics.ts"
 import { listSourceTopics } from "../source-cluster.ts"
 import { changeOwnership } from "../topic-changes.ts"
-import { isSelected, namesBeforeRenaming } from "../topic-patterns.ts"
+import { isSelected } from "../topic-patterns.ts"
 
 interface Confirmation {
   readonly mirror: string
@@ -38,25 +37,22 @@ export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: str
 const sourceNamesOf = (state: LogState, mirror: string): ReadonlyMap<string, string> =>
   new Map(Array.from(promotedOf(state, mirror).values(), ({ topic, sourceTopic }) => [topic, sourceTopic]))
 
-/** Fails if the source has deleted or recreated a selected topic, so that this cluster has the last copy of its records. */
+/** Fails unless the source still has each selected topic, with the id that it had at the promotion. */
 export const checkSourceCopies = Effect.fnUntraced(function* (
   { document, source, log: { state } }: OpenMirror,
   patterns: ReadonlyArray<string>
 ): Effect.fn.Return<void, Failure> {
   const ids = new Map((yield* listSourceTopics(source)).map(({ name, topicId }) => [name, topicId]))
-  const sourceNames = sourceNamesOf(state, document.name)
-  const isAtSource = ({ name, topicId }: TopicState): boolean => {
-    const names = sourceNames.has(name) ? [sourceNames.get(name)!] : namesBeforeRenaming(document.topics.rename, name)
-    const recordedId = lastPromotionOf(state, topicId)?.sourceTopicId
-    return names.some((each) => ids.has(each) && !hasNewId(recordedId, ids.get(each)!))
+  const promoted = new Map(Array.from(promotedOf(state, document.name).values(), (each) => [each.topic, each]))
+  for (const { name } of unconfirmedTopicsOf(state, document.name).filter((each) => isSelected(patterns, each.name))) {
+    const { sourceTopic = name, sourceTopicId } = promoted.get(name) ?? {}
+    if (sourceTopicId !== undefined && sourceTopicId === ids.get(sourceTopic)) continue
+    const message =
+      sourceTopicId === undefined
+        ? `the id of ${name} at the source is unknown, so check yourself that the source still has its records`
+        : `the source has deleted or recreated ${name}, so only \`--owner meridian\` keeps its records`
+    return yield* new MirrorError({ message })
   }
-  const last = unconfirmedTopicsOf(state, document.name).find(
-    (each) => isSelected(patterns, each.name) && !isAtSource(each)
-  )
-  if (last === undefined) return
-  return yield* new MirrorError({
-    message: `the source has deleted or recreated ${last.name}, so only \`--owner meridian\` keeps its records`
-  })
 })
 
 /** Returns the names of the selected topics whose owner was unconfirmed. */

@@ -7,17 +7,15 @@ import { type Mirror } from "../mirrors-in-log.ts"
 import { type Mirrors } from "../mirrors.ts"
 import { confirmSource } from "../source-identity.ts"
 
-/** Fails unless the source responds and passes `check`. A pause is the operator's way to skip this. */
+/** Fails unless the source responds and passes `check`. */
 export const requireSource = (
   { open }: Pick<Mirrors["Service"], "open">,
-  { document, isPaused }: Mirror,
+  { document }: Mirror,
   check: (mirror: OpenMirror) => Effect.Effect<void, Failure> = () => Effect.void
 ): Effect.Effect<void, CommandRefused, Scope.Scope> =>
-  isPaused
-    ? Effect.void
-    : open(document, "restart").pipe(Effect.tap(confirmSource), Effect.flatMap(check), Effect.mapError(refusalOf))
+  open(document, "restart").pipe(Effect.tap(confirmSource), Effect.flatMap(check), Effect.mapError(refusalOf))
 
 const refusalOf = (error: Failure): CommandRefused =>
   unavailable(
-    `the topics could not be copied again now (${failureText(error)}): to delete them anyway, pause the mirror first`
+    `this cluster may have the last copy of the topics (${failureText(error)}): to delete them anyway, add --without-source`
   )

@@ -57,6 +57,8 @@ it("the plan lists a held topic that was never promoted, and does not advise del
     ["later confirm-owner", "orders none"]
   )
   assert.isNull(shown[0].sourceProducers)
+  m.topic("later")
+  assert.throws(() => m.ask("confirm-owner", { owner: "source" }), /id of later at the source is unknown/)
 })
 
 it("mirrors the topic again, and forwards its writes, if the source is confirmed as the owner", () => {

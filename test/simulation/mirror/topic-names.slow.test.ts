@@ -218,13 +218,30 @@ describe("a name that exists in both clusters", () => {
   })
 })
 
-it.each(["deleted", "recreated"])("confirm-owner keeps the last copy of a topic that the source has %s", (fate) => {
-  const { m } = setUp()
-  recover(m)
-  m.source.topics.delete("orders")
-  if (fate === "recreated") m.topic("orders")
-  assert.throws(() => m.ask("confirm-owner", { owner: "source" }), /deleted or recreated orders/)
-  assert.strictEqual(m.endOf("orders"), 3)
+describe.for(["resume", "pause"])("after a %s, the last copy of a topic needs --without-source", (action) => {
+  it.each([
+    ["has deleted it", (m) => m.source.topics.delete("orders"), /deleted or recreated orders/],
+    ["has recreated it", (m) => m.topic("orders"), /deleted or recreated orders/],
+    ["is down", stopSource, /add --without-source/]
+  ])("in confirm-owner, if the source %s", (_, change, expected) => {
+    const { m } = setUp({ fields: { forward: false, reverse: false } })
+    recover(m)
+    m.ask(action)
+    change(m)
+    assert.throws(() => m.ask("confirm-owner", { owner: "source" }), expected)
+    assert.strictEqual(m.endOf("orders"), 3)
+    assert.deepEqual(m.ask("confirm-owner", { owner: "source", isWithoutSource: true }), ["orders"])
+  })
+
+  it("in restart, if the source is down", () => {
+    const { m, topic } = setUp()
+    m.ask(action)
+    stopSource(m)
+    const send = (isWithoutSource: boolean) => m.ask("restart", { topicIds: [topic.topicId], isWithoutSource })
+    assert.throws(() => send(false), /add --without-source/)
+    send(true)
+    assert.isUndefined(m.endOf("orders"))
+  })
 })
 
 it.each([true, false])(

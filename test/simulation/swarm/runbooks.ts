@@ -115,11 +115,9 @@ export const confirmOwners = Effect.fnUntraced(function* (user: SwarmUser, owner
     for (const snapshot of owner === "source" ? [...model.state.snapshots.taken] : [])
       yield* insist(send(user, "snapshot delete", { name: snapshot.name }))
     model.owners.set(name, owner)
-    const confirm = sendMirror(user, "confirm-owner", { topics: [name], owner })
-    if (yield* confirm) continue
-    // Only a paused mirror discards a topic that the source has recreated.
-    yield* insist(Effect.andThen(sendMirror(user, "pause"), confirm))
-    yield* insist(sendMirror(user, "resume"))
+    if (yield* sendMirror(user, "confirm-owner", { topics: [name], owner })) continue
+    // The source has recreated the topic, or its id is unknown.
+    yield* insist(sendMirror(user, "confirm-owner", { topics: [name], owner, isWithoutSource: true }))
   }
 })
 
