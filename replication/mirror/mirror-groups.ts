@@ -81,7 +81,8 @@ export const syncGroups = Effect.fnUntraced(function* (
         : { group, ...stateOf(mirror, plans[index]!, codeOf(index), readAtMs) }
     ),
     outdated,
-    isComplete: plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
+    isComplete:
+      recreated.size === 0 && plans.every(({ due }, index) => due.length === 0 || codeOf(index) !== errorCodes.NONE)
   }
 })
 
@@ -214,7 +215,9 @@ const stateOf = (
   }
   const waiting = groupOffsets.find((groupOffset) => !isCopied(groupOffset))
   if (waiting !== undefined) {
-    const why = waiting.isStopped ? "does not apply here, because the partition has diverged" : "is not copied yet"
+    const why = waiting.isStopped
+      ? "does not apply here, because the partition has diverged, or may have"
+      : "is not copied yet"
     return { state: "waiting", why: `${offsetText(waiting)} ${why}` }
   }
   if (due !== undefined) return { state: "waiting", why: `${offsetText(due)} is not committed here yet` }

@@ -237,7 +237,7 @@ const sendGroup = Effect.fnUntraced(function* (
       continue
     }
     if (recreated.has(local.state.topic) || hasDiverged(log.state, local.state)) {
-      outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged"))
+      outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged, or may have"))
       continue
     }
     const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)

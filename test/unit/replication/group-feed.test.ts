@@ -8,11 +8,12 @@ import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
-import { renewCommittedOffsets } from "#replication/mirror/mirror-groups.ts"
+import { renewCommittedOffsets, syncGroups } from "#replication/mirror/mirror-groups.ts"
 import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
 import { GROUP, producerOf } from "../log/transaction-driver.ts"
+import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { World } from "./offsets-world.ts"
 
 /** Offsets 10 to 14 are markers and aborted records. */
@@ -342,4 +343,16 @@ it("sends no offset beyond the fed records if the feed ends during a round", asy
   world.source.onCommit = async () => world.submit(feedEnd)
   await world.feedOffsets()
   assert.deepEqual(offsetsOf(world), [35, 25])
+})
+
+it("does not let a promotion complete without the offsets of a topic that the source has not identified", async () => {
+  const { mirror, partition, source } = new World()
+  source.committed = { offset: 0, metadata: "" }
+  const sync = Effect.flatMap(readSourceGroups(mirror, new Set(["orders"])), (groups) =>
+    syncGroups(mirror, [partition.topic], groups)
+  )
+  source.topicError = errorCodes.LEADER_NOT_AVAILABLE
+  assert.isFalse((await Effect.runPromise(sync)).isComplete)
+  source.topicError = errorCodes.NONE
+  assert.isTrue((await Effect.runPromise(sync)).isComplete)
 })
