@@ -10,6 +10,7 @@
  */
 import { Effect } from "effect"
 import { compareWithStored } from "#core/fetch/original-records.ts"
+import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { originalOffsetsOf } from "#core/log/state/producer-states.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
@@ -45,7 +46,7 @@ export const prepareConfirmation = (
     const { state, batch, summary } = accepted[index]!
     if (sharedIds?.mayBeShared(summary) === true)
       return sharedIds.confirm(services, state, { batch, comparesTimestamps: !reusesSequences }, outcome)
-    return reusesSequences && isDuplicate(outcome)
+    return reusesSequences && "result" in outcome && isDuplicate(outcome.result)
       ? refuseIfReused(services, accepted[index]!, outcome)
       : Effect.succeed(outcome)
   }
@@ -54,9 +55,6 @@ export const prepareConfirmation = (
     release: bufferPool.hold(accepted.map(({ batch }) => batch))
   }
 }
-
-const isDuplicate = (outcome: BatchOutcome): outcome is BatchCommitResult =>
-  "result" in outcome && (outcome.result === "duplicate" || outcome.result === "duplicateWithoutOffset")
 
 const refuseIfReused = Effect.fnUntraced(function* (
   services: AgentServices,

@@ -1,5 +1,5 @@
 /** Builds the response to a Produce request from the refusals and from the outcomes of its batches. */
-import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { errorOfBatchFailure, errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
@@ -91,7 +91,7 @@ const toPartitionResponse = (
     const topic = services.traffic.of(state.topic.name)
     topic.produceRecords += accepted.summary.offsetCount
     topic.produceBytes += accepted.batch.length
-  } else if (outcome.result === "duplicate" || outcome.result === "duplicateWithoutOffset") {
+  } else if (isDuplicate(outcome.result)) {
     counters.produceDuplicates++
   }
   const errorCode = errorOfBatchResult(outcome.result)

@@ -13,12 +13,12 @@
 import { Effect } from "effect"
 import { locateOriginal } from "#core/fetch/original-search.ts"
 import { visitRuns } from "#core/fetch/run-lookup.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { type OffsetRange } from "#core/log/format/risk.ts"
 import { sequenceExclusion } from "#core/log/sequencer/segment-rules.ts"
 import { type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
-import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import { originalOffsetsOf, rememberedRangesOf } from "#core/log/state/producer-states.ts"
 import { soleRegionOf } from "#core/log/state/sole-copies.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
@@ -43,9 +43,9 @@ export const reviewRefusal = Effect.fnUntraced(
     if (summary.transaction !== undefined && !isOfLiveTransaction) return outcome
     const producerOf = (key: number) => partition.producers?.get(key)
     const duplicate = sequenceExclusion({ producer: producerOf }, summary)
-    if (duplicate?.result !== "duplicate" && duplicate?.result !== "duplicateWithoutOffset") return outcome
+    if (duplicate === undefined || !isDuplicate(duplicate.result)) return outcome
 
-    const producer = producerOf(decidingKeyOf(producerOf, summary))!
+    const producer = decidingProducerOf(producerOf, summary)!
     if (duplicate.result === "duplicate" && outcome.result !== "outOfOrderSequence") {
       // For librdkafka, an acknowledgement also vouches for the batches before it.
       const vouched = rememberedRangesOf(producer).filter(({ baseOffset }) => baseOffset <= duplicate.baseOffset)

@@ -7,6 +7,7 @@
  * Only an unbroken run of sequences is affected. A client always resends its oldest open batch first, and that batch
  * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
  */
+import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { type PartitionRange } from "#core/log/format/risk.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -78,5 +79,4 @@ const areEarlierBatchesSafe = (
   return index > 0 && ranges.slice(0, index).every((range) => isDurable({ topicId, partition, ...range }))
 }
 
-const isAcknowledgement = ({ result }: BatchCommitResult): boolean =>
-  result === "accepted" || result === "duplicate" || result === "duplicateWithoutOffset"
+const isAcknowledgement = ({ result }: BatchCommitResult): boolean => result === "accepted" || isDuplicate(result)

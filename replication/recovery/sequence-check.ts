@@ -22,6 +22,7 @@ import {
   type CommitSegmentResult,
   type RunSummary
 } from "#core/log/format/command.ts"
+import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, NUMBERS_PER_BATCH, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -111,8 +112,7 @@ const checkDuplicate = Effect.fnUntraced(function* (parts: SequenceParts, reject
   const { partition, batch, outcome } = rejected
   const { accepted, unsequenced } = history.get(partition, batch.producerId)
   if ([...accepted, ...unsequenced].some((other) => isSameBatch(other, rejected))) return true
-  if (outcome.result !== "duplicate" && outcome.result !== "duplicateWithoutOffset")
-    return yield* findRetry(parts, rejected)
+  if (!isDuplicate(outcome.result)) return yield* findRetry(parts, rejected)
   if (accepted.some((other) => doSequencesOverlap(other.batch, batch))) return false
   if (outcome.result === "duplicateWithoutOffset") return !isRecutBatch(partition, batch)
   // If the original batch is deleted, it must be in the backup, unless an earlier invocation accepted a gap. Only

@@ -23,7 +23,7 @@
  *
  * The request's timeout_ms is ignored, because writing and committing have their own timeouts.
  */
-import { Effect } from "effect"
+import { Effect, Fiber } from "effect"
 import { transactionalIdResource } from "#core/security/acl.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
@@ -117,9 +117,8 @@ interface Appended {
 }
 
 /** Admits and appends the batches synchronously, and then waits for their outcomes. */
-const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly message: string }> => {
-  let endConfirmation: (() => void) | undefined
-  return Effect.callback<Appended, { readonly message: string }>((resume) => {
+const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly message: string }> =>
+  Effect.callback((resume) => {
     const { services, context } = pending
     const { accepted, responses } = admitBatches(pending)
     if (accepted.length === 0) {
@@ -131,10 +130,11 @@ const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly mes
     // and for as long as a confirmation retains them.
     const releaseBudget = afterCalls(confirmation === undefined ? 1 : 2, context.takeBudget())
     if (confirmation !== undefined) {
-      endConfirmation = () => {
+      // Each request has its own fiber, which ends with the reply or is interrupted with the connection.
+      Fiber.getCurrent()!.addObserver(() => {
         confirmation.release()
         releaseBudget()
-      }
+      })
     }
     const finish = (outcomes: ReadonlyArray<BatchOutcome>): Appended => {
       fillInOutcomes(services, accepted, outcomes, context.apiVersion)
@@ -149,8 +149,7 @@ const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly mes
     })
     context.park()
     context.order.leave()
-  }).pipe(Effect.ensuring(Effect.sync(() => endConfirmation?.())))
-}
+  })
 
 const afterCalls = (count: number, action: () => void): (() => void) => {
   let calls = 0

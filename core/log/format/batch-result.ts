@@ -67,6 +67,9 @@ export const BATCH_RESULTS = {
 
 export type BatchResult = keyof typeof BATCH_RESULTS
 
+export const isDuplicate = (result: BatchResult): boolean =>
+  result === "duplicate" || result === "duplicateWithoutOffset"
+
 /** Returns whether a batch was refused only for the moment. Its producer will retry it, before any later batch. */
 export const isDeferred = (result: BatchResult): boolean =>
   result === "staleTransaction" || result === "snapshotPending" || result === "held"

@@ -17,7 +17,7 @@ import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type BatchSummary, type CommitBatches, type TopicPartition } from "#core/log/format/command.ts"
 import { LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
 import { type PartitionRange } from "#core/log/format/risk.ts"
-import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import { endOffsetOf, originalOffsetsOf } from "#core/log/state/producer-states.ts"
 import { overlaps } from "#core/log/state/segment-risks.ts"
 import { type StateOverlay } from "#core/log/state/state-overlay.ts"
@@ -35,7 +35,7 @@ export const duplicateRefusal = (
   const { overlay } = context
   const partition = overlay.storedPartition(topicId, index)!
   const firstOffset = partition.transactionStartOf(batch.producerId) ?? partition.logStartOffset
-  const producer = partition.producer(decidingKeyOf((key) => partition.producer(key), batch))!
+  const producer = decidingProducerOf((key) => partition.producer(key), batch)!
   const offsets = originalOffsetsOf(producer, batch, firstOffset)
   const original = { topicId, partition: index, ...offsets }
   if (overlay.risks.abandoned.lastRangeIn(original) !== undefined) return "outOfOrderSequence"

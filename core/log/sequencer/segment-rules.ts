@@ -4,7 +4,7 @@
  */
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import {
   type BatchSummary,
   type CommitBatches,
@@ -22,7 +22,7 @@ import { resultsOfRun } from "#core/log/format/run-results.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { removedAtMsOf } from "#core/log/state/quorum-members.ts"
-import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import { addCarriedSequences, isOvertakenByRetry } from "./carried-sequences.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { duplicateRefusal } from "./lost-copy-rules.ts"
@@ -121,7 +121,8 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
     }
     if (isDeferredFirstBatch(batch, refused.result)) partition.expectFirstBatch(batch)
     // A recovery acknowledges nothing.
-    const unsafe = isDuplicate(refused) && !isRecovery ? duplicateRefusal(context, command, run, batch) : undefined
+    const unsafe =
+      isDuplicate(refused.result) && !isRecovery ? duplicateRefusal(context, command, run, batch) : undefined
     excluded ??= []
     excluded.push({ index, ...(unsafe === undefined ? refused : refusal(unsafe)) })
   }
@@ -132,8 +133,6 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
   const carriedSequences = addCarriedSequences(partition, run, baseOffset)
   return carriedSequences.length === 0 ? decided : { ...decided, carriedSequences }
 }
-
-const isDuplicate = ({ result }: Exclusion): boolean => result === "duplicate" || result === "duplicateWithoutOffset"
 
 /** Returns the reason why the batch is excluded, or undefined if it is accepted. */
 const exclusionOf = (
@@ -171,7 +170,7 @@ export const sequenceExclusion = (
   partition: Pick<PartitionOverlay, "producer">,
   batch: BatchSummary
 ): Exclusion | undefined => {
-  const known = partition.producer(decidingKeyOf((key) => partition.producer(key), batch))
+  const known = decidingProducerOf((key) => partition.producer(key), batch)
   if (known === undefined) return undefined
   const at = duplicateIndexOf(known, batch)
   if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }

@@ -68,15 +68,16 @@ export const collisionKeyOf = (producerId: number): number => COLLISION_KEYS_FRO
 export const producerIdOfKey = (key: number): number => key % COLLISION_KEYS_FROM
 
 /**
- * Returns the key of the producer state that decides about a batch. It is the collision key if the batch seems to repeat
- * a write to the source. The agent then compares the records (replication/mirror/forward/shared-ids.ts).
+ * Returns the producer state that decides about a batch. It is the one under the collision key if the batch seems to
+ * repeat a write to the source. The agent then compares the records (replication/mirror/forward/shared-ids.ts).
  */
-export const decidingKeyOf = (producerOf: (key: number) => ProducerState | undefined, batch: BatchSummary): number => {
-  const { producerId } = batch
-  const there = batch.transaction === undefined ? producerOf(collisionKeyOf(producerId)) : undefined
-  if (there?.owner !== SOURCE_OWNER || duplicateIndexOf(there, batch) < 0) return producerId
-  const here = producerOf(producerId)
-  return here === undefined || sequenceResult(here, batch) === "outOfOrderSequence"
-    ? collisionKeyOf(producerId)
-    : producerId
+export const decidingProducerOf = (
+  producerOf: (key: number) => ProducerState | undefined,
+  batch: BatchSummary
+): ProducerState | undefined => {
+  const here = producerOf(batch.producerId)
+  if (batch.transaction !== undefined) return here
+  if (here !== undefined && sequenceResult(here, batch) !== "outOfOrderSequence") return here
+  const there = producerOf(collisionKeyOf(batch.producerId))
+  return there?.owner === SOURCE_OWNER && duplicateIndexOf(there, batch) >= 0 ? there : here
 }

@@ -8,6 +8,7 @@
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -71,7 +72,7 @@ const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
       return (yield* findOriginalAtSource(source, place, retry)) === undefined ? notStored() : outcome
     }
     const { result, baseOffset } = outcome
-    if (result !== "duplicate" && result !== "duplicateWithoutOffset") return outcome
+    if (!isDuplicate(result)) return outcome
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
     return (yield* findOriginalHere(services, partition, baseOffset, retry)) === undefined ? notStored() : outcome
   })

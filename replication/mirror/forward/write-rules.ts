@@ -19,7 +19,7 @@ import {
   termStartOf
 } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
-import { decidingKeyOf } from "#core/log/state/producer-id-ranges.ts"
+import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SourceAck } from "./channel.ts"
 
@@ -28,7 +28,7 @@ import { type SourceAck } from "./channel.ts"
  * source cannot recognize the retry of a batch from an earlier term, because each term has its own producer ids.
  */
 export const resultInLog = ({ producers }: PartitionState, batch: BatchSummary): BatchCommitResult | undefined => {
-  const known = producers?.get(decidingKeyOf((key) => producers.get(key), batch))
+  const known = decidingProducerOf((key) => producers?.get(key), batch)
   if (known === undefined || known.epoch < batch.producerEpoch) return undefined
   const at = duplicateIndexOf(known, batch)
   if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }
