@@ -9,13 +9,12 @@
  */
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { type PartitionRange } from "#core/log/format/risk.ts"
+import { type OffsetRange, type PartitionRange } from "#core/log/format/risk.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { rememberedRangesOf, sequenceAfter } from "#core/log/state/producer-states.ts"
+import { type ProducerState, rememberedRangesOf, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { soleRegionsOf } from "#core/log/state/sole-copies.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
-import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { produceLimits } from "./limits.ts"
 import { keyOf, type ProducedBatch } from "./produced-batch.ts"
 
@@ -27,7 +26,19 @@ interface Successor {
   readonly isBehindRisk: boolean
 }
 
-const WITHHELD: BatchCommitResult = { result: "originalAtRisk", baseOffset: -1, appendTimeMs: -1 }
+export const ORIGINAL_AT_RISK: BatchCommitResult = { result: "originalAtRisk", baseOffset: -1, appendTimeMs: -1 }
+
+/** Replaces an acknowledgement. Unlike a refusal by the sequencer, it is never reviewed, because a retry resolves it. */
+const WITHHELD = { ...ORIGINAL_AT_RISK, isWithheld: true }
+
+export const isWithheld = (outcome: BatchCommitResult): boolean => "isWithheld" in outcome
+
+/** Returns the offsets of the remembered batches for which the acknowledgement of the batch at `offset` also vouches. */
+export const impliedRangesOf = (producer: ProducerState | undefined, offset: number): ReadonlyArray<OffsetRange> => {
+  const ranges = producer === undefined ? [] : rememberedRangesOf(producer)
+  const index = ranges.findIndex(({ baseOffset }) => baseOffset === offset)
+  return index < 0 ? [] : ranges.slice(0, index)
+}
 
 export class ImpliedAcks {
   readonly #successors = new BoundedMap<string, Successor>(produceLimits.lostBatchesRemembered)
@@ -43,7 +54,7 @@ export class ImpliedAcks {
     const isUnsafe = this.#takeRisk(batch, outcome, state) && isAcknowledgement(outcome)
     if (!isUnsafe && outcome.result !== "originalAtRisk") return outcome
     this.noteFailure(batch, true)
-    return WITHHELD
+    return isUnsafe ? WITHHELD : outcome
   }
 
   /** Forgets the producer's last failure, and returns whether this batch follows one whose original may be at risk. */
@@ -69,14 +80,10 @@ const areEarlierBatchesSafe = (
   if (stored === undefined) return false
   // Only a mirror writes to such a topic, and it draws no conclusion from an acknowledgement.
   if (isMirrored(stored.topic)) return true
-  const producer = stored.producers?.get(summary.producerId)
-  const ranges = producer === undefined ? [] : rememberedRangesOf(producer)
-  const index = ranges.findIndex(({ baseOffset }) => baseOffset === offset)
-  const pinnedRegion = pinnedRegionOf(stored.topic.configs)
-  const isDurable = (range: PartitionRange): boolean =>
-    state.abandoned.lastRangeIn(range) === undefined &&
-    soleRegionsOf(state, range).every((region) => region === pinnedRegion)
-  return index > 0 && ranges.slice(0, index).every((range) => isDurable({ topicId, partition, ...range }))
+  const implied = impliedRangesOf(stored.producers?.get(summary.producerId), offset)
+  const hasQuorum = (range: PartitionRange): boolean =>
+    state.abandoned.lastRangeIn(range) === undefined && soleRegionsOf(state, range).length === 0
+  return implied.length > 0 && implied.every((range) => hasQuorum({ topicId, partition, ...range }))
 }
 
 const isAcknowledgement = ({ result }: BatchCommitResult): boolean => result === "accepted" || isDuplicate(result)

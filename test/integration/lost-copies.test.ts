@@ -1,7 +1,7 @@
 // Retries and commits succeed if their records still exist, and only then.
 // The tests run three agents in one process on a stepped clock, and lose the bucket of us-west-2.
 import { assert, it } from "@effect/vitest"
-import { Effect } from "effect"
+import { Cause, Effect } from "effect"
 import { checkCommit } from "#core/agent/commit-check.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { unavailable } from "#core/log/commit-log.ts"
@@ -10,9 +10,11 @@ import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
+import { segmentKey } from "#core/segment/segment-key.ts"
 import { buildBatch } from "../build-batch.ts"
 import { withLimits } from "../limits.ts"
 import { eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
+import { connected } from "./promised-client.ts"
 import { flushAll } from "./rewritten-cluster.ts"
 
 const WAITS = "NOT_ENOUGH_REPLICAS_AFTER_APPEND"
@@ -112,6 +114,29 @@ it.effect("a duplicate that is older than five batches fails only if its own ori
     }
     yield* withLimits({ searchRunsMax: 2 })
     assert.deepEqual(yield* retries, [DUPLICATE, WAITS, WAITS], "a search that reaches its limit decides nothing")
+  })
+)
+
+it.effect.each(["async", `local:${WEST}`])("a retry is not acknowledged after its bucket has lost the original (%s)", (placement) =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster()
+    const { log, agents, west, stores, create, isolated, catchUp, abandon } = cluster
+    yield* create("clicks", placement)
+    const { write } = yield* startProducer(cluster)
+    const retry = (sequence) =>
+      Effect.flatMap(connected(agents[1].port), (client) => isolated(write(client, "clicks", sequence))).pipe(
+        Effect.catchCause((cause) => Effect.succeed(Cause.squash(cause).message))
+      )
+    const retries = Effect.forEach([0, 5], retry)
+    yield* isolated(Effect.forEach([0, 1, 2, 3, 4, 5], (sequence) => write(west, "clicks", sequence)))
+    assert.deepEqual(yield* retries, [DUPLICATE, "NONE"])
+
+    yield* catchUp
+    const [partition] = log.state.topicByName("clicks").partitions
+    yield* stores[1].store.deleteMany([0, 1, 2, 3, 4, 5].map((index) => segmentKey(partition.run(index).segment)))
+    for (const result of yield* retries) assert.match(result, /closed/)
+    yield* abandon()
+    for (const result of yield* retries) assert.equal(result, "OUT_OF_ORDER_SEQUENCE_NUMBER")
   })
 )
 

@@ -7,8 +7,8 @@
  * 3. In the order of the connection's requests, the batches are admitted (produce-admission.ts) and join the open
  *    segment, without a wait in between. A pending snapshot may first delay a transactional request (snapshot-holds.ts).
  *    The batches of a mirror with `forward` go to its source instead (core/produce/write-forwarding.ts).
- * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts). If a retry was refused
- *    because its original may be lost, the handler first looks for that original (refused-retries.ts).
+ * 4. The handler responds once the segment's log entry is confirmed (produce-response.ts). If the original of a
+ *    retry may be lost, the handler first looks for it (retry-review.ts).
  *    Some duplicates are first compared with the stored records (produce-confirmation.ts).
  *
  * Errors are per partition. acks=1 means the same as acks=all, because no weaker guarantee would be cheaper. With
@@ -42,7 +42,7 @@ import { delayIfLate } from "../late-requests/transactions.ts"
 import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
 import { prepareConfirmation } from "../produce-confirmation.ts"
 import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
-import { mayBeRefusedRetry, reviewRefusal } from "../refused-retries.ts"
+import { needsReview, reviewRetry } from "../retry-review.ts"
 import { delayWhileHeldBack } from "../snapshot-holds.ts"
 import { isProducerOf, transactionalProducerIdsOf } from "../transactional-batches.ts"
 
@@ -141,10 +141,11 @@ const append = (pending: PendingProduce): Effect.Effect<Appended, { readonly mes
       return { responses, outcomes }
     }
     const confirm = confirmation?.confirm
+    const { abandoned } = services.log.state
     services.buffer.append(accepted, (outcomes) => {
       releaseBudget()
-      if (confirm === undefined && !outcomes.some(mayBeRefusedRetry)) return resume(Effect.succeed(finish(outcomes)))
-      const reviewed = Effect.forEach(accepted, (batch, index) => reviewRefusal(services, batch, outcomes[index]!))
+      if (confirm === undefined && !outcomes.some(needsReview)) return resume(Effect.succeed(finish(outcomes)))
+      const reviewed = Effect.forEach(accepted, (batch, at) => reviewRetry(services, batch, outcomes[at]!, abandoned))
       resume(Effect.map(confirm === undefined ? reviewed : Effect.flatMap(reviewed, confirm), finish))
     })
     context.park()

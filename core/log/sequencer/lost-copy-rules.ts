@@ -11,7 +11,7 @@
  *     anywhere else                                    its result as a duplicate
  *
  * Where the log state does not show the original's place, the rules refuse, and the agent looks it up
- * (core/agent/refused-retries.ts).
+ * (core/agent/retry-review.ts). The agent also checks that its own region still has an original.
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type BatchSummary, type CommitBatches, type TopicPartition } from "#core/log/format/command.ts"

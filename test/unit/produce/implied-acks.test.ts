@@ -1,8 +1,9 @@
 // librdkafka treats an acknowledgement as one of all earlier batches, so none may follow a retry whose original is at risk.
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
+import { needsReview } from "#core/agent/retry-review.ts"
 import { LostBatches } from "#core/produce/lost-batches.ts"
-import { commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
+import { applyEffects, commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
 import { pending, setUp } from "./buffer-world.ts"
 
 const batch = (sequence, producerId = 7) => pending(0, "create", producerId, sequence)
@@ -47,6 +48,8 @@ it.each([
   assert.equal(lost.impliedAcks.screen(batch(1), { result: "accepted" }, state).result, expected)
 })
 
+const stored = (sequence) => ({ topicId: TOPIC, partition: 0, summary: idempotent(7, 0, sequence) })
+
 const AT_RISK = { atRiskIn: "west", ackedBuckets: ["west"] }
 
 it.each([
@@ -58,10 +61,25 @@ it.each([
   const write = (id, producerId, sequence, where) => commitOf(id, [runOf([idempotent(producerId, 0, sequence)])], where)
   const writes = [write(1, 7, 0, original), write(2, 7, 1), write(3, 7, 2), write(4, 8, 0, other)]
   settle(state, [{ kind: "raise-format", level: 5 }, ...writes])
-  const sent = (sequence) => ({ topicId: TOPIC, partition: 0, summary: idempotent(7, 0, sequence) })
   const lost = new LostBatches()
-  lost.add(sent(0), 0)
+  lost.add(stored(0), 0)
   for (const baseOffset of [1, 2]) {
-    assert.equal(lost.impliedAcks.screen(sent(baseOffset), { result: "accepted", baseOffset }, state).result, expected)
+    assert.equal(
+      lost.impliedAcks.screen(stored(baseOffset), { result: "accepted", baseOffset }, state).result,
+      expected
+    )
   }
+})
+
+it("the batch behind a failed retry of a pinned topic is not acknowledged, because the bucket may be a new one", () => {
+  const state = stateWithTopic()
+  const write = (sequence) => commitOf(1 + sequence, [runOf([idempotent(7, 0, sequence)])], { bucketSet: "local=west" })
+  settle(state, [{ kind: "raise-format", level: 5 }])
+  const resource = { type: "topic", name: TOPIC }
+  applyEffects(state, [{ kind: "configured", resource, configs: [["meridian.placement", "local:west"]] }])
+  settle(state, [write(0), write(1)])
+  const lost = new LostBatches()
+  lost.add(stored(0), 0)
+  const outcome = lost.impliedAcks.screen(stored(1), { result: "accepted", baseOffset: 1 }, state)
+  assert.deepEqual([outcome.result, needsReview(outcome)], ["originalAtRisk", false])
 })
