@@ -33,7 +33,13 @@ import { topicsStoredIn } from "../move/move-progress.ts"
 import { withoutEvacuated } from "../quorum/placement.ts"
 import { bucketLimits } from "./limits.ts"
 import { findLiveSegments, listLostOffsets } from "./lost-offsets.ts"
-import { findWithoutCopy, inspectRegion, readReportedIds, type RegionContents } from "./remaining-copies.ts"
+import {
+  checkEvacuatedBuckets,
+  findWithoutCopy,
+  inspectRegion,
+  readReportedIds,
+  type RegionContents
+} from "./remaining-copies.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 
@@ -223,7 +229,8 @@ const draftCommand = Effect.fnUntraced(function* (
   const list = listLostOffsets({ store, state }, isLost, (partition, run) =>
     restorable.get(partition)?.gaps.get(run.baseOffset)
   ).pipe(Effect.mapError(unavailable))
-  yield* list
+  const firstList = yield* list
+  if (firstList.topics.length > 0) yield* Effect.mapError(checkEvacuatedBuckets(parts, region), invalid)
   // The region may have come back during the search, or an empty bucket may have received its first segments.
   const after = yield* Effect.mapError(inspectRegion(parts, region), invalid)
   // Unresponsive buckets make that check slow, and the sequencer refuses a list that is older than the last index flush.

@@ -54,6 +54,20 @@ export const inspectRegion = Effect.fnUntraced(function* (
   return { responding, oldestLocalMs: Math.min(...results.filter(Result.isSuccess).map(({ success }) => success)) }
 })
 
+/** Fails with a message if an evacuated bucket of the region responds. A frozen agent may have committed records there. */
+export const checkEvacuatedBuckets = Effect.fnUntraced(function* (
+  access: BucketAccess,
+  region: string
+): Effect.fn.Return<void, string> {
+  const inUse = withoutEvacuated(access)
+  const evacuated = access.buckets.filter((bucket) => bucket.region === region && !inUse.includes(bucket))
+  const responding = yield* Effect.filter(evacuated, (bucket) => Effect.isSuccess(readOldestLocalMs(access, bucket)))
+  if (responding.length === 0) return
+  return yield* Effect.fail(
+    `${region} is evacuated, but ${namesOf(responding)} responds and may have the data: run \`meridian region restore ${region}\` first`
+  )
+})
+
 const namesOf = (buckets: ReadonlyArray<Bucket>): string => buckets.map(({ name }) => name).join(", ")
 
 /** Keys sort by creation time. If the first key is not a segment's, nothing is known to be absent, and the result is 0. */
@@ -95,7 +109,7 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
   const others = withoutEvacuated(access).filter(
     (bucket) => bucket.region !== region && sets.some((set) => allBucketsOf(set).includes(bucket.name))
   )
-  yield* checkIdentities(access, others)
+  yield* checkIdentities(access, [...responding, ...others])
   const isLost = Effect.fnUntraced(function* (address: SizedSegment) {
     const expected = { address, objectKey: segmentKey(address), segmentBytes: address.segmentBytes }
     for (const bucket of [...responding, ...others]) {

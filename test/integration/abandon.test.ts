@@ -190,6 +190,7 @@ it.effect("after a bucket was replaced, a pinned topic loses only the records th
     for (const value of [0, 1, 2]) yield* produce(west, "eu", value)
     const [partition] = log.state.topicByName("eu").partitions
     yield* stores[1].store.deleteMany([0, 1].map((index) => segmentKey(partition.run(index).segment)))
+    assert.include(yield* refusalOf(abandon({ isOurs: false })), "this cluster's identity", "it may be a wrong bucket")
     assert.deepEqual(rangesOf(yield* abandon({ liveAgents: [{ name: "w1", region: WEST }] })), [["eu/0 0-1 (2)"]])
     assert.isFalse(log.state.abandoned.has(partition.run(2).segment))
   })
@@ -210,6 +211,17 @@ it.effect("succeeds although the index is flushed whenever it waits for the sile
     })
     const buckets = stores.map((bucket) => (bucket.region === WEST ? slowly(bucket) : bucket))
     assert.deepEqual(rangesOf(yield* abandon({ buckets })), [["pinned/0 0-0 (1)"]])
+  })
+)
+
+it.effect("the records in an evacuated bucket are not given up while it responds", () =>
+  Effect.gen(function* () {
+    const { west, create, produce, lose, abandon } = yield* startAsyncCluster()
+    yield* create("eu", `local:${WEST}`)
+    yield* produce(west, "eu", 0)
+    assert.include(yield* refusalOf(abandon({ evacuated: [WEST] })), `meridian region restore ${WEST}`)
+    lose(WEST)
+    assert.deepEqual(rangesOf(yield* abandon({ evacuated: [WEST] })), [["eu/0 0-0 (1)"]])
   })
 )
 

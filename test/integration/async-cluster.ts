@@ -94,12 +94,14 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       buckets = stores,
       regions = REGIONS,
       isOurs = true,
+      evacuated,
       agentGroup
     } = {}) => {
       const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
       const directory = { self, allMembers: () => liveAgents, allPinnedOnly: () => pinnedOnly }
       const topology = { regions: regions.map((name) => ({ name })) }
-      const access = { buckets, bucketSets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }
+      const sets = evacuated === undefined ? bucketSets : new Map([[QUORUM_SET, { ...set, evacuated }]])
+      const access = { buckets, bucketSets: sets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }
       return Effect.tap(
         abandonRegion({ ...access, topology, log, store: metadata, directory, entropy }, { region, isDryRun }),
         catchUp

@@ -3,6 +3,7 @@
 import { assert, it } from "@effect/vitest"
 import { Cause, Effect } from "effect"
 import { checkCommit } from "#core/agent/commit-check.ts"
+import { reviewRetry } from "#core/agent/retry-review.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { unavailable } from "#core/log/commit-log.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
@@ -11,6 +12,7 @@ import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
+import { abandonText } from "../../bin/commands/region/abandon-text.ts"
 import { buildBatch } from "../build-batch.ts"
 import { withLimits } from "../limits.ts"
 import { eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
@@ -68,6 +70,27 @@ it.effect.each([
   })
 )
 
+it.effect(
+  "a committed transaction loses a part only after a dry run has listed it, and the operator has accepted",
+  () =>
+    Effect.gen(function* () {
+      const cluster = yield* startAsyncCluster()
+      const { east, west, create, read, isolated, lose, abandon } = cluster
+      yield* Effect.all([create("debits", "quorum"), create("credits", "async")])
+      const { write, end } = yield* startProducer(cluster, "transfers")
+      yield* Effect.all([write(east, "debits", 0), isolated(write(west, "credits", 0))])
+      assert.equal(yield* end(true), "NONE")
+      lose(WEST)
+      const text = abandonText(yield* abandon({ isDryRun: true }))
+      assert.match(text, /^credits +0 +0 +0 +1$/m)
+      assert.include(text, "stays committed without them")
+      assert.equal(errorName(yield* read("credits")), "KAFKA_STORAGE_ERROR")
+      yield* abandon()
+      assert.deepEqual(yield* read("credits"), ["gap@0", "control@1"])
+      assert.deepEqual(yield* read("debits"), [0, "control@1"])
+    })
+)
+
 it.effect("at format level 5, the check of a commit does not depend on an ordinary barrier", () =>
   Effect.gen(function* () {
     const { log } = yield* startAsyncCluster({ formatLevel: 5 })
@@ -117,26 +140,42 @@ it.effect("a duplicate that is older than five batches fails only if its own ori
   })
 )
 
-it.effect.each(["async", `local:${WEST}`])("a retry is not acknowledged after its bucket has lost the original (%s)", (placement) =>
-  Effect.gen(function* () {
-    const cluster = yield* startAsyncCluster()
-    const { log, agents, west, stores, create, isolated, catchUp, abandon } = cluster
-    yield* create("clicks", placement)
-    const { write } = yield* startProducer(cluster)
-    const retry = (sequence) =>
-      Effect.flatMap(connected(agents[1].port), (client) => isolated(write(client, "clicks", sequence))).pipe(
-        Effect.catchCause((cause) => Effect.succeed(Cause.squash(cause).message))
-      )
-    const retries = Effect.forEach([0, 5], retry)
-    yield* isolated(Effect.forEach([0, 1, 2, 3, 4, 5], (sequence) => write(west, "clicks", sequence)))
-    assert.deepEqual(yield* retries, [DUPLICATE, "NONE"])
+it.effect.each(["async", `local:${WEST}`])(
+  "a retry is not acknowledged after its bucket has lost the original (%s)",
+  (placement) =>
+    Effect.gen(function* () {
+      const cluster = yield* startAsyncCluster()
+      const { log, agents, west, stores, create, isolated, catchUp, abandon } = cluster
+      yield* create("clicks", placement)
+      const { write } = yield* startProducer(cluster)
+      const retry = (sequence) =>
+        Effect.flatMap(connected(agents[1].port), (client) => isolated(write(client, "clicks", sequence))).pipe(
+          Effect.catchCause((cause) => Effect.succeed(Cause.squash(cause).message))
+        )
+      const retries = Effect.forEach([0, 5], retry)
+      yield* isolated(Effect.forEach([0, 1, 2, 3, 4, 5], (sequence) => write(west, "clicks", sequence)))
+      assert.deepEqual(yield* retries, [DUPLICATE, "NONE"])
 
-    yield* catchUp
-    const [partition] = log.state.topicByName("clicks").partitions
-    yield* stores[1].store.deleteMany([0, 1, 2, 3, 4, 5].map((index) => segmentKey(partition.run(index).segment)))
-    for (const result of yield* retries) assert.match(result, /closed/)
+      yield* catchUp
+      const [partition] = log.state.topicByName("clicks").partitions
+      yield* stores[1].store.deleteMany([0, 1, 2, 3, 4, 5].map((index) => segmentKey(partition.run(index).segment)))
+      for (const result of yield* retries) assert.match(result, /closed/)
+      yield* abandon()
+      for (const result of yield* retries) assert.equal(result, "OUT_OF_ORDER_SEQUENCE_NUMBER")
+    })
+)
+
+it.effect("a duplicate is not acknowledged if its original was abandoned just after the sequencer's decision", () =>
+  Effect.gen(function* () {
+    const { log, west, create, produce, isolated, lose, abandon } = yield* startAsyncCluster()
+    yield* create("clicks", "async")
+    yield* isolated(produce(west, "clicks", 0))
+    const before = log.state.abandoned
+    lose(WEST)
     yield* abandon()
-    for (const result of yield* retries) assert.equal(result, "OUT_OF_ORDER_SEQUENCE_NUMBER")
+    const retry = { state: log.state.topicByName("clicks").partitions[0], summary: { offsetCount: 1 } }
+    const review = reviewRetry({ log }, retry, { result: "duplicate", baseOffset: 0 }, before)
+    assert.include((yield* Effect.flip(review)).message, "abandoned")
   })
 )
 

@@ -66,5 +66,8 @@ const lossLines = (region: string, { abandonedAtMs, isExact, topics }: ReportedL
 
 const consequences = (region: string, isDryRun: boolean): Lines => [
   isDryRun ? "until then, consumers get a retriable error at these offsets" : "consumers now skip these offsets",
+  // The index does not record which runs are transactional, so this warning cannot depend on the list.
+  "a committed transaction with records at these offsets stays committed without them, and consumers read its other records",
+  "an open transaction with records at these offsets can only abort",
   `offsets that were given up stay empty, even if ${region} returns with their records`
 ]

@@ -15,7 +15,10 @@ const abandon = command(
   {
     region: regionName,
     dryRun: toggle("dry-run", "Only list the offsets that would be given up"),
-    accept: toggle("accept", "Confirm that the offsets are given up for good, even if the region returns"),
+    accept: toggle(
+      "accept",
+      "Confirm that the offsets are given up for good, even if the region returns or they belong to committed transactions"
+    ),
     json: toggle("json", "Print JSON"),
     ...clusterFlags
   },

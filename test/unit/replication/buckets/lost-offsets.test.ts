@@ -77,6 +77,8 @@ the other offsets within these ranges are transaction markers
 a bucket still has 2 segments of async topics, which repair copies
 
 consumers now skip these offsets
+a committed transaction with records at these offsets stays committed without them, and consumers read its other records
+an open transaction with records at these offsets can only abort
 offsets that were given up stay empty, even if west returns with their records
 
 to use the topics that are pinned to west again, change their meridian.placement:
