@@ -1,13 +1,13 @@
 /** Estimates how long steps will take, from the passes of any commit in this checkout [pure]. */
 import { type Result } from "./journal.ts"
-import { type Kind, type Step } from "./step.ts"
+import { type Kind, lanesOf, type Step } from "./step.ts"
 
 /** Rough durations on two cores, for one step or one seed. */
 const GUESSES_MS: Readonly<Record<Kind, number>> = {
   check: 60_000,
   quick: 150_000,
   system: 120_000,
-  mutation: 60_000,
+  mutation: 30_000,
   seeds: 4_000
 }
 
@@ -15,7 +15,7 @@ const sizeOf = ({ seeds }: Step | Result): number => seeds?.count ?? 1
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
 /** A step that has never passed gets the average of its kind. The guess counts as one sample of that average. */
-export function estimateMs(steps: readonly Step[], results: readonly Result[]): number {
+export function estimateMs(steps: readonly Step[], results: readonly Result[], cores = 1): number {
   const passes = results.filter(({ outcome }) => outcome === "passed")
   const unitMs = ({ name, kind }: Step): number => {
     const last = passes.findLast((pass) => pass.name === name)
@@ -23,7 +23,7 @@ export function estimateMs(steps: readonly Step[], results: readonly Result[]): 
     const similar = passes.filter((pass) => pass.kind === kind)
     return (GUESSES_MS[kind] + sum(similar.map(({ durationMs }) => durationMs))) / (1 + sum(similar.map(sizeOf)))
   }
-  return sum(steps.map((step) => unitMs(step) * sizeOf(step)))
+  return sum(steps.map((step) => (unitMs(step) * sizeOf(step)) / lanesOf(step.kind, cores)))
 }
 
 export function formatDuration(ms: number): string {

@@ -5,10 +5,11 @@ export const releaseLimits = {
   /** A release needs this many consecutive seeds to pass. */
   seeds: 2_000,
   seedsMax: 1_000_000,
-  /** A kill loses the current batch of seeds. A batch is rounded up to a multiple of the number of scenarios. */
-  batchSeedsMin: 50,
-  /** The first seeds of a process are slower, until its code is optimized. Large batches share that cost. */
-  swarmBatchSeeds: 250,
+  /**
+   * The first seeds of a process are slower, until its code is optimized. Large batches share that cost, but a kill loses
+   * the current batch. A batch is rounded up to a multiple of the number of scenarios.
+   */
+  batchSeeds: 250,
   checkDeadlineMs: 10 * MINUTE_MS,
   quickTestsDeadlineMs: 40 * MINUTE_MS,
   /** A system test has its own deadline. Its runner gets this much more time to start and to clean up. */

@@ -63,14 +63,14 @@ function listSeries({ scenarioCount }: Catalog, { shard, scenario, seeds }: Opti
     name: `seeds: ${SWARM}`,
     scenario: SWARM,
     required: shard.index === shard.count ? seeds : 0,
-    batchSize: releaseLimits.swarmBatchSeeds
+    batchSize: releaseLimits.batchSeeds
   }
   const rotation = {
     name: `seeds: ${scenario}${shard.count === 1 ? "" : `, shard ${shard.index}/${shard.count}`}`,
     scenario,
     required: Math.ceil(seeds / shard.count),
     // Each batch starts with the first scenario, so any other size would favor some scenarios.
-    batchSize: Math.ceil(releaseLimits.batchSeedsMin / scenarioCount) * scenarioCount
+    batchSize: Math.ceil(releaseLimits.batchSeeds / scenarioCount) * scenarioCount
   }
   return (scenario === "all" ? [swarm, rotation] : [scenario === SWARM ? swarm : rotation]).map((series) => ({
     ...series,

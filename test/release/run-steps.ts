@@ -1,15 +1,17 @@
 /**
- * Runs the remaining steps one after another, and prints the progress.
+ * Runs the remaining steps, and prints the progress. Steps of different kinds never run at the same time.
  *
  * A result is recorded only if the checkout still has the planned commit and a clean tree when the step ends.
  */
+import { runInLanes } from "../simulation/runner/lanes.ts"
 import { estimateMs, formatDuration } from "./estimate.ts"
 import { type Result } from "./journal.ts"
 import { releaseLimits } from "./limits.ts"
 import { type Plan, remainingSteps } from "./plan.ts"
-import { type Execution, judge, type Step, titleOf } from "./step.ts"
+import { type Execution, judge, lanesOf, type Step, titleOf } from "./step.ts"
 
 export interface Checkout {
+  readonly cores: number
   /** Throws if the tree has uncommitted changes. */
   readonly readCleanCommit: () => string
   readonly execute: (step: Step) => Promise<Execution & { readonly logFile: string }>
@@ -23,12 +25,13 @@ export async function runSteps(plan: Plan, checkout: Checkout, print: (line: str
   const steps = remainingSteps(plan, checkout.readResults())
   const total = remainingSteps(plan, []).length
   const failedNames = new Set<string>()
-  for (const [index, step] of steps.entries()) {
+  const runStep = async (step: Step): Promise<void> => {
     // The later batches of a series would not be consecutive.
-    if (failedNames.has(step.name)) continue
+    if (failedNames.has(step.name)) return
+    const index = steps.indexOf(step)
     const results = checkout.readResults()
     const stepMs = estimateMs([step], results)
-    const laterMs = estimateMs(steps.slice(index + 1), results)
+    const laterMs = estimateMs(steps.slice(index + 1), results, checkout.cores)
     const startedMs = performance.now()
     const elapsedMs = (): number => Math.round(performance.now() - startedMs)
     const timeLeft = (): string => `about ${formatDuration(laterMs + Math.max(0, stepMs - elapsedMs()))} left`
@@ -45,9 +48,12 @@ export async function runSteps(plan: Plan, checkout: Checkout, print: (line: str
     const result = { commit, kind, name, seeds, ...judge(step, execution), durationMs: elapsedMs(), logFile }
     checkout.appendResult(result)
     print(`${LABELS[result.outcome]} ${titleOf(step)} (${formatDuration(result.durationMs)})`)
-    if (result.outcome !== "failed") continue
+    if (result.outcome !== "failed") return
     const lastLines = execution.output.trimEnd().split("\n").slice(-releaseLimits.failureLinesShown)
     for (const line of [...lastLines, ...result.notes]) print(`     ${line}`)
     failedNames.add(name)
+  }
+  for (const [kind, ofKind] of Map.groupBy(steps, (step) => step.kind)) {
+    await runInLanes(ofKind, lanesOf(kind, checkout.cores), runStep)
   }
 }

@@ -4,6 +4,7 @@
  */
 import { execFileSync } from "node:child_process"
 import { mkdirSync } from "node:fs"
+import { availableParallelism } from "node:os"
 import { join } from "node:path"
 import { MUTATIONS } from "../simulation/mutations/mutations.ts"
 import { parseArguments, type RunArguments } from "../simulation/runner/arguments.ts"
@@ -14,7 +15,7 @@ import { releaseLimits } from "./limits.ts"
 import { type Options, parseOptions, USAGE } from "./options.ts"
 import { type Catalog, createPlan, remainingSteps } from "./plan.ts"
 import { type Checkout, runSteps } from "./run-steps.ts"
-import { titleOf } from "./step.ts"
+import { LAUNCHER, titleOf } from "./step.ts"
 import { summarize } from "./summary.ts"
 
 /** The launcher starts this program in the root of the repository. */
@@ -25,6 +26,7 @@ const readOutput = (command: string, ...args: readonly string[]): string =>
   execFileSync(command, args, { encoding: "utf8", timeout: releaseLimits.systemRunnerMs }).trimEnd()
 
 const checkout: Checkout = {
+  cores: availableParallelism(),
   readCleanCommit: () => {
     const changes = readOutput("git", "status", "--porcelain", "--untracked-files=normal")
     if (changes !== "")
@@ -34,7 +36,7 @@ const checkout: Checkout = {
   execute: async ({ name, args, deadlineMs }) => {
     const stem = `${new Date().toISOString()} ${name}`.replaceAll(/\W+/g, "-").slice(0, 100)
     const logFile = join(DIRECTORY, `${stem}.log`)
-    return { ...(await execute([process.execPath, "bin/run.mjs", ...args], logFile, deadlineMs)), logFile }
+    return { ...(await execute([process.execPath, ...args], logFile, deadlineMs)), logFile }
   },
   readResults: () => readResults(JOURNAL),
   appendResult: (result) => appendResult(JOURNAL, result)
@@ -42,7 +44,7 @@ const checkout: Checkout = {
 
 const readCatalog = ({ scenario }: Options): Catalog => ({
   scenarioCount: (parseArguments([`--scenario=${scenario}`]) as RunArguments).scenarios.length,
-  systemTests: JSON.parse(readOutput(process.execPath, "bin/run.mjs", "test:system", "--list-json")),
+  systemTests: JSON.parse(readOutput(process.execPath, LAUNCHER, "test:system", "--list-json")),
   mutations: MUTATIONS.map(({ name }) => name)
 })
 
@@ -58,7 +60,9 @@ async function main(): Promise<number> {
     const results = checkout.readResults()
     const steps = remainingSteps(plan, results)
     for (const step of steps) console.log(titleOf(step))
-    console.log(`${steps.length} steps remain, which take about ${formatDuration(estimateMs(steps, results))}`)
+    console.log(
+      `${steps.length} steps remain, which take about ${formatDuration(estimateMs(steps, results, checkout.cores))}`
+    )
     return 0
   }
   // nft is in /usr/sbin.

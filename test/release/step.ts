@@ -3,11 +3,14 @@
  *
  * Exit code 0 is not enough for a pass: the runner must also report that it has done the requested work.
  */
+import { findHint } from "../simulation/mutations/outcome.ts"
+import { mutantArgsOf } from "../simulation/mutations/run-mutations.ts"
 import { parseUncoveredPairs } from "../simulation/swarm/coverage.ts"
 import { findSkips, findUnexpectedSkips } from "../skips.mjs"
 import { releaseLimits } from "./limits.ts"
 
 export const SWARM = "swarm"
+export const LAUNCHER = "bin/run.mjs"
 
 export type Kind = "check" | "quick" | "system" | "mutation" | "seeds"
 
@@ -21,7 +24,7 @@ export interface Step {
   /** All batches of one series of seeds have the same name. */
   readonly name: string
   readonly seeds?: SeedRange | undefined
-  /** The arguments of bin/run.mjs. */
+  /** The arguments of Node. */
   readonly args: readonly string[]
   readonly deadlineMs: number
   /** The line with which the runner reports success. */
@@ -41,12 +44,14 @@ export interface Verdict {
   /** The reasons for a failure. For the other outcomes, the allowed skips. */
   readonly notes: readonly string[]
   readonly uncoveredPairs?: readonly string[] | undefined
+  /** The advice for a mutation whose `firstSeed` is out of date. */
+  readonly hint?: string | undefined
 }
 
 export const checkStep: Step = {
   kind: "check",
   name: "check",
-  args: ["check"],
+  args: [LAUNCHER, "check"],
   deadlineMs: releaseLimits.checkDeadlineMs,
   success: /^all checks passed$/m
 }
@@ -54,7 +59,7 @@ export const checkStep: Step = {
 export const quickStep: Step = {
   kind: "quick",
   name: "quick tests",
-  args: ["test"],
+  args: [LAUNCHER, "test"],
   deadlineMs: releaseLimits.quickTestsDeadlineMs,
   success: /^ *Tests +[1-9]\d* passed/m
 }
@@ -62,7 +67,7 @@ export const quickStep: Step = {
 export const systemStep = (name: string, deadlineMs: number): Step => ({
   kind: "system",
   name: `system: ${name}`,
-  args: ["test:system", "--exact", name],
+  args: [LAUNCHER, "test:system", "--exact", name],
   deadlineMs: deadlineMs + releaseLimits.systemRunnerMs,
   success: /^1 passed, 0 failed, 0 skipped$/m
 })
@@ -70,20 +75,30 @@ export const systemStep = (name: string, deadlineMs: number): Step => ({
 export const mutationStep = (name: string): Step => ({
   kind: "mutation",
   name: `mutation: ${name}`,
-  args: ["simulate", "--mutations", name],
+  args: mutantArgsOf(name),
   deadlineMs: releaseLimits.simulationDeadlineMs,
-  success: /^caught +\S+: /m
+  success: /^caught \S+: /m
 })
 
 export const seedStep = (name: string, scenario: string, seeds: SeedRange): Step => ({
   kind: "seeds",
   name,
   seeds,
-  args: ["simulate", `--scenario=${scenario}`, `--from=${seeds.from}`, `--seeds=${seeds.count}`, "--failures=1"],
+  args: [
+    LAUNCHER,
+    "simulate",
+    `--scenario=${scenario}`,
+    `--from=${seeds.from}`,
+    `--seeds=${seeds.count}`,
+    "--failures=1"
+  ],
   deadlineMs: releaseLimits.simulationDeadlineMs,
   success: new RegExp(`^${seeds.count} of ${seeds.count} seeds in `, "m"),
   reportsPairs: scenario === SWARM
 })
+
+/** Returns how many steps run at once. A mutation uses one core. Other steps use all cores, or depend on real time. */
+export const lanesOf = (kind: Kind, cores: number): number => (kind === "mutation" ? cores : 1)
 
 export const titleOf = ({ name, seeds }: Pick<Step, "name" | "seeds">): string =>
   seeds === undefined ? name : `${name}, ${seeds.count} from ${seeds.from}`
@@ -99,7 +114,7 @@ export function judge(step: Step, { exit, output }: Execution): Verdict {
   const uncoveredPairs = parseUncoveredPairs(output)
   if (step.reportsPairs && uncoveredPairs === undefined)
     return { outcome: "failed", notes: ["the runner did not report its pairs of features"] }
-  if (step.success.test(output)) return { outcome: "passed", notes, uncoveredPairs }
+  if (step.success.test(output)) return { outcome: "passed", notes, uncoveredPairs, hint: findHint(output) }
   if (notes.length > 0 && /^0 passed, 0 failed, 1 skipped$/m.test(output)) return { outcome: "skipped", notes }
   return { outcome: "failed", notes: ["the runner exited with 0, but did not report a pass"] }
 }

@@ -12,7 +12,8 @@ export interface Summary {
 export function summarize(plan: Plan, results: readonly Result[]): Summary {
   const { steps } = plan
   const outcomes = steps.map(({ name }) => attemptsOf(plan, results, name).at(-1)?.outcome ?? "failed")
-  const lines = steps.flatMap(({ name }) => describeAttempts(attemptsOf(plan, results, name)))
+  const hints = steps.flatMap(({ name }) => attemptsOf(plan, results, name).at(-1)?.hint ?? [])
+  const lines = [...hints, ...steps.flatMap(({ name }) => describeAttempts(attemptsOf(plan, results, name)))]
   for (const series of plan.series) {
     const attempts = attemptsOf(plan, results, series.name)
     const { from, count } = consecutiveSeeds(plan, results, series)

@@ -21,6 +21,17 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     caughtBy: ["results"]
   },
   {
+    name: "lost-duplicate-acknowledged",
+    doc: "a retry is acknowledged after the region with the only copy of its original is lost",
+    edits: [
+      { file: RULES, find: "regions.every((region) => region === own)", replace: "true" },
+      { file: RULES, find: 'return "outOfOrderSequence"', replace: "return undefined" }
+    ],
+    scenario: "swarm",
+    features: ["local", "async", "region-loss"],
+    caughtBy: ["acknowledged-lost"]
+  },
+  {
     name: "abandoned-transaction-committed",
     doc: "a transaction commits after some of its records were given up",
     edits: [{ file: RULES, find: "abandoned.all.length === 0", replace: "true" }],
@@ -33,6 +44,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "records are given up, although a move has left old copies of them in other regions",
     edits: [{ file: "replication/buckets/restorable-runs.ts", find: "gaps.size > 0", replace: "false" }],
     scenario: "swarm",
+    features: ["local", "move", "region-loss"],
     firstSeed: 5,
     caughtBy: ["given-up"]
   }

@@ -5,8 +5,12 @@
  * Each is data: a text that occurs exactly once in a file, and what stands there instead. Where the product changes and the
  * text is no longer there, the run says so, and the mutation must follow.
  */
-import { type CheckName } from "../engine/check-failed.ts"
-import { type ScenarioName } from "../faults/scenarios.ts"
+import type { CheckName } from "../engine/check-failed.ts"
+import type { ScenarioName } from "../faults/scenarios.ts"
+import type { Feature } from "../swarm/registry.ts"
+
+/** A mutation survives if this many seeds pass. */
+export const SEEDS_MAX = 400
 
 export interface Edit {
   readonly file: string
@@ -22,7 +26,9 @@ export interface Mutation {
   /** Of the product; where two checkers watch the same promise, also of the first of them, which then makes the same mistake. */
   readonly edits: ReadonlyArray<Edit>
   readonly scenario: ScenarioName
-  /** The search starts at this seed, which is known to catch the mutation. The default is 1. */
+  /** The search runs only the seeds of `swarm` that draw these features and few others, whatever the product does. */
+  readonly features?: ReadonlyArray<Feature>
+  /** A hint that saves time: the search starts at this seed, which has caught the mutation before. The default is 1. */
   readonly firstSeed?: number
   /** One of these checkers fails first: which one may depend on the seed. */
   readonly caughtBy: ReadonlyArray<CheckName>

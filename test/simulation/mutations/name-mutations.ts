@@ -9,6 +9,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "replication/mirror/ownership/name-guard.ts", find: "of claimsOn(log.state, name)", replace: "of []" }
     ],
     scenario: "swarm",
+    features: ["auto-create", "new-source-topic"],
     firstSeed: 2437,
     caughtBy: ["one-writer"]
   },
@@ -24,6 +25,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "core/model/ownership.ts", find: "linkIn(first)?.mirror === state.mirror", replace: "true" }
     ],
     scenario: "swarm",
+    features: ["auto-create", "restart"],
     firstSeed: 2275,
     caughtBy: ["one-writer"]
   },
@@ -32,6 +34,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the deletion of a mirror topic reserves nothing, so the next topic gets the default placement",
     edits: [{ file: "core/log/sequencer/decide.ts", find: "vacateName(context, topic)", replace: "" }],
     scenario: "swarm",
+    features: ["local", "changed-default", "restart"],
     firstSeed: 1027,
     caughtBy: ["resident"]
   }

@@ -72,6 +72,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a recovery ignores that the backup's records were moved out of a lost region",
     edits: [{ file: SURVEY, find: "isIntact && topics.size === 0", replace: "isIntact" }],
     scenario: "swarm",
+    features: ["local", "move", "region-loss", "restore"],
     firstSeed: 14,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
@@ -80,6 +81,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a recovery ignores the records after the backup that only a move's outputs have",
     edits: [{ file: "replication/rewrite/rewrite-planning.ts", find: "? movedOutIdOf :", replace: "? outputIdOf :" }],
     scenario: "swarm",
+    features: ["local", "move", "region-loss", "restore"],
     firstSeed: 14,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
@@ -94,6 +96,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
+    features: ["local", "transactions", "restore"],
     firstSeed: 38,
     caughtBy: ["lost-write"]
   },
@@ -108,6 +111,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
+    features: ["local", "region-loss", "restore"],
     firstSeed: 80,
     caughtBy: ["acknowledged-before-log"]
   },
@@ -118,6 +122,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "replication/recovery/carried-steps.ts", find: "if (lateRanges === undefined) return", replace: "return" }
     ],
     scenario: "swarm",
+    features: ["carry-over", "restore"],
     firstSeed: 493,
     caughtBy: ["doubled"]
   },

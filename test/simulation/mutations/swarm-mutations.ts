@@ -1,7 +1,21 @@
-/** Mutations for the checks that only `swarm` has. Each starts at a seed that passes without it. */
+/** Mutations for the checks and the features that only `swarm` has. */
 import { type Mutation } from "./mutation.ts"
 
 export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
+  {
+    name: "producer-ids-collide",
+    doc: "Meridian counts its producer ids from 0, so a switched producer's batches look like another producer's retries",
+    edits: [
+      {
+        file: "core/log/state/producer-id-ranges.ts",
+        find: "formatLevel >= LEVEL_OF_SWITCHED_PRODUCERS",
+        replace: "false"
+      }
+    ],
+    scenario: "swarm",
+    features: ["switched-producer", "forward"],
+    caughtBy: ["acknowledged-before-log", "acknowledged-lost"]
+  },
   {
     name: "promotion-with-hidden-obstacle",
     doc: "a promotion has a precondition that neither the plan nor the dry run reports",
@@ -13,6 +27,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
+    features: ["reverse"],
     firstSeed: 1020,
     caughtBy: ["claimed"]
   },
@@ -23,6 +38,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "replication/scrub/full-scrub.ts", find: "if (isWhole) report.whole++", replace: "report.whole++" }
     ],
     scenario: "swarm",
+    features: ["scrub"],
     firstSeed: 6,
     caughtBy: ["claimed"]
   },
@@ -31,6 +47,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a segment is committed before the previous one, which reorders the records of a producer without idempotence",
     edits: [{ file: "core/produce/segment-lane.ts", find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "swarm",
+    features: ["pipelining"],
     firstSeed: 26,
     caughtBy: ["order"]
   }

@@ -2,6 +2,7 @@
 import { availableParallelism } from "node:os"
 import { parseArgs } from "node:util"
 import { SCENARIO_NAMES, type ScenarioName } from "../faults/scenarios.ts"
+import { SEEDS_MAX } from "../mutations/mutation.ts"
 
 export interface RunArguments {
   readonly seeds: number
@@ -15,7 +16,7 @@ export interface RunArguments {
 }
 
 export const USAGE = `usage: npm run simulate -- [--seeds N] [--from S] [--scenario NAME,…] [--trace] [--jobs N] [--failures N]
-       npm run simulate -- --mutations [NAME …] [--jobs N]
+       npm run simulate -- --mutations [NAME …] [--seeds N] [--jobs N]
 
   --seeds N      so many seeds (default 100); with several scenarios they take turns
   --from S       the first seed (default 1)
@@ -24,7 +25,7 @@ export const USAGE = `usage: npm run simulate -- [--seeds N] [--from S] [--scena
   --trace        prints what happens, event by event
   --jobs N       so many processes (default: one for each processor)
   --failures N   stops after so many seeds have failed (default 5)
-  --mutations    breaks the product on purpose, and expects the checkers to notice
+  --mutations    breaks the product on purpose, and expects the checkers to notice within --seeds (default ${SEEDS_MAX})
 `
 
 export class BadArguments extends Error {}
@@ -34,7 +35,7 @@ export const parseArguments = (args: ReadonlyArray<string>): RunArguments | "hel
   if (values.help === true) return "help"
   if (positionals.length > 0 && values.mutations !== true) throw new BadArguments(`what is ${positionals[0]}?`)
   return {
-    seeds: wholeOf("seeds", values.seeds ?? "100", 1),
+    seeds: wholeOf("seeds", values.seeds ?? String(values.mutations === true ? SEEDS_MAX : 100), 1),
     from: wholeOf("from", values.from ?? "1", 0),
     scenarios: scenariosOf(values.scenario),
     trace: values.trace === true,

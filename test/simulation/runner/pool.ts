@@ -5,6 +5,7 @@
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { fileURLToPath } from "node:url"
+import { NODE_FLAGS } from "./node-flags.ts"
 import { type SeedReport } from "./report.ts"
 // Its types only: loaded, it would answer the messages of whatever process this is.
 import type { Job } from "./worker.ts"
@@ -35,7 +36,7 @@ const runWorker = (take: () => Job | undefined, report: (done: SeedReport) => vo
     if (job === undefined) return resolve()
     // Not this process's own flags: what is preloaded here may be about its own channel.
     const worker: ChildProcess = fork(WORKER, {
-      execArgv: ["--disable-warning=ExperimentalWarning", "--max-semi-space-size=64"],
+      execArgv: [...NODE_FLAGS],
       stdio: ["ignore", "inherit", "inherit", "ipc"]
     })
     worker.once("error", reject)

@@ -52,6 +52,17 @@ export const drawFeatures = (seed: number): ReadonlySet<Feature> => {
   return drawn
 }
 
+/** A seed with few features is fast, and its operators repeat each action more often. */
+const OTHER_FEATURES_MAX = 10
+
+/** Returns the first seed from `from` that draws these features, and few others. */
+export const findSeedWith = (features: ReadonlyArray<Feature>, from: number): number => {
+  for (let seed = from; ; seed++) {
+    const drawn = drawFeatures(seed)
+    if (drawn.isSupersetOf(new Set(features)) && drawn.size <= features.length + OTHER_FEATURES_MAX) return seed
+  }
+}
+
 export const makeSwarmPlan = (seed: number): SwarmPlan => {
   const [features, random] = [drawFeatures(seed), streamOf(seed, "swarm/plan")]
   const region = random.pick(REGIONS)

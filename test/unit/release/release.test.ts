@@ -6,6 +6,7 @@ import { rejects } from "node:assert/strict"
 import { mkdtempSync, rmSync, statSync, truncateSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { setImmediate } from "node:timers/promises"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { estimateMs } from "../../release/estimate.ts"
 import { appendResult, readResults, type Result } from "../../release/journal.ts"
@@ -14,6 +15,7 @@ import { consecutiveSeeds, createPlan, remainingSteps } from "../../release/plan
 import { runSteps } from "../../release/run-steps.ts"
 import { type Execution, judge, mutationStep, quickStep, seedStep, type Step } from "../../release/step.ts"
 import { summarize } from "../../release/summary.ts"
+import { judgeFailure } from "../../simulation/mutations/outcome.ts"
 
 const CATALOG = {
   systemTests: ["one", "two"].map((name) => ({ name, deadlineMs: 1_000 })),
@@ -36,10 +38,16 @@ const passOf = ({ kind, seeds }: Step, uncovered?: string): Execution => ({
     check: "all checks passed",
     quick: "      Tests  5 passed (5)",
     system: "1 passed, 0 failed, 0 skipped",
-    mutation: "caught             bug: order",
+    mutation: "caught bug: order",
     seeds: `${seeds?.count} of ${seeds?.count} seeds in 1.0 s\n${coverageText(uncovered)}`
   }[kind]
 })
+
+const mutantExecutionOf = (check: "order" | "doubled", attempt: number): Execution => {
+  const mutation = { name: "bug", doc: "", edits: [], scenario: "calm", caughtBy: ["order"] } as const
+  const { isCaught, text } = judgeFailure(mutation, { check, message: "wrong" }, { seed: 7, attempt })
+  return { exit: isCaught ? 0 : 1, output: text }
+}
 
 class FakeCheckout {
   commit = "a"
@@ -51,6 +59,7 @@ class FakeCheckout {
     const ran: Step[] = []
     const lines: string[] = []
     const checkout = {
+      cores: 2,
       readCleanCommit: () => this.commit,
       execute: async (step: Step) => ({
         ...(script?.(step, ran.length) ?? passOf(step)),
@@ -88,8 +97,8 @@ describe("a step of the release test", () => {
   it.each([
     ["3 of 13 seeds in 1.0 s", seedStep("seeds", "all", { from: 1, count: 13 })],
     ["13 of 13 seeds in 1.0 s", seedStep("seeds", "swarm", { from: 1, count: 13 })],
-    ["caught by another  bug: order", mutationStep("bug")],
-    ["not caught         bug: no check failed", mutationStep("bug")],
+    [mutantExecutionOf("doubled", 1).output, mutationStep("bug")],
+    ["FAILED bug survives 400 seeds of calm", mutationStep("bug")],
     ["      Tests  no tests", quickStep]
   ])("fails if its runner reports %s", (output, step) => {
     assert.equal(judge(step, { exit: 0, output }).outcome, "failed")
@@ -113,6 +122,29 @@ describe("the release test", () => {
         /^2000 of 2000 .*\n.*every pair.*\n2000 of 2000 .*\ncommit a passed the release test\n8 passed, 0 failed, 0 skipped$/
       )
     }
+  })
+
+  it("runs one mutation on each core, and every other step alone", async () => {
+    const plan = createPlan({ ...CATALOG, mutations: ["a", "b", "c"] }, parseOptions([], {}), "a")
+    const running = new Set<Step>()
+    const overlaps: string[] = []
+    const execute = async (step: Step) => {
+      if (running.add(step).size > 1) overlaps.push(Array.from(running, ({ name }) => name).join(", "))
+      await setImmediate()
+      running.delete(step)
+      return { ...passOf(step), logFile: "" }
+    }
+    const checkout = { cores: 2, execute, readCleanCommit: () => "a", readResults: () => [], appendResult: () => {} }
+    await runSteps(plan, checkout, () => {})
+    assert.deepEqual(overlaps, ["mutation: a, mutation: b", "mutation: b, mutation: c"])
+  })
+
+  it.each([
+    ["order", 1, /^commit a passed/],
+    ["order", 3, /^HINT bug needed 3 seeds: set its firstSeed to 7\ncommit a passed/],
+    ["doubled", 3, /FAILED bug fails an unlisted check, doubled.*did not pass/s]
+  ] as const)("reports a mutation that fails %s in attempt %i", async (check, attempt, report) => {
+    assert.match((await new FakeCheckout().run(["mutation"], () => mutantExecutionOf(check, attempt))).text, report)
   })
 
   it("runs everything again for another commit, with other seeds", async () => {
@@ -246,7 +278,8 @@ describe("the results of the release test", () => {
       { ...result, kind: "seeds", name: "seeds", seeds: { from: 1, count: 10 } }
     ]
     assert.equal(estimateMs([mutationStep("a")], results), 20_000)
-    assert.equal(estimateMs([mutationStep("b")], results), 40_000)
+    assert.equal(estimateMs([mutationStep("b")], results), 25_000)
+    assert.equal(estimateMs([mutationStep("a"), mutationStep("b")], results, 2), 22_500)
     assert.equal(estimateMs([seedStep("seeds", "all", { from: 11, count: 3 })], results), 6_000)
   })
 })

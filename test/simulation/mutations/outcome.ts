@@ -1,0 +1,22 @@
+/** Decides whether a failed seed has caught a mutation, and reports hints that are out of date [pure]. */
+import type { CheckFailed } from "../engine/check-failed.ts"
+import { type Mutation } from "./mutation.ts"
+
+export interface Outcome {
+  readonly isCaught: boolean
+  readonly text: string
+}
+
+/** `attempt` is the number of seeds that have run, including the failed one. */
+export const judgeFailure = (
+  { name, caughtBy }: Mutation,
+  { check, message }: Pick<CheckFailed, "check" | "message">,
+  { seed, attempt }: { readonly seed: number; readonly attempt: number }
+): Outcome => {
+  const found = `${check}: ${message} (seed ${seed})`
+  if (!caughtBy.includes(check)) return { isCaught: false, text: `FAILED ${name} fails an unlisted check, ${found}\n` }
+  const hint = attempt === 1 ? "" : `HINT ${name} needed ${attempt} seeds: set its firstSeed to ${seed}\n`
+  return { isCaught: true, text: `caught ${name}: ${found}\n${hint}` }
+}
+
+export const findHint = (output: string): string | undefined => /^HINT .*/m.exec(output)?.[0]
