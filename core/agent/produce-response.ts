@@ -71,6 +71,9 @@ const REFUSED_BY_TRANSACTION: ReadonlySet<BatchResult> = new Set([
   "invalidProducerEpoch"
 ])
 
+const UNVERIFIABLE =
+  "this producer id may also be in use at a mirror's source, and it is unknown whether the batch is already stored: restart the producer, so that it gets a new id"
+
 const toPartitionResponse = (
   services: AgentServices,
   accepted: Accepted,
@@ -98,7 +101,8 @@ const toPartitionResponse = (
   if (errorCode !== errorCodes.NONE) {
     const { transaction } = accepted.summary
     if (transaction === undefined || !REFUSED_BY_TRANSACTION.has(outcome.result)) {
-      return { ...refused(partition, errorCode), logStartOffset: state.logStartOffset }
+      const message = outcome.result === "unverifiable" ? UNVERIFIABLE : null
+      return { ...refused(partition, errorCode, message), logStartOffset: state.logStartOffset }
     }
     const isAbortable = outcome.result === "notInTransaction" && apiVersion >= ABORTABLE_SINCE
     return refused(partition, isAbortable ? errorCodes.TRANSACTION_ABORTABLE : errorCode)

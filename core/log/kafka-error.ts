@@ -30,6 +30,8 @@ const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
   held: errorCodes.NOT_ENOUGH_REPLICAS,
   // The original was appended, and may or may not survive.
   originalAtRisk: errorCodes.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+  // After OUT_OF_ORDER_SEQUENCE_NUMBER, the Java client would send the records again with a new epoch.
+  unverifiable: errorCodes.POLICY_VIOLATION,
   transactionTooLarge: errorCodes.POLICY_VIOLATION,
   // No client gets this result, because the agent writes a declined batch to a segment.
   declined: errorCodes.NOT_ENOUGH_REPLICAS

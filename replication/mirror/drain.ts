@@ -44,7 +44,7 @@ import { NO_GROUPS, readSourceGroups, type SourceGroups } from "./source-groups.
 import { updateLinks } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 import { surveyTopics, syncTopics, topicProblemsOf, uncopiedOf } from "./topic-sync.ts"
-import { type IsSwitched } from "./forward/switched-producers.ts"
+import { type IsSwitched, untrackedProducerWarnings } from "./forward/switched-producers.ts"
 import { checkFeedPermissions } from "./write-permission.ts"
 
 export interface DrainOptions extends TransactionOptions {
@@ -237,6 +237,7 @@ const checkTopics = Effect.fnUntraced(function* (
     [...all].flatMap(([topic, why]) => (isSelected(patterns, topic) ? [`topic ${topic}: ${why}`] : []))
   const warnings = [
     ...abandonedCopyWarnings(mirror.log.state, name, comparable),
+    ...untrackedProducerWarnings(comparable),
     ...linesOf(incomplete.map(({ topic, why }) => [topic, `${why}, so its lag is unknown`]))
   ]
   const incompleteNames = new Set(incomplete.map(({ topic }) => topic))

@@ -155,7 +155,7 @@ export const mirrorLimits = {
   /** The size of a batch of late records before compression, and the time after which a request returns. */
   mirrorCarryBytes: 512 * KiB,
   mirrorCarryMs: 2_000,
-  /** A late batch of an idempotent producer is split only beyond this size, because its retry is then not recognized. */
+  /** A late batch of an idempotent producer is split only beyond this size, because its retry may then be refused. */
   mirrorCarryWholeBytes: 32 * MiB,
   /** The plan treats what the controller has observed at the source as unknown when it is older than this. */
   mirrorObservedKnownMs: 20_000,

@@ -4,6 +4,7 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isSwitching, unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { abandonedCopyWarnings } from "./abandoned-copies.ts"
+import { untrackedProducerWarnings } from "./forward/switched-producers.ts"
 import { mirrorLimits } from "./limits.ts"
 import { aclsOfMirror } from "./mirror-acls.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
@@ -110,6 +111,7 @@ export const buildStatus = (
     warnings: [
       ...abandonedCopyWarnings(state, name, topicsOfMirror(state, name)),
       ...nameConflictLines({ nameConflicts }),
+      ...untrackedProducerWarnings(topicsOfMirror(state, name)),
       ...unfedTopicWarnings(state, document),
       ...(control?.warnings ?? [])
     ],

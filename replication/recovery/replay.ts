@@ -400,6 +400,7 @@ const verdictOf = (
     case "duplicateWithoutOffset":
     case "outOfOrderSequence":
     case "invalidProducerEpoch":
+    case "unverifiable":
       return "duplicate"
     case "notInTransaction":
       return "omitted"

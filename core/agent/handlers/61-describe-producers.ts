@@ -8,6 +8,7 @@
 import { Effect } from "effect"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { lastAcceptedSequence } from "#core/log/state/producer-states.ts"
+import { UNTRACKED_KEY } from "#core/log/state/untracked-producers.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
@@ -27,14 +28,16 @@ const activeProducers = (
   state: LogState,
   { producers, transactions }: PartitionState
 ): PartitionResponse["activeProducers"] =>
-  [...(producers?.entries() ?? [])].map(([producerId, producer]) => ({
-    producerId,
-    producerEpoch: producer.epoch,
-    lastSequence: lastAcceptedSequence(producer),
-    lastTimestamp: producer.seenMs,
-    coordinatorEpoch: (state.transactions.ofProducer(producerId)?.endedSeq ?? 0) > 0 ? 0 : -1,
-    currentTxnStartOffset: transactions?.open.get(producerId) ?? -1
-  }))
+  [...(producers?.entries() ?? [])]
+    .filter(([key]) => key !== UNTRACKED_KEY)
+    .map(([producerId, producer]) => ({
+      producerId,
+      producerEpoch: producer.epoch,
+      lastSequence: lastAcceptedSequence(producer),
+      lastTimestamp: producer.seenMs,
+      coordinatorEpoch: (state.transactions.ofProducer(producerId)?.endedSeq ?? 0) > 0 ? 0 : -1,
+      currentTxnStartOffset: transactions?.open.get(producerId) ?? -1
+    }))
 
 const partitionsByName = (topics: Request["topics"]): ReadonlyMap<string, ReadonlySet<number>> => {
   const byName = new Map<string, Set<number>>()

@@ -62,7 +62,12 @@ export const BATCH_RESULTS = {
    * The batch is a duplicate, but only another region has its original (sequencer/lost-copy-rules.ts). Requires format
    * level 6.
    */
-  originalAtRisk: 18
+  originalAtRisk: 18,
+  /**
+   * The batch may repeat a write to a mirror's source, and that can be neither confirmed nor ruled out
+   * (docs/decisions/0053-switched-producers.md). Requires format level 6.
+   */
+  unverifiable: 19
 } as const
 
 export type BatchResult = keyof typeof BATCH_RESULTS

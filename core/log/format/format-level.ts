@@ -115,6 +115,7 @@ const levelOf = (effect: LogEffect): number =>
 const levelOfRun = ({ batches, copied, excluded, carriedSequences }: CommittedRun): number => {
   if (carriedSequences !== undefined) return LEVEL_OF_SWITCHED_PRODUCERS
   if (copied?.forwarded?.some(({ owner }) => owner !== undefined)) return LEVEL_OF_SWITCHED_PRODUCERS
+  if (excluded.some(({ result }) => result === "unverifiable")) return LEVEL_OF_SWITCHED_PRODUCERS
   if (excluded.some(({ result }) => result === "originalAtRisk")) return LEVEL_OF_LOST_COPIES
   if (copied?.forwarded !== undefined) return LEVEL_OF_SOURCE_WRITES
   let level = copied === undefined ? 1 : LEVEL_OF_COPIES

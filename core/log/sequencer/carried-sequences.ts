@@ -5,14 +5,21 @@
 import { type ForwardedBatch, type RunSummary } from "#core/log/format/command.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
-import { isAhead, sequenceResult } from "#core/log/state/producer-states.ts"
+import { isAhead, type ProducerState, sequenceResult } from "#core/log/state/producer-states.ts"
 
-/** Returns whether a retry was accepted after the step had been built. The step must then be built again. */
+/** Returns whether the producer has had these sequences accepted, or has left their epoch, which hides whether it has. */
+export const mayHaveRetried = (
+  known: ProducerState | undefined,
+  batch: Omit<ForwardedBatch, "appendTimeMs">
+): boolean => {
+  const result = known && sequenceResult(known, { ...batch, maxTimestampMs: -1 })
+  return result === "duplicateWithoutOffset" || result === "invalidProducerEpoch"
+}
+
+/** Returns whether a retry may have been accepted after the step had been built. The step must then be built again. */
 export const isOvertakenByRetry = (partition: PartitionOverlay, { carried }: RunSummary): boolean =>
-  carried?.sequences?.some((batch) => {
-    const known = partition.producer(producerIdOfKey(batch.producerId))
-    return known !== undefined && sequenceResult(known, { ...batch, maxTimestampMs: -1 }) === "duplicateWithoutOffset"
-  }) === true
+  carried?.sequences?.some((batch) => mayHaveRetried(partition.producer(producerIdOfKey(batch.producerId)), batch)) ===
+  true
 
 /** Adds the sequences to their producers, and returns them. It omits those that their producer has passed here. */
 export const addCarriedSequences = (

@@ -23,6 +23,7 @@ import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { removedAtMsOf } from "#core/log/state/quorum-members.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
+import { mayBeUntracked } from "#core/log/state/untracked-producers.ts"
 import { addCarriedSequences, isOvertakenByRetry } from "./carried-sequences.ts"
 import { type DecideContext } from "./decide-context.ts"
 import { duplicateRefusal } from "./lost-copy-rules.ts"
@@ -146,6 +147,7 @@ const exclusionOf = (
   if (batch.producerId < 0) return omitted?.has(batch) === true ? refusal("duplicateWithoutOffset") : undefined
   const transactionStart = partition.transactionStartOf(batch.producerId)
   if (batch.transaction === undefined) {
+    if (mayBeUntracked(overlay.issuer, (key) => partition.producer(key), batch)) return refusal("unverifiable")
     // A transaction that a mirror has copied does not count, because its producer id is one of the source cluster.
     const isInTransaction =
       transactionStart !== undefined && overlay.transactions.ofProducer(batch.producerId) !== undefined

@@ -626,6 +626,7 @@ export class MutableLogState implements LogState {
       segment,
       producerTimeMs: this.producerTimeMs,
       expirationMs: expirationMsOf(this),
+      issuer: this,
       totals: this.producersByOwner
     }
     const moment = { seq: this.seq, atMs: segment.appendTimeMs }

@@ -9,13 +9,15 @@
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/tally.ts"
-import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type BatchSummary, type TransactionStep, type ForwardedBatch } from "#core/log/format/command.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { type RewritePiece } from "#core/log/format/rewrite.ts"
 import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
 import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
 import { expectedSequence, isDeferredFirstBatch } from "./producer-states.ts"
+import { type Issuer } from "./producer-id-ranges.ts"
+import { withinTrackingLimit } from "./untracked-producers.ts"
 import { ProducerTable } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
@@ -29,6 +31,7 @@ export interface CommitContext {
   readonly segment: SegmentRef
   readonly producerTimeMs: number
   readonly expirationMs: number
+  readonly issuer: Issuer
   readonly totals: Tally<ProducerOwner>
 }
 
@@ -205,9 +208,10 @@ export class PartitionLog implements PartitionState {
   }
 
   /** A checkpoint cannot store an append time in the future, which a source with a fast clock would cause. */
-  private acceptForwarded(batch: ForwardedBatch, { segment, producerTimeMs, totals }: CommitContext): void {
+  private acceptForwarded(batch: ForwardedBatch, { segment, producerTimeMs, totals, issuer }: CommitContext): void {
     const appendTimeMs = Math.min(batch.appendTimeMs, segment.appendTimeMs)
-    this.producersToChange().acceptForwarded({ ...batch, appendTimeMs }, producerTimeMs, totals)
+    const tracked = withinTrackingLimit(issuer, (key) => this.known?.get(key), totals.of(SOURCE_OWNER), batch)
+    this.producersToChange().acceptForwarded({ ...tracked, appendTimeMs }, producerTimeMs, totals)
   }
 
   retireProducer(producerId: number, totals: Tally<ProducerOwner>): void {

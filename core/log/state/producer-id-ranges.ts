@@ -14,7 +14,13 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { LEVEL_OF_SWITCHED_PRODUCERS } from "#core/log/format/format-level.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type LogState } from "./log-state.ts"
-import { duplicateIndexOf, type ProducerState, sequenceResult } from "./producer-states.ts"
+import {
+  endOffsetOf,
+  originalOffsetsOf,
+  type ProducerState,
+  rememberedRangesOf,
+  sequenceResult
+} from "./producer-states.ts"
 
 /** This reserved broker has configs once the ids have moved to the base. */
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
@@ -76,8 +82,18 @@ export const decidingProducerOf = (
   batch: BatchSummary
 ): ProducerState | undefined => {
   const here = producerOf(batch.producerId)
-  if (batch.transaction !== undefined) return here
-  if (here !== undefined && sequenceResult(here, batch) !== "outOfOrderSequence") return here
+  if (batch.transaction !== undefined || batch.producerId >= BASE_MIN) return here
   const there = producerOf(collisionKeyOf(batch.producerId))
-  return there?.owner === SOURCE_OWNER && duplicateIndexOf(there, batch) >= 0 ? there : here
+  return there !== undefined && seemsToRepeat(there, here, batch) ? there : here
+}
+
+/** A producer that writes to both clusters has its next sequences at later offsets. Two producers rarely do. */
+const seemsToRepeat = (there: ProducerState, here: ProducerState | undefined, batch: BatchSummary): boolean => {
+  if (there.owner !== SOURCE_OWNER || there.epoch !== batch.producerEpoch) return false
+  const { baseOffset } = originalOffsetsOf(there, batch, -1)
+  // The lengths may differ, because a carry-over splits very large batches.
+  if (!rememberedRangesOf(there).some((range) => range.baseOffset === baseOffset)) return false
+  if (here === undefined) return true
+  const result = sequenceResult(here, batch)
+  return result === "outOfOrderSequence" || (result === "accepted" && endOffsetOf(here) <= baseOffset)
 }

@@ -138,6 +138,7 @@ const isAcceptedBefore = (state: ProducerState, lastSequence: number, batch: Bat
  * such a batch as a duplicate would silently lose records.
  *
  * A producer that comes from a mirror's source may skip sequences, because it may have written there after the promotion.
+ * The log may have seen only some of its earlier sequences.
  */
 export const sequenceResult = (state: ProducerState, batch: BatchSummary): BatchResult => {
   if (batch.producerEpoch < state.epoch) return "invalidProducerEpoch"
@@ -145,6 +146,7 @@ export const sequenceResult = (state: ProducerState, batch: BatchSummary): Batch
   if (batch.producerEpoch > state.epoch) return batch.baseSequence === 0 ? "accepted" : "outOfOrderSequence"
   const lastSequence = lastAcceptedSequence(state)
   if (batch.baseSequence === nextSequenceOf(lastSequence)) return "accepted"
+  if (state.owner === SOURCE_OWNER && !isAcceptedBefore(state, lastSequence, batch)) return "unverifiable"
   return isAcceptedBefore(state, lastSequence, batch) ? "duplicateWithoutOffset" : "outOfOrderSequence"
 }
 

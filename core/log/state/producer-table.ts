@@ -79,7 +79,6 @@ export class ProducerTable {
     const known = this.find(batch.producerId)
     if (known !== undefined && known.epoch > batch.producerEpoch) return
     const hasOwnId = batch.owner === SOURCE_OWNER
-    if (known === undefined && hasOwnId && totals.of(SOURCE_OWNER) >= logLimits.sourceProducersMax) return
     // The source cannot recognize a delayed batch that its producer has since retried under its other id.
     if (known !== undefined && hasOwnId !== (known.owner === SOURCE_OWNER) && !isAhead(known, batch)) return
     if (known !== undefined && expectedSequence(known, batch.producerEpoch) !== batch.baseSequence) {

@@ -23,6 +23,7 @@ import { type MutableLogState } from "./log-state.ts"
 import { type TopicLog } from "./topic-log.ts"
 import { GroupLogs } from "./group-log.ts"
 import { type KeptTopic } from "./kept-topic.ts"
+import { type Issuer } from "./producer-id-ranges.ts"
 import { PartitionOverlay } from "./partition-overlay.ts"
 import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
 import { isHeldBack, type Snapshots } from "./snapshots.ts"
@@ -130,6 +131,11 @@ export class StateOverlay {
     this.risks = new RisksOverlay(state)
     this.snapshots = state.snapshots
     this.configuredCount = state.configs.count
+  }
+
+  /** The committed state, which classifies producer ids as the overlay would. */
+  get issuer(): Issuer {
+    return this.state
   }
 
   topic(topicId: Uuid): TopicOverlay | undefined {

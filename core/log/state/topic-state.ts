@@ -50,7 +50,7 @@ export interface PartitionState {
   /** Returns an idempotent producer's next sequence, or undefined if no batch was accepted from it in this epoch. */
   readonly expectedSequence: (producerId: number, producerEpoch: number) => number | undefined
   /** The states of the partition's idempotent producers, or undefined if there are none. */
-  readonly producers: Pick<ProducerTable, "entries" | "get"> | undefined
+  readonly producers: Pick<ProducerTable, "capture" | "entries" | "get"> | undefined
   /** The open and aborted transactions that have records here, or undefined if there are none. */
   readonly transactions: TransactionView | undefined
 }

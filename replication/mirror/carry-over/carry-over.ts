@@ -14,16 +14,12 @@ import { offsetAt } from "#core/client/topics.ts"
 import { type CarryStep } from "#core/log/format/offset-map.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { findOriginalHere, retryOf } from "../forward/originals.ts"
-import { isRetriedHere } from "../forward/switched-producers.ts"
-import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
@@ -31,9 +27,9 @@ import { addTopicIdToNote } from "../promoted-topics.ts"
 import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
 import { confirmPromotedSource } from "../source-history.ts"
-import { untranslatedIdOf } from "../source-producer-ids.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
+import { compareLateBatches, forgetScan } from "./retried-batches.ts"
 
 export interface CarryRequest {
   /** The `nextOffset` of the previous response, or 0. A dry run stores nothing, so it needs this to continue. */
@@ -78,18 +74,19 @@ export const carryOver = Effect.fnUntraced(function* (
   const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorCarryMs
   let [counts, nextOffset, isBlocked] = [NOTHING_CARRIED, fromOffset, false]
   const remaining = () => lateRangesOf(log.state, late, { fromOffset: nextOffset, nextOffset: endOffset })
-  while (!isBlocked && (yield* monotonicMs) < untilMs) {
+  while ((yield* monotonicMs) < untilMs) {
     const [range] = remaining()
     if (range === undefined) break
     const afterOffset = log.state.offsetMaps.get(topic.topicId, partition).carriedOffset
     const found = yield* readStep(mirror, late, range)
     yield* confirmPromotedSource(mirror, late)
     isBlocked = found === undefined
-    if (found === undefined) continue
+    if (found === undefined || found === "unfinished") break
     const step = { afterOffset, fromOffset: range.fromOffset, nextOffset: found.nextOffset }
     if (isDryRun) nextOffset = step.nextOffset
     if (isDryRun || (yield* commitStep(mirror, late.state, step, found))) counts = sumOfCounts(counts, found)
   }
+  if (remaining().length === 0) forgetScan(late.state)
   if (!isDryRun) yield* releaseFeed(mirror, late.state)
   if (!isDryRun && Object.values(counts).some((count) => count > 0)) {
     yield* logEvent("mirror.records_carried_over", { mirror: document.name, topic: topic.name, partition, ...counts })
@@ -98,12 +95,15 @@ export const carryOver = Effect.fnUntraced(function* (
   return { ...counts, nextOffset, offsetsLeft: offsetCountOf(remaining()), isBlocked, isFedBack }
 })
 
-/** Returns undefined if the range starts with a transaction that is still open, or behind one. */
+/**
+ * Returns undefined if the range starts with a transaction that is still open, or behind one. `unfinished` means that
+ * the next request has to continue the search for retries.
+ */
 const readStep = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { promoted, state }: PromotedPartition,
   { fromOffset, nextOffset }: LateRange
-): Effect.fn.Return<(LateBatch & CarriedCounts) | undefined, Failure> {
+): Effect.fn.Return<(LateBatch & CarriedCounts) | "unfinished" | undefined, Failure> {
   const { log, source, document } = mirror
   const place = { topic: promoted.sourceTopic, partition: state.partition }
   const { mirrorCarryBytes: partitionBytes, mirrorQueryMs: timeoutMs } = mirrorLimits
@@ -112,9 +112,12 @@ const readStep = Effect.fnUntraced(function* (
   const unreadable = (why: unknown): MirrorError =>
     new MirrorError({ message: `offset ${fromOffset} of the source cannot be read: ${String(why)}` })
   if (fetched.nextOffset > fromOffset) {
-    const compared = yield* compareUnproven(mirror, state, fetched.batches)
     const promotion = promotionOf(log.state, state.topic)
-    const to = { mirror: document.name, issuer: log.state, promotion, producers: state.producers, compared }
+    // The sequencer recognizes the retries that arrive after this capture, and the comparison finds the earlier ones.
+    const known = { mirror: document.name, issuer: log.state, promotion, producers: state.producers?.capture() }
+    const compared = yield* compareLateBatches(mirror, { promoted, state }, known, fetched.batches)
+    if (compared === undefined) return "unfinished"
+    const to = { ...known, compared }
     const range = { fromOffset, nextOffset: Math.min(nextOffset, fetched.nextOffset) }
     return {
       ...(yield* Effect.try({ try: () => buildLateBatch(to, fetched.batches, range), catch: unreadable })),
@@ -132,32 +135,6 @@ const readStep = Effect.fnUntraced(function* (
     }
   }
   return fetched.hasOpenTransaction ? undefined : yield* unreadable("the response has no records")
-})
-
-/**
- * Returns whether this cluster has the records of those batches whose sequences it has accepted, by source offset. It
- * omits the batches for which the sequences are proof.
- */
-const compareUnproven = Effect.fnUntraced(function* (
-  services: MirrorServices,
-  state: PartitionState,
-  batches: Buffer
-): Effect.fn.Return<ReadonlyMap<number, boolean>, Failure> {
-  const issuer = services.log.state
-  const [unproven, compared] = [new Map<Buffer, number>(), new Map<number, boolean>()]
-  batchHeader.walkBatches(batches, (at, length) => {
-    if (batchHeader.isTransactional(batches, at) || isRetriedHere(issuer, state.producers, batches, at)) return
-    const sourceId = batchHeader.producerId(batches, at)
-    const producerId = untranslatedIdOf(issuer, sourceId)
-    if (producerId !== sourceId && !isAmbiguousId(issuer, producerId)) return
-    const offset = acceptedOffsetOf(state.producers?.get(producerId), batches, at)
-    if (offset !== undefined) unproven.set(batches.subarray(at, at + length), offset)
-  })
-  for (const [batch, offset] of unproven) {
-    const original = yield* findOriginalHere(services, state, offset, retryOf(issuer, batch))
-    compared.set(batchHeader.baseOffset(batch, 0), original?.isWhole === true)
-  }
-  return compared
 })
 
 /** Returns false if another request has taken this step, or a producer has retried one of its batches. */

@@ -15,12 +15,14 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { CARRIED_EPOCH, isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { hasOwnRange, type Issuer } from "#core/log/state/producer-id-ranges.ts"
+import { hasOwnRange, type Issuer, producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
+import { sequenceAfter } from "#core/log/state/producer-states.ts"
+import { mayHaveRetried } from "#core/log/sequencer/carried-sequences.ts"
 import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
-import { clientProducerIdOf, feedNumberOf, isForwardedBatch } from "../source-producer-ids.ts"
+import { clientProducerIdOf, feedNumberOf, isForwardedBatch, untranslatedIdOf } from "../source-producer-ids.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"
@@ -61,15 +63,22 @@ export const buildLateBatch = (
   const records: Array<NewRecord> = []
   const skipped = { retried: 0, unacknowledged: 0 }
   const cursor = new RecordCursor()
-  /** For each batch that is carried whole, by its position: the index of its first record. */
-  const firstRecords = new Map<number, number>()
+  /** By the position of their batch. */
+  const parts = new Map<number, CarriedPart>()
+  const attempts = new Set<string>()
   let [nextOffset, bytes, codec] = [range.nextOffset, 0, 0]
   batchHeader.walkBatches(batches, (at) => {
     if (batchHeader.baseOffset(batches, at) >= nextOffset) return
     const origin = originOf(to, batches, at)
     if (origin === "feed") return
-    const firstRecord = records.length
+    const [firstRecord, offsetDeltas] = [records.length, new Array<number>()]
     const isIdempotent = batchHeader.producerId(batches, at) >= 0 && !batchHeader.isTransactional(batches, at)
+    if (isIdempotent && origin === "late") {
+      const attempt = attemptKeyOf(to.issuer, batches, at)
+      // The next step compares a second attempt with the first, which the log has by then.
+      if (attempts.has(attempt) && firstRecord > 0) nextOffset = batchHeader.baseOffset(batches, at)
+      attempts.add(attempt)
+    }
     const bytesMax =
       isIdempotent && firstRecord === 0 ? mirrorLimits.mirrorCarryWholeBytes : mirrorLimits.mirrorCarryBytes
     for (cursor.open(batches, at); cursor.next() && cursor.offset < nextOffset;) {
@@ -81,30 +90,53 @@ export const buildLateBatch = (
       const record = markedRecordOf(cursor, to.mirror)
       bytes += bytesOf(record)
       if (records.length === 0) codec = batchHeader.codec(batches, at)
-      if (records.length === 0 || (bytes <= bytesMax && isNear(records[0]!, record))) records.push(record)
-      else if (isIdempotent && firstRecord > 0) {
+      if (records.length === 0 || (bytes <= bytesMax && isNear(records[0]!, record))) {
+        records.push(record)
+        offsetDeltas.push(cursor.offsetDelta)
+      } else if (isIdempotent && firstRecord > 0) {
         // The next step takes the whole batch.
         records.length = firstRecord
         nextOffset = batchHeader.baseOffset(batches, at)
       } else nextOffset = cursor.offset
     }
-    if (records.length - firstRecord === batchHeader.offsetCount(batches, at)) firstRecords.set(at, firstRecord)
+    if (records.length > firstRecord)
+      parts.set(at, partOf(batchHeader.baseSequence(batches, at), offsetDeltas, firstRecord))
   })
   const batch = records.length === 0 ? undefined : buildBatch({ records, codec, producerEpoch: CARRIED_EPOCH })
-  return { ...skipped, records: records.length, batch, sequences: sequencesOf(to, batches, firstRecords), nextOffset }
+  return { ...skipped, records: records.length, batch, sequences: sequencesOf(to, batches, parts), nextOffset }
 }
 
+/** A direct and a forwarded attempt to write one batch have the same key. */
+const attemptKeyOf = (issuer: Issuer, batches: Buffer, at: number): string => {
+  const producerId = untranslatedIdOf(issuer, batchHeader.producerId(batches, at))
+  return `${producerId}/${batchHeader.producerEpoch(batches, at)}/${batchHeader.baseSequence(batches, at)}`
+}
+
+/** Consecutive sequences of a late batch, and the index of their first record in the new batch. */
+type CarriedPart = Pick<ForwardedBatch, "baseSequence" | "offsetCount" | "baseOffset">
+
+/**
+ * The part is less than the batch if the step splits it, or the source has compacted it. That is enough to keep a retry
+ * out, because the sequencer refuses a batch of which it knows only some sequences.
+ */
+const partOf = (baseSequence: number, offsetDeltas: ReadonlyArray<number>, baseOffset: number): CarriedPart => ({
+  baseSequence: sequenceAfter({ baseSequence, offsetCount: offsetDeltas[0]! }),
+  offsetCount: offsetDeltas.findLastIndex((delta, index) => delta === offsetDeltas[0]! + index) + 1,
+  baseOffset
+})
+
 const sequencesOf = (
-  { issuer, promotion, compared }: Destination,
+  { issuer, promotion, producers }: Destination,
   batches: Buffer,
-  firstRecords: ReadonlyMap<number, number>
+  parts: ReadonlyMap<number, CarriedPart>
 ): ReadonlyArray<ForwardedBatch> =>
   findForwarded(batches, (sourceId, at) => {
-    const [listed, baseOffset] = [listedAs(issuer, promotion?.term ?? 0, sourceId), firstRecords.get(at)]
-    if (listed === undefined || baseOffset === undefined || !hasOwnRange(issuer)) return undefined
-    // The sequencer would take another producer's batch with the same sequences for a retry, and refuse the step.
-    const isTaken = compared?.has(batchHeader.baseOffset(batches, at)) === true
-    return isTaken ? undefined : { ...listed, baseOffset }
+    const [listed, part] = [listedAs(issuer, promotion?.term ?? 0, sourceId), parts.get(at)]
+    if (listed === undefined || part === undefined || !hasOwnRange(issuer)) return undefined
+    const carried = { ...listed, ...part, producerEpoch: batchHeader.producerEpoch(batches, at) }
+    const known = producers?.get(producerIdOfKey(listed.producerId))
+    // The batch has no retry here although the state suggests one, so the sequencer must not refuse the step.
+    return mayHaveRetried(known, carried) ? undefined : carried
   })
 
 /** Returns the source offsets of the batch's records, or undefined if `buildLateBatch` did not build the batch. */
@@ -143,7 +175,7 @@ export const filterLateBatch = (
 const isNear = (first: NewRecord, record: NewRecord): boolean =>
   Math.abs(record.timestampMs! - first.timestampMs!) <= 2 ** 52
 
-const originOf = (
+export const originOf = (
   { issuer, promotion, producers, compared }: Destination,
   batches: Buffer,
   at: number

@@ -14,7 +14,7 @@ import { type Copy } from "../copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source-producer-ids.ts"
 
 /** How the log lists a batch. */
-type Listed = Pick<ForwardedBatch, "producerId" | "owner"> & { readonly baseOffset?: number }
+type Listed = Pick<ForwardedBatch, "producerId"> & Partial<ForwardedBatch>
 
 /** Adds the batches of idempotent producers to the copy's summary. */
 export const withForwardedBatches = (copy: Copy, issuer: Issuer, term: number): Copy => {

@@ -39,6 +39,12 @@ export const forwardLimits = {
   forwardSwitchedReported: 4_000,
   /** The number of partitions of all those pairs together. */
   forwardSwitchedPartitionsReported: 20_000,
+  /** The number of producers whose sequences a scan for originals notes (original-scan.ts). */
+  forwardScanProducersMax: 10_000,
+  /** How long such a scan may delay the response to a producer. */
+  forwardScanMs: 2_000,
+  /** How much older than its retry an original may be, if the client gives each attempt new timestamps. */
+  forwardRestampedWithinMs: 300_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */
   forwardProblemMs: 10_000
 } as const

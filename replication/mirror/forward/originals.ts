@@ -7,20 +7,15 @@ import { type Cluster } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { compareWithBatch, compareWithStored } from "#core/fetch/original-records.ts"
-import { NOT_FOUND, type SearchServices, searchSince } from "#core/fetch/timestamp-search.ts"
+import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type Match, matchOf, type Retry } from "#core/records/compare-records.ts"
+import { type Retry } from "#core/records/compare-records.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source-producer-ids.ts"
-
-export interface Original {
-  readonly offset: number
-  /** False if it has only some of the retry's records, as after a compaction. */
-  readonly isWhole: boolean
-}
+import { type Original, originalOf, OriginalScan } from "./original-scan.ts"
 
 type Finding = Effect.Effect<Original | undefined, Failure>
 
@@ -39,40 +34,14 @@ export const findOriginalAtSource = (source: Cluster, place: PartitionOffset, re
     Effect.map((match) => originalOf(match, place.offset))
   )
 
-/** `offset` is where the original must be, or -1 if the log no longer knows that. */
+/** `offset` is where the original must be, or -1 if the log no longer knows that. A scan gives up at `untilMs`. */
 export const findOriginalHere = (
   services: SearchServices,
   state: PartitionState,
   offset: number,
-  retry: Retry
+  retry: Retry,
+  untilMs = Infinity
 ): Finding =>
   offset < 0
-    ? searchByTime(services, state, retry)
+    ? Effect.map(new OriginalScan(services, state).find([retry], { untilMs }), (originals) => originals?.[0])
     : Effect.map(compareWithStored(services, state, offset, retry), (match) => originalOf(match, offset))
-
-/** The search starts at the retry's first timestamp, and ends at a later batch with its producer id. */
-const searchByTime = (services: SearchServices, state: PartitionState, retry: Retry): Finding => {
-  const { batch } = retry
-  const clientIdOf = (batches: Buffer, at: number): number =>
-    untranslatedIdOf(services.log.state, batchHeader.producerId(batches, at))
-  let original: Original | undefined
-  const search = searchSince(services, state, batchHeader.baseTimestamp(batch, 0), (stored, at) => {
-    if (clientIdOf(stored, at) !== clientIdOf(batch, 0)) return undefined
-    if (batchHeader.producerEpoch(stored, at) !== batchHeader.producerEpoch(batch, 0)) return undefined
-    const index = batchHeader.baseSequence(batch, 0) - batchHeader.baseSequence(stored, at)
-    if (index < 0 && batchHeader.producerId(stored, at) === batchHeader.producerId(batch, 0)) return NOT_FOUND
-    if (index < 0 || index >= batchHeader.offsetCount(stored, at)) return undefined
-    const offset = batchHeader.baseOffset(stored, at) + index
-    original = originalOf(matchOf(stored.subarray(at), offset, retry), offset)
-    return original && { offset, timestampMs: -1 }
-  })
-  return Effect.matchEffect(search, {
-    onSuccess: () => Effect.succeed(original),
-    // A search that exceeds its limits reports a damaged index.
-    onFailure: (error) =>
-      error._tag === "IndexPageUnreadable" && error.reason === "Damaged" ? Effect.undefined : Effect.fail(error)
-  })
-}
-
-const originalOf = (match: Match, offset: number): Original | undefined =>
-  match === "whole" || match === "partial" ? { offset, isWhole: match === "whole" } : undefined

@@ -13,12 +13,12 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { ForwardError } from "#core/produce/forward-error.ts"
 import { type SharedIds } from "#core/produce/write-forwarding.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
+import { forwardLimits } from "./limits.ts"
 import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
 
 /** This reserved broker has configs if a mirror was deleted. */
@@ -32,6 +32,8 @@ export const noteFormerSource = (services: Pick<MirrorServices, "log">): Effect.
         requireDone
       )
     : Effect.void
+
+export const UNVERIFIABLE: BatchCommitResult = { result: "unverifiable", baseOffset: -1, appendTimeMs: -1 }
 
 /** The result of a forwarded batch with an ambiguous id. */
 export interface UnprovenResult extends BatchCommitResult {
@@ -69,17 +71,12 @@ const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
       const { mirror, ...place } = outcome.atSource
       const source = clientOf(mirror)
       if (source === undefined) return yield* new MirrorError({ message: `mirror ${mirror} no longer forwards writes` })
-      return (yield* findOriginalAtSource(source, place, retry)) === undefined ? notStored() : outcome
+      return (yield* findOriginalAtSource(source, place, retry)) === undefined ? UNVERIFIABLE : outcome
     }
     const { result, baseOffset } = outcome
     if (!isDuplicate(result)) return outcome
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
-    return (yield* findOriginalHere(services, partition, baseOffset, retry)) === undefined ? notStored() : outcome
-  })
-
-const notStored = (): ForwardError =>
-  new ForwardError({
-    errorCode: errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER,
-    message:
-      "another producer with the same id seems to have used these sequences: restart this producer, so that it gets a new id"
+    const untilMs = (yield* monotonicMs) + forwardLimits.forwardScanMs
+    const original = yield* findOriginalHere(services, partition, baseOffset, retry, untilMs)
+    return original === undefined ? UNVERIFIABLE : outcome
   })

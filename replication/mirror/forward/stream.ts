@@ -20,6 +20,7 @@ import {
   termOf
 } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { mayBeUntracked } from "#core/log/state/untracked-producers.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
 import { ForwardError } from "#core/produce/forward-error.ts"
@@ -31,7 +32,7 @@ import { forwardedFieldsOf, IDS_PER_TERM } from "../source-producer-ids.ts"
 import { Channel, type Outgoing, type Sender, type SourceResponse } from "./channel.ts"
 import { type Lease } from "./lease.ts"
 import { forwardLimits } from "./limits.ts"
-import { type UnprovenResult } from "./shared-ids.ts"
+import { type UnprovenResult, UNVERIFIABLE } from "./shared-ids.ts"
 import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
 import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
@@ -178,13 +179,16 @@ export class Stream implements Sender {
 
   /** Decides what to do with a batch that has not been sent. */
   #stepOf({ batch: { summary }, isBehindFailure }: Write): Route | BatchOutcome {
-    const { lease, routeOf } = this.#services
+    const { state, lease, routeOf } = this.#services
     if (isBehindFailure) return behindFailure()
     const owner = this.#owner()
     if (owner !== "source") return owner === "here" ? DECLINED : "wait"
     if (summary.producerId >= IDS_PER_TERM) return foreignProducer(summary)
     const known = resultInLog(this.state, summary)
     if (known !== undefined) return known
+    // The source cannot recognize the retry of a direct write under a translated id.
+    const isAmbiguous = isAmbiguousId(state, summary.producerId)
+    if (isAmbiguous && mayBeUntracked(state, (key) => this.state.producers?.get(key), summary)) return UNVERIFIABLE
     if (mayOvertakeFirstBatch(this.state, summary) && !this.#isKnownAtSource(summary)) return behindFailure()
     const route = routeOf(this.state, this.#connection)
     return route instanceof Channel && !lease.isValid ? "wait" : route

@@ -7,10 +7,12 @@
  */
 import { hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { termOf } from "#core/log/state/topic-ownership.ts"
-import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
+import { hasUntracked } from "#core/log/state/untracked-producers.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type MirrorReport, type SwitchedProducer } from "../mirror-report.ts"
+import { namesText } from "../problems.ts"
 import { forwardedIdOf } from "../source-producer-ids.ts"
 import { sourceNameOf } from "../mirrored-topic.ts"
 import { hasAccepted } from "./write-rules.ts"
@@ -23,6 +25,16 @@ export const keepsId = (issuer: Issuer, { producers }: PartitionState, producerI
   if (producerId < 0 || !hasOwnRange(issuer)) return false
   const known = producers?.get(producerId)
   return known === undefined ? producerIdKindOf(issuer, producerId) === "foreign" : known.owner === SOURCE_OWNER
+}
+
+export const untrackedProducerWarnings = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> => {
+  const affected = topics.filter(({ partitions }) =>
+    partitions.some(({ producers }) => hasUntracked((key) => producers?.get(key)))
+  )
+  if (affected.length === 0) return []
+  return [
+    `the source has too many producers to track, so ${namesText(affected.map(({ name }) => name))} may refuse producers that were switched while running or that started before 0.4.0: restart them in this cluster`
+  ]
 }
 
 /** Returns whether the source has a batch under its producer's own id, and this cluster has accepted its retry. */

@@ -2,17 +2,20 @@
  * Goal: a running producer can change clusters in each stage of a migration, and each of its records is stored once.
  * Method: scripts on simulated agents and a simulated source. Each batch has one record, whose value is its sequence.
  */
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { makeSharedIds } from "#replication/mirror/forward/shared-ids.ts"
 import { forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
 import { carryOverTopics } from "../../../bin/commands/mirror/carry-over.ts"
+import { changeLimits } from "../../limits.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { promote, record, rollBack, setUp, verify } from "./two-way-mirror.ts"
 
+const REFUSED = "POLICY_VIOLATION"
 const INIT = { transactionalId: null, transactionTimeoutMs: 0 }
 
 /** Gives the log the state of a cluster that has issued the ids 0 to 999 before its upgrade. */
@@ -113,6 +116,16 @@ describe.for(["this cluster", "both"] as const)("with an id of %s, retries acros
     assert.match(verify(m).output, /stale writes that the mirror has omitted: 2 records/)
   })
 
+  it("and both attempts are late after a promotion without the source", () => {
+    const { m, orders, batchOf, toSource, values } = withProducer(issuer)
+    assert.strictEqual(promote(m, { withoutSource: true }).exitCode, 0)
+    toSource(0)
+    const producerId = forwardedIdOf({ clusterId: m.state.clusterId, term: 0 }, batchOf(0).producerId)
+    for (const sequence of [0, 1]) orders.append({ ...batchOf(sequence), producerId })
+    carryOver(m)
+    assert.strictEqual(values(), "0 1")
+  })
+
   it.for([
     ["the retry", record("key", "0"), "0"],
     ["other records", record("key", "other"), "0 other"]
@@ -142,6 +155,43 @@ describe.for(["Kafka", "both"] as const)("with an id of %s, retries a late write
     assert.strictEqual(values(), "0 2 3 4 5 6 7 1 8")
   })
 
+  it.for([
+    ["in one step", {}],
+    ["in many steps and requests", { mirrorCarryBytes: 1, mirrorCarryMs: 1 }],
+    ["with too many producers to note", { mirrorCarryBytes: 1, forwardScanProducersMax: 0 }]
+  ] as const)("and changes its epoch before a carry-over %s", ([, limits]) => {
+    onTestFinished(changeLimits(limits))
+    const { m, batchOf, toMeridian, values } = withLateWrites()
+    m.produce("orders", record("key", "other"))
+    toMeridian(2, 3)
+    m.produce("orders", { ...batchOf(0), ...record("key", "4"), producerEpoch: 1 })
+    carryOver(m)
+    assert.strictEqual(values(), "0 other 2 3 4 1")
+  })
+
+  it("and expires before the carry-over", () => {
+    const { m, toMeridian, values } = withLateWrites()
+    toMeridian(2)
+    const after = [["producer.id.expiration.ms", "1000"]]
+    m.run(m.agent.log.submit({ kind: "configure", resource: ALL_BROKERS, before: [], after }))
+    m.pass(3_000)
+    m.produce("orders", record("key", "other"))
+    assert.isUndefined(m.state.topicByName("orders").partitions[0].producers?.get(0))
+    carryOver(m)
+    assert.strictEqual(values(), "0 2 other 1")
+  })
+
+  it("that the carry-over has split", () => {
+    onTestFinished(changeLimits({ mirrorCarryBytes: 1, mirrorCarryWholeBytes: 1 }))
+    const { m, orders, batchOf, toSource, values } = withLateWrites()
+    const large = { ...batchOf(3), records: [3, 4].flatMap((sequence) => batchOf(sequence).records) }
+    orders.append(large)
+    toSource(5)
+    carryOver(m)
+    const { error } = m.produce("orders", large)
+    assert.deepEqual([values(), error], ["0 1 2 3 4 5", issuer === "both" ? REFUSED : "DUPLICATE_SEQUENCE_NUMBER"])
+  })
+
   it("after the carry-over", () => {
     const { m, toMeridian, values } = withLateWrites()
     carryOver(m)
@@ -151,8 +201,6 @@ describe.for(["Kafka", "both"] as const)("with an id of %s, retries a late write
 })
 
 describe("with the id of a producer from before the upgrade", () => {
-  const REFUSED = "OUT_OF_ORDER_SEQUENCE_NUMBER"
-
   it.for(["forwarded", "promoted"])("gets no acknowledgement for the other's records in a %s topic", (stage) => {
     const { m, batchOf, collide, toMeridian, values } = withProducer("both")
     if (stage === "promoted") promote(m)
@@ -189,6 +237,22 @@ describe("with the id of a producer from before the upgrade", () => {
     carryOver(m)
     assert.strictEqual(values(), "other 0")
   })
+})
+
+it.for([
+  ["Kafka", "NONE"],
+  ["both", REFUSED]
+] as const)("with an id of %s, is warned of and refused beyond the tracking limit", ([issuer, whileForwarded]) => {
+  onTestFinished(changeLimits({ sourceProducersMax: 0 }))
+  const { m, batchOf, toSource, values } = withProducer(issuer)
+  toSource(0)
+  m.untilCopied()
+  assert.match(m.ask("plan").warnings.join(), /too many producers to track, so orders may refuse/)
+  assert.strictEqual(m.produce("orders", batchOf(0)).error, whileForwarded)
+  assert.match(promote(m).output, /too many producers to track/)
+  const { error, errorMessage } = m.produce("orders", batchOf(0))
+  assert.deepEqual([values(), error], ["0", REFUSED])
+  assert.match(errorMessage, /restart the producer/)
 })
 
 it("has a write that is delayed past a rollback only once in this cluster", () => {

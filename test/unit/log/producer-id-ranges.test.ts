@@ -2,9 +2,14 @@
  * Goal: the producers of this cluster and of a mirror's source are never taken for each other.
  * Method: commands on a log that issues one block of ids at format level 5, and is then upgraded.
  */
+import { readFileSync } from "node:fs"
 import { Effect } from "effect"
 import { assert, it, onTestFinished } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
+import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
+import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
+import { checkLevel } from "#core/log/format/format-level.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { buildMoveToBase, collisionKeyOf, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -108,13 +113,54 @@ it.for([FOREIGN, AMBIGUOUS])("appends either a carried batch or its retry, if bo
   const secondOf = (...commands) => settle(upgraded().state, commands)[1].runs[0][0]
   assert.include(secondOf(step, retry), { result: "duplicate", baseOffset: 1 })
   assert.include(secondOf(retry, step), { result: "notNext" })
+  assert.include(secondOf(commitOf(2, [runOf([idempotent(id, 0, 4), idempotent(id, 1, 0)])]), step), {
+    result: "notNext"
+  })
 })
 
-it("follows a limited number of the source's producers", () => {
+it("recognizes the retry of a producer with an ambiguous id that has left and returned", () => {
+  const { copy, produce } = upgraded()
+  produce(AMBIGUOUS, 0)
+  copy(AMBIGUOUS, 1)
+  assert.deepEqual(produce(AMBIGUOUS, 1), ["duplicate"])
+})
+
+it("beyond the tracking limit, refuses the batches that may be retries, and no others", () => {
   onTestFinished(changeLimits({ sourceProducersMax: 1 }))
-  const { state, copy, produce } = upgraded()
-  copy(FOREIGN, 0)
-  copy(FOREIGN + 1, 0)
-  copy(FOREIGN, 1)
-  assert.deepEqual([state.producersByOwner.total, ...produce(FOREIGN, 1)], [1, "duplicate"])
+  const { state, copy, produce, nextId } = upgraded()
+  const ownId = nextId()
+  for (const id of [FOREIGN, FOREIGN + 1, FOREIGN + 2, AMBIGUOUS, ownId]) copy(id, 0)
+  assert.strictEqual(state.producersByOwner.total, 3)
+  const restored = createLogState(0)
+  restoreLogState(restored, encodeCheckpoint(state))
+  assert.strictEqual(digest(restored), digest(state))
+  const results = [FOREIGN, FOREIGN + 1, AMBIGUOUS, ownId, nextId()].flatMap((id) => produce(id, 0))
+  assert.deepEqual(results, ["duplicate", "unverifiable", "unverifiable", "duplicate", "accepted"])
+})
+
+it("the bytes of carried sequences and of an unverifiable batch never change, and need format level 6", () => {
+  const goldenOf = (name: string): Buffer => {
+    const text = readFileSync(new URL(`../../goldens/log/${name}-v1-carried.hex`, import.meta.url), "utf8")
+    return Buffer.from(text.replaceAll(/\s/g, ""), "hex")
+  }
+  const { state, produce } = upgraded()
+  produce(1, 0, 1, 2)
+  const sequence = { producerEpoch: 2, baseSequence: 300, offsetCount: 2, appendTimeMs: -1 }
+  const sequences = [
+    { ...sequence, producerId: FOREIGN, owner: SOURCE_OWNER, baseOffset: 1 },
+    { ...sequence, producerId: collisionKeyOf(AMBIGUOUS), owner: SOURCE_OWNER, baseOffset: 3 },
+    { ...sequence, producerId: 2 ** 37, baseOffset: 5, appendTimeMs: NOW_MS - 1 }
+  ]
+  const carried = { afterOffset: 0, fromOffset: 10, nextOffset: 17, sequences }
+  const step = commitOf(100, [runOf([batchOf({ offsetCount: 7 })], { carried })])
+  const { effects } = decide(state, [step, commitOf(101, [runOf([idempotent(FOREIGN, 2, 299)])])], { nowMs: NOW_MS })
+  assert.deepEqual([encodeCommand(step), encodeEntry(effects)], [goldenOf("command"), goldenOf("entry")])
+  assert.deepEqual([decodeCommand(goldenOf("command")), decodeEntry(goldenOf("entry"))], [step, effects])
+  const [first, second] = effects.filter(({ kind }) => kind === "segment-committed")
+  assert.deepEqual(
+    first.runs[0].carriedSequences.map(({ baseOffset }) => baseOffset),
+    [4, 6, 8]
+  )
+  assert.strictEqual(second.runs[0].excluded[0].result, "unverifiable")
+  for (const effect of [first, second]) assert.throws(() => checkLevel(5, [effect]), /needs format level 6/)
 })

@@ -144,6 +144,8 @@ export class World {
       ownBarrier: Effect.void,
       databaseMs: () => this.nowMs
     },
+    // The runs of this world have no bytes.
+    runs: { read: () => [] },
     store: {
       writeIndexPages: (pages) => Effect.sync(() => pages.forEach((page) => this.pages.set(page.baseOffset, page))),
       findIndexPage: ({ query }) => Effect.sync(() => ((this.pageReads += 1), this.pages.get(query.offset))),
