@@ -47,7 +47,9 @@ export interface MirrorController {
   readonly report: () => ControlReport | undefined
 }
 
-type Findings = Partial<Pick<ControlReport, "troubles" | "skipped" | "warnings" | "observed">>
+type Findings = Partial<
+  Pick<ControlReport, "skipped" | "warnings" | "observed"> & { readonly problems: ReadonlyArray<string> }
+>
 
 interface Controller extends OpenMirror {
   /** The findings of the last execution of each task. */
@@ -110,7 +112,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
       const unchecked = tasks.filter(({ name }) => !findings.has(name)).map(({ name }) => name)
       const starting = unchecked.length === 0 ? [] : [`the first check has not finished yet: ${unchecked.join(", ")}`]
       return {
-        troubles: [...starting, ...all("troubles")],
+        troubles: [...starting, ...all("problems")],
         skipped: all("skipped"),
         warnings: all("warnings"),
         groups: groups.map(withShortName),
@@ -150,7 +152,7 @@ const repeat = Effect.fnUntraced(function* (controller: Controller, { name, ever
     if (done._tag === "Failure") {
       const why = failureText(done.failure)
       if (!hasFailed) yield* logEvent("mirror.task_failed", { ...facts, why })
-      controller.findings.set(name, { troubles: [`${name} failed and will be retried: ${why}`] })
+      controller.findings.set(name, { problems: [`${name} failed and will be retried: ${why}`] })
     } else {
       if (hasFailed) yield* logEvent("mirror.task_recovered", facts)
       controller.findings.set(name, done.success)
@@ -169,7 +171,7 @@ const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
   controller.sourceTopics = survey.all
   const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
   const observed = { nameConflicts: shortenNames(takenNamesOf(controller.log.state, survey)) }
-  return { observed, skipped: survey.skipped, troubles: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
+  return { observed, skipped: survey.skipped, problems: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
 })
 
 const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
@@ -219,7 +221,7 @@ const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNote
 
 const checkWayBack: Task["round"] = Effect.fnUntraced(function* (controller) {
   const mirrored = topicsOfMirror(controller.log.state, controller.document.name)
-  return { observed: yield* observeWayBack(controller), troubles: yield* checkFeedPermissions(controller, mirrored) }
+  return { observed: yield* observeWayBack(controller), problems: yield* checkFeedPermissions(controller, mirrored) }
 })
 
 /** Completes the promotion of sealed topics, because the agent that started the promotion may have died. */
@@ -249,6 +251,6 @@ const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
   const problem = `the source has truncated or recreated these promoted topics, and may have records that \`carry-over\` cannot find: ${namesText(diverged)}: if you need those records, copy them with another mirror and topics.rename`
   return {
     observed: { lateWrites: { atMs: Math.round(controller.log.databaseMs()) } },
-    troubles: diverged.length === 0 ? [] : [problem]
+    problems: diverged.length === 0 ? [] : [problem]
   }
 })

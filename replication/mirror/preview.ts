@@ -26,7 +26,8 @@ export interface SourcePreview {
     readonly sourceTopic: string
     readonly topic: string
     readonly partitions: number
-    readonly plan: TopicPlan["kind"]
+    /** The released JSON format calls a refusal `trouble`. */
+    readonly plan: Exclude<TopicPlan["kind"], "refuse"> | "trouble"
     readonly why: string | undefined
     readonly isTransactional: boolean
   }>
@@ -73,8 +74,8 @@ export const buildPreview = Effect.fnUntraced(function* (
       sourceTopic: source.name,
       topic: name,
       partitions: source.partitions,
-      plan: plan.kind,
-      why: plan.kind === "trouble" ? plan.why : undefined,
+      plan: plan.kind === "refuse" ? "trouble" : plan.kind,
+      why: plan.kind === "refuse" ? plan.why : undefined,
       isTransactional: plan.kind === "follow" ? isTransactional(plan.topic) : transactional.has(source.name)
     })),
     others: all
@@ -124,7 +125,7 @@ const forecastsOf = (
  */
 const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<Problem> =>
   planned.length > 0 &&
-  planned.every(({ plan }) => plan.kind === "trouble") &&
+  planned.every(({ plan }) => plan.kind === "refuse") &&
   topicsOfMirror(log.state, document.name).length === 0
     ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
     : []

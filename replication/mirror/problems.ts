@@ -84,10 +84,10 @@ const NO_CONTACT = {
 
 /** Omits problems that are already listed for the whole topic. */
 const partitionProblems = ({ topic, partitions }: TopicStatus, known: Lines): Lines =>
-  [...Map.groupBy(partitions, ({ trouble }) => trouble)].flatMap(([trouble, some]) =>
-    trouble === undefined || known.includes(`topic ${topic}: ${trouble}`)
+  [...Map.groupBy(partitions, ({ trouble }) => trouble)].flatMap(([problem, some]) =>
+    problem === undefined || known.includes(`topic ${topic}: ${problem}`)
       ? []
-      : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${trouble}`]
+      : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${problem}`]
   )
 
 /** Describes the late records at which reverse feeds have stopped. `problemsOf` reports them with their feeds. */

@@ -18,7 +18,7 @@ export type TopicPlan =
   | ({ readonly kind: "follow"; readonly topic: TopicState } & FollowedSettings)
   | { readonly kind: "promoted" }
   /** The topic cannot be mirrored. The value of `kind` is part of the released JSON format. */
-  | { readonly kind: "trouble"; readonly why: string }
+  | { readonly kind: "refuse"; readonly why: string }
 
 export interface TopicFacts {
   readonly source: SourceTopic
@@ -37,12 +37,12 @@ export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
   const { topic, settings } = facts
   if (facts.wasPromoted) return { kind: "promoted" }
   const why = conflictOf(mirror, facts)
-  if (why !== undefined) return { kind: "trouble", why }
+  if (why !== undefined) return { kind: "refuse", why }
   // A topic whose configs are unknown is not mirrored, because the configs must be in effect before the first record is
   // written.
-  if (typeof settings === "string") return { kind: "trouble", why: settings }
+  if (typeof settings === "string") return { kind: "refuse", why: settings }
   const conflict = topicConfigsProblem(settings.settings)
-  if (conflict !== undefined) return { kind: "trouble", why: `${conflict}: change \`settings\` in the mirror file` }
+  if (conflict !== undefined) return { kind: "refuse", why: `${conflict}: change \`settings\` in the mirror file` }
   return topic === undefined ? { kind: "create", ...settings } : { kind: "follow", topic, ...settings }
 }
 

@@ -90,7 +90,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
       promoted.get(topic.name)?.topic ??
       renamed(document.topics.rename, topic.name)
     const rival = claimed.get(name)
-    if (rival !== undefined) return { source: topic, name, plan: { kind: "trouble", why: sameNameText(name, rival) } }
+    if (rival !== undefined) return { source: topic, name, plan: { kind: "refuse", why: sameNameText(name, rival) } }
     const configs = described?.get(topic.name) ?? []
     const [existing, reservation] = [state.topicByCollisionKey(collisionKey(name)), reservationOf(state, name)]
     const previous = existing?.configs ?? inheritedFrom(reservation) ?? inheritedFrom(predecessors.get(topic.name))
@@ -194,14 +194,14 @@ const replaceSettings = (
 }
 
 export const topicProblemsOf = (mirror: string, { planned, orphans }: Survey): ReadonlyArray<TopicProblem> => [
-  ...planned.flatMap(({ name, plan }) => (plan.kind === "trouble" ? [{ topic: name, why: plan.why }] : [])),
+  ...planned.flatMap(({ name, plan }) => (plan.kind === "refuse" ? [{ topic: name, why: plan.why }] : [])),
   ...orphans.map(({ name }) => ({ topic: name, why: goneText(mirror, name) }))
 ]
 
 /** Returns the names under which this cluster has an ordinary topic instead of the source's. */
 export const takenNamesOf = (state: LogState, { planned }: Survey): ReadonlyArray<string> =>
   planned.flatMap(({ name, plan }) => {
-    const topic = plan.kind === "trouble" ? state.topicByName(name) : undefined
+    const topic = plan.kind === "refuse" ? state.topicByName(name) : undefined
     return topic !== undefined && ownershipOf(topic).kind === "local" ? [name] : []
   })
 

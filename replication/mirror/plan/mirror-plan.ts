@@ -121,17 +121,17 @@ const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptio
     activeGroups: activeGroups && new Map(activeGroups.map((each) => [each.group, each])),
     wayBack: byTopic(ifFresh(observed?.wayBack)?.topics ?? []),
     lateWrites: ifFresh(observed?.lateWrites) && byTopic(status.lateWrites),
-    troubles: Map.groupBy(status.troubles, (line) => TOPIC_PREFIX.exec(line)?.[1])
+    problemsByTopic: Map.groupBy(status.troubles, (line) => TOPIC_PREFIX.exec(line)?.[1])
   }
 }
 
 /** The controller starts the problems of a topic with these words. */
 const TOPIC_PREFIX = /^topic (\S+): /
 
-const mirrorProblemsOf = ({ state, document, status, troubles }: Facts, mirrored: ReadonlySet<string>) => {
+const mirrorProblemsOf = ({ state, document, status, problemsByTopic }: Facts, mirrored: ReadonlySet<string>) => {
   const topics = topicsOfMirror(state, document.name)
   return [
-    ...[...troubles].flatMap(([topic, lines]) => (topic !== undefined && mirrored.has(topic) ? [] : lines)),
+    ...[...problemsByTopic].flatMap(([topic, lines]) => (topic !== undefined && mirrored.has(topic) ? [] : lines)),
     ...groupProblemsOf(status),
     ...formatLevelRefusals(state, topics, { allowsTransactional: false }),
     ...recordRefusals(state, document, topics)
@@ -179,7 +179,7 @@ const planMirrored = (facts: Facts, status: TopicStatus): TopicPlan => {
   const areProducersKnown =
     status.lag !== undefined && partitions.every(({ direct, backlog }) => direct !== undefined && backlog === 0)
   const producers = areProducersKnown ? withoutSwitched(partitions, status.sourceTopic, facts.isSwitched) : undefined
-  const problems = facts.troubles.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
+  const problems = facts.problemsByTopic.get(topic.name)?.map((line) => line.replace(TOPIC_PREFIX, "")) ?? []
   const plan = planTopic(facts, {
     topic,
     sourceTopic: status.sourceTopic,

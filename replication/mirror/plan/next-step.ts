@@ -46,10 +46,10 @@ export const promotionFindings = (
   { topic, status, problems }: { readonly topic: TopicState; readonly status: TopicStatus; readonly problems: Lines }
 ): ReadonlyArray<Finding> => {
   const fix = divergedOf(topic).length > 0 ? "restart" : isUnverified(topic) ? "verify" : "inspect"
-  const troubles = [...problems, ...status.partitions.flatMap(({ trouble }) => trouble ?? [])]
+  const allProblems = [...problems, ...status.partitions.flatMap(({ trouble }) => trouble ?? [])]
   return [
-    ...blocking(fix, troubles),
-    ...(troubles.length === 0 ? lagFindings(situation, status) : []),
+    ...blocking(fix, allProblems),
+    ...(allProblems.length === 0 ? lagFindings(situation, status) : []),
     ...producerFindings(situation),
     ...groupFindings(situation),
     ...(hasOpenTransactions(topic) ? blocking("stop-producers", ["a transaction is open at the source"]) : []),

@@ -26,7 +26,7 @@ export const previewFeed = Effect.fnUntraced(function* (
     return { problems: fed.size === 0 ? [] : [{ path: "reverse", message }], warnings: [] }
   }
   const unfed = planned.filter((topic) => topic.plan.kind === "promoted" && !fed.has(topic.name))
-  const covered = planned.filter((topic) => topic.plan.kind !== "trouble" && !unfed.includes(topic))
+  const covered = planned.filter((topic) => topic.plan.kind !== "refuse" && !unfed.includes(topic))
   const results = yield* Effect.forEach(chunksOf(covered, mirrorLimits.mirrorTopicsPerRequest), (some) => {
     const topics = some.map((topic) => ({ name: topic.source.name, count: topic.source.partitions + 1 }))
     return requestPartitions(source, topics, { timeoutMs: mirrorLimits.mirrorQueryMs, validateOnly: true })

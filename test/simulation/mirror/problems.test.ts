@@ -1,4 +1,4 @@
-/** Goal: a mirror's status names each trouble once, and with a fix that fits. Method: a script on a simulated source. */
+/** Goal: a mirror's status reports each problem once, and with a fix that fits. Method: a script on a simulated source. */
 import { assert, it } from "vitest"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
