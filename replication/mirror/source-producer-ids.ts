@@ -85,6 +85,20 @@ export const feedIdOf = (scope: IdScope, number = 0): number => idIn(FEED, scope
 export const feedNumberOf = (scope: IdScope, sourceId: number): number | undefined => numberIn(FEED, scope, sourceId)
 
 /**
+ * Returns whether the feed wrote a batch in this term, or in one of the next terms, whose rollbacks a recovery has lost. A
+ * feed's number is the source offset at which it started, which tells it from the feeds of other clusters.
+ */
+export const isFedBatch = (scope: IdScope, batches: Buffer, at: number): boolean => {
+  const distance = distanceIn(FEED, scope, batchHeader.producerId(batches, at)) ?? Infinity
+  if (distance < IDS_PER_TERM) return true
+  return (
+    distance < (1 + LOST_TERMS_MAX) * IDS_PER_TERM && distance % IDS_PER_TERM <= batchHeader.baseOffset(batches, at)
+  )
+}
+
+const LOST_TERMS_MAX = 8
+
+/**
  * Returns the producer fields with which a batch is forwarded. A batch without a producer id stays without one, and
  * carries a mark of this cluster in its unused epoch and sequence.
  */

@@ -4,6 +4,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { recordCrcOf } from "./found-segment.ts"
+import { recoveryLimits } from "./limits.ts"
 
 /** Identifies a record by its contents, without its headers. */
 export const recordFingerprintOf = (cursor: RecordCursor): string =>
@@ -11,7 +12,30 @@ export const recordFingerprintOf = (cursor: RecordCursor): string =>
 
 /** Returns the fingerprint of a moved batch. A compacted batch is identified by its first remaining record. */
 export const fingerprintOf = (bytes: Buffer, at: number): string =>
-  (isCompacted(bytes, at) ? fingerprintsByRecord(bytes, at).next().value : undefined) ?? wholeFingerprintOf(bytes, at)
+  (isCompacted(bytes, at) ? compactedFingerprintsOf(bytes, at).next().value : undefined) ??
+  wholeFingerprintOf(bytes, at)
+
+/** Limits the moved batches in memory. It also counts those beyond the limit, so that its message can state what they need. */
+export class MovedBatchBudget {
+  readonly #heapBytes: number
+  #neededBytes = 0
+
+  constructor(heapBytes = Infinity) {
+    this.#heapBytes = heapBytes
+  }
+
+  /** Returns whether one more batch fits. */
+  take(): boolean {
+    this.#neededBytes += recoveryLimits.recoveryHeapBytesPerMovedBatch
+    return this.#neededBytes <= this.#heapBytes
+  }
+
+  get problem(): string | undefined {
+    if (this.#neededBytes <= this.#heapBytes) return undefined
+    const option = `NODE_OPTIONS=--max-old-space-size=${Math.ceil(this.#neededBytes / 2 ** 20)}`
+    return `the moved batches do not fit into memory, and nothing was changed: set ${option}, or restore a newer backup`
+  }
+}
 
 /** The moved batches of one partition. */
 export class MovedBatches {
@@ -29,11 +53,19 @@ export class MovedBatches {
    * idempotence can send equal batches on purpose, so each of its moved batches matches only once.
    */
   match(bytes: Buffer, at: number): string | undefined {
-    const candidates = [wholeFingerprintOf(bytes, at), ...(this.#hasCompacted ? fingerprintsByRecord(bytes, at) : [])]
-    const found = candidates.find((each) => (this.#counts.get(each) ?? 0) > 0)
+    const found = this.#candidatesOf(bytes, at).find((each) => (this.#counts.get(each) ?? 0) > 0)
     if (found !== undefined && batchHeader.producerId(bytes, at) < 0)
       this.#counts.set(found, this.#counts.get(found)! - 1)
     return found
+  }
+
+  /** Like `match`, but a moved batch matches any number of times. */
+  has(bytes: Buffer, at: number): boolean {
+    return this.#candidatesOf(bytes, at).some((each) => this.#counts.has(each))
+  }
+
+  #candidatesOf(bytes: Buffer, at: number): ReadonlyArray<string> {
+    return [wholeFingerprintOf(bytes, at), ...(this.#hasCompacted ? compactedFingerprintsOf(bytes, at) : [])]
   }
 }
 
@@ -41,18 +73,22 @@ const isCompacted = (bytes: Buffer, at: number): boolean =>
   batchHeader.recordCount(bytes, at) < batchHeader.offsetCount(bytes, at) ||
   (batchHeader.attributes(bytes, at) & batchHeader.DELETE_HORIZON_BIT) !== 0
 
+/** Sequences alone do not identify a batch, because a producer can reuse those of a failed write for other records. */
 const wholeFingerprintOf = (bytes: Buffer, at: number): string => {
-  const { producerId, producerEpoch, baseSequence, offsetCount } = summarizeBatch(bytes, at, "create")
-  return producerId < 0
-    ? `${batchHeader.baseTimestamp(bytes, at)} ${recordCrcOf(bytes, at, batchHeader.batchBytes(bytes, at))}`
-    : `${producerId} ${producerEpoch} ${baseSequence} ${offsetCount}`
+  const origin = batchHeader.producerId(bytes, at) < 0 ? batchHeader.baseTimestamp(bytes, at) : sequencesOf(bytes, at)
+  return `${origin} ${recordCrcOf(bytes, at, batchHeader.batchBytes(bytes, at))}`
 }
 
-/** Yields nothing for an idempotent producer's batch, because compaction keeps its sequences. */
-function* fingerprintsByRecord(bytes: Buffer, at: number): Generator<string, undefined> {
-  if (batchHeader.producerId(bytes, at) >= 0) return
+const sequencesOf = (bytes: Buffer, at: number): string => {
+  const { producerId, producerEpoch, baseSequence, offsetCount } = summarizeBatch(bytes, at, "create")
+  return `${producerId} ${producerEpoch} ${baseSequence} ${offsetCount}`
+}
+
+/** Yields each fingerprint that the batch can have after compaction. Append times are ignored, because originals lack them. */
+function* compactedFingerprintsOf(bytes: Buffer, at: number): Generator<string, undefined> {
+  if (batchHeader.producerId(bytes, at) >= 0) return void (yield sequencesOf(bytes, at))
   const cursor = new RecordCursor()
-  for (cursor.open(bytes, at); cursor.next();) {
+  for (cursor.open(bytes, at, { timestamps: "own" }); cursor.next();) {
     const index = cursor.offset - batchHeader.baseOffset(bytes, at)
     yield `${index} of ${batchHeader.offsetCount(bytes, at)}: ${recordFingerprintOf(cursor)}`
   }

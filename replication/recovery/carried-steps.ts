@@ -11,30 +11,47 @@
  *     carried batch    20 21 22 23
  *     remainder              22 23
  *
- * Invariant: a remainder is committed before its original, so an interruption loses none.
+ * Invariants:
+ * - A remainder is committed before its original, so an interruption loses none.
+ * - The progress never passes source offsets whose segment may be missing (carried-review.ts).
  */
 import { hash } from "node:crypto"
 import { Effect } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
+import { type CarriedRun, type RunSummary } from "#core/log/format/command.ts"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { withVersion } from "#core/model/uuid.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { type LateRange } from "../mirror/carry-over/late-ranges.ts"
 import { filterLateBatch } from "../mirror/carry-over/late-records.ts"
+import { buildUnknownRanges, unknownRangesProblem } from "../mirror/carry-over/restored-ranges.ts"
 import { recordFingerprintOf } from "./batch-fingerprints.ts"
+import { reportDoubt } from "./doubts.ts"
 import { bytesOfRun, type FoundSegment, foundSegmentOf, nextOffsetOf } from "./found-segment.ts"
 import { type CopyParts } from "./mirror-copies.ts"
 import { makeDurable, readAgain } from "./segment-loader.ts"
 import { type Checking } from "./sequence-check.ts"
-import { copiedOffsetOf, lastShiftOf, readCarriedRanges, readCopiedRecords } from "./source-records.ts"
+import {
+  copiedOffsetOf,
+  lastShiftOf,
+  promotionNotesOf,
+  readCarriedRanges,
+  readCopiedRecords,
+  type ReaderParts
+} from "./source-records.ts"
 import { storedPartitionOf } from "./transaction-progress.ts"
+import { type Visibility } from "./visibility.ts"
 
-export interface CarryParts extends CopyParts {
+export interface CarryParts extends CopyParts, Omit<ReaderParts, "state">, Pick<Visibility, "lacksBucket"> {
   /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */
   readonly carriedRanges: Map<string, Array<LateRange>>
+  /** The offset at which the overtaken copies end (overtaken-copies.ts), by `partitionKeyOf`. */
+  readonly overtakenOffsets: Map<string, number>
+  /** The offset up to which a partition is known to have only copies. */
+  readonly copiedEnds: Map<PartitionState, number>
 }
 
 interface Steps {
@@ -61,14 +78,13 @@ export const planCarriedSteps = Effect.fnUntraced(function* (
     const isWhole = missing === batch && segment.author !== "mirror"
     runs[index] = isWhole ? withStep(parts, run, range) : { ...run, carried: REJECTED_STEP }
     if (isWhole || missing === undefined) continue
-    const remainder = yield* writeRemainder(parts, segment, run, missing)
-    remainders.push({ ...remainder, runs: [withStep(parts, remainder.runs[0]!, range)] })
+    remainders.push(yield* planRemainder(parts, { segment, run }, range, missing))
   }
   return { remainders, segment: { ...segment, runs } }
 })
 
 /** No carry-over reaches this offset, so the log rejects a run with this step. */
-const REJECTED_STEP = { afterOffset: 2 ** 52, fromOffset: 2 ** 52, nextOffset: 2 ** 52 + 1 }
+export const REJECTED_STEP = { afterOffset: 2 ** 52, fromOffset: 2 ** 52, nextOffset: 2 ** 52 + 1 }
 
 /**
  * Adds a step to each copy that extends the last copies of a topic that is already promoted. The promotion does not
@@ -87,8 +103,11 @@ export const withStepsOfCopies = Effect.fnUntraced(function* (
     if (segment.promotionRuns?.some((markers) => partitionKeyOf(markers) === partitionKeyOf(run)) === true) continue
     const [copiedOffset, shift] = [copiedOffsetOf(state, partition), lastShiftOf(state, partition)]
     const fromOffset = run.copied!.expectedOffset - shift
-    if (copiedOffset === undefined || fromOffset !== Math.max(copiedOffset - shift, carriedOffsetOf(parts, run)))
+    if (copiedOffset === undefined || run.copied!.expectedOffset !== partition.highWatermark) continue
+    if (fromOffset !== Math.max(copiedOffset - shift, carriedOffsetOf(parts, run))) {
+      yield* forbidCarryOver(parts, partition)
       continue
+    }
     // The ranges must be loaded before this step, because the copy's open transactions will be aborted.
     yield* loadCarriedRanges(parts, run)
     runs[index] = withStep(parts, run, { fromOffset, nextOffset: nextOffsetOf(run) - shift })
@@ -96,14 +115,37 @@ export const withStepsOfCopies = Effect.fnUntraced(function* (
   return { ...segment, runs }
 })
 
-const carriedOffsetOf = ({ state }: CarryParts, { topicId, partition }: RunSummary): number =>
+/** A copy that does not extend the last copies follows a rollback, and its source offsets are unknown. */
+const forbidCarryOver = Effect.fnUntraced(function* (parts: CarryParts, partition: PartitionState): Checking<void> {
+  const [{ state, recovery, report }, { topic, highWatermark }] = [parts, partition]
+  const { mirror } = promotionNotesOf(state).get(topic)!
+  if (unknownRangesProblem(state, mirror, topic) !== undefined) return
+  const command = buildUnknownRanges(state, mirror, topic)
+  if (command !== undefined && (yield* recovery.submit(command)).result === "configured")
+    return yield* report(`topic ${topic.name} has copies from after a rollback, so it cannot get late records\n`)
+  yield* reportDoubt(parts, partition, `has copies from offset ${highWatermark}, and a carry-over would repeat them`)
+})
+
+export const carriedOffsetOf = ({ state }: CarryParts, { topicId, partition }: RunSummary): number =>
   state.offsetMaps.get(topicId, partition).carriedOffset
 
+type Step = Omit<CarriedRun, "afterOffset">
+
 /** Clock errors can change the order of steps, so the log's progress may have passed the range already. */
-const withStep = (parts: CarryParts, run: RunSummary, { fromOffset, nextOffset }: LateRange): RunSummary => {
+const withStep = (parts: CarryParts, run: RunSummary, step: Step): RunSummary => {
   const afterOffset = carriedOffsetOf(parts, run)
-  if (nextOffset <= afterOffset) return run
-  return { ...run, carried: { afterOffset, fromOffset: Math.max(fromOffset, afterOffset), nextOffset } }
+  if (step.nextOffset <= afterOffset || skipsLateOffsets(parts, run, step)) return run
+  return { ...run, carried: { ...step, afterOffset, fromOffset: Math.max(step.fromOffset, afterOffset) } }
+}
+
+/** Nothing shows whether the offsets before a step had no late records, or whether their segment is missing. */
+const skipsLateOffsets = (parts: CarryParts, run: RunSummary, { fromOffset }: Step): boolean => {
+  const { state, recovery, lacksBucket, hasEarlierGaps, overtakenOffsets } = parts
+  const mayLackSteps = recovery.hasGaps() || lacksBucket || hasEarlierGaps || overtakenOffsets.has(partitionKeyOf(run))
+  const partition = storedPartitionOf(state, run)
+  if (partition === undefined || !mayLackSteps) return false
+  const copiedOffset = isMirrored(partition.topic) ? partition.highWatermark : copiedOffsetOf(state, partition)
+  return fromOffset > Math.max(carriedOffsetOf(parts, run), (copiedOffset ?? Infinity) - lastShiftOf(state, partition))
 }
 
 /** The log has all records below its progress, unless an earlier recovery has advanced that progress. */
@@ -111,17 +153,19 @@ const loadCarriedRanges = Effect.fnUntraced(function* (parts: CarryParts, run: R
   const { state, recovery, carriedRanges, hasEarlierGaps } = parts
   const [key, nextOffset] = [partitionKeyOf(run), carriedOffsetOf(parts, run)]
   if (!carriedRanges.has(key)) {
-    const mayHaveHoles = nextOffset > 0 && (recovery.isResumed || hasEarlierGaps)
-    const ranges = mayHaveHoles
-      ? yield* readCarriedRanges(parts, storedPartitionOf(state, run)!)
-      : [{ fromOffset: 0, nextOffset }]
+    const partition = storedPartitionOf(state, run)
+    const mayHaveCarried = partition !== undefined && (nextOffset > 0 || !isMirrored(partition.topic))
+    const ranges =
+      mayHaveCarried && (recovery.isResumed || hasEarlierGaps)
+        ? yield* readCarriedRanges(parts, partition)
+        : [{ fromOffset: 0, nextOffset }]
     carriedRanges.set(key, [...ranges])
   }
   return carriedRanges.get(key)!
 })
 
 /** Returns the part of the carried batch that the log lacks, and notes that the log will have the whole range. */
-const takeMissing = Effect.fnUntraced(function* (
+export const takeMissing = Effect.fnUntraced(function* (
   parts: CarryParts,
   run: RunSummary,
   range: LateRange,
@@ -141,12 +185,13 @@ const takeMissing = Effect.fnUntraced(function* (
 })
 
 /** The new segment has the time and the bucket set of the original. A repeated invocation gives it the same id. */
-const writeRemainder = Effect.fnUntraced(function* (
+export const planRemainder = Effect.fnUntraced(function* (
   parts: CarryParts,
-  { segmentId, createdAtMs, stored }: FoundSegment,
-  { topicId, partition }: RunSummary,
+  original: { readonly segment: FoundSegment; readonly run: RunSummary },
+  step: Step,
   batch: Buffer
 ): Checking<FoundSegment> {
+  const [{ segmentId, createdAtMs, stored }, { topicId, partition }] = [original.segment, original.run]
   const digits = hash("sha256", `${segmentId} ${topicId} ${partition} ${hash("sha256", batch)}`)
   const address = { ...stored.address, segmentId: withVersion(digits.slice(0, 32), "4"), createdAtMs }
   const builder = new SegmentBuilder()
@@ -154,5 +199,7 @@ const writeRemainder = Effect.fnUntraced(function* (
   const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
   const ackedBuckets = yield* makeDurable(parts, { address, bytes: chunks[0], validBuckets: [] })
   const command = { kind: "commit-segment", ...address, ackedBuckets, segmentBytes, blockOffsets, runs } as const
-  return foundSegmentOf(command, stored, chunks[0])
+  const unwritten = { bytes: segmentBytes, build: Effect.succeed(chunks[0]) }
+  const remainder = foundSegmentOf(command, { ...stored, unwritten }, chunks[0])
+  return { ...remainder, runs: [withStep(parts, remainder.runs[0]!, step)] }
 })

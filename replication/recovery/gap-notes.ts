@@ -72,6 +72,19 @@ export const readGaps = Effect.fnUntraced(function* (
   return ranges
 })
 
+/** Returns the number of the first loss whose recovery has left a gap, or undefined if none has. */
+export const findFirstLossWithGap = Effect.fnUntraced(function* (
+  store: Store,
+  shard: number
+): Effect.fn.Return<number | undefined, MetadataError> {
+  const { found } = yield* readLosses(store, shard)
+  for (let loss = 1; loss <= found; loss += 1) {
+    for (const kind of ALL_GAP_KINDS)
+      if ((yield* readProgress(store, endName(kind, shard, loss, "fromMs"))) > 0) return loss
+  }
+  return undefined
+})
+
 export const isInGap = (gaps: ReadonlyArray<TimeRange>, { createdAtMs }: SegmentAddress): boolean =>
   gaps.some(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
 

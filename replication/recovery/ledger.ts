@@ -5,7 +5,7 @@
 import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
 import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { utcText } from "#core/segment/utc-text.ts"
-import { type EndedTransaction } from "./ended-transactions.ts"
+import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
@@ -109,10 +109,11 @@ export class RecoveryLedger {
   }
 
   /** Counts a transaction that is committed without its records in these partitions, and returns the line that reports it. */
-  transactionPartial({ producerId, endedAtMs }: EndedTransaction, places: ReadonlyArray<TopicPartition>): string {
+  transactionPartial({ producerId, endedAtMs }: EndedTransaction, parts: ReadonlyArray<TransactionPart>): string {
     this.#transactions.partial += 1
-    const names = places.map(
-      ({ topicId, partition }) => `${this.#state.storedTopicById(topicId)?.name ?? topicId}/${partition}`
+    const names = parts.map(
+      ({ topicId, partition, firstSequence, lastSequence }) =>
+        `${this.#state.storedTopicById(topicId)?.name ?? topicId}/${partition} (of sequences ${firstSequence} to ${lastSequence})`
     )
     return (
       `the transaction that producer ${producerId} committed at ${utcText(endedAtMs)} stays committed, but loses ` +
@@ -207,7 +208,7 @@ export class RecoveryLedger {
       [aborted, "had been aborted before the failure"],
       [unmarked, "have no marker in the buckets: they were open at the failure, or ended in its last seconds"],
       [incomplete, "had been committed, but their records are missing or ambiguous"],
-      [partial, "stay committed without some records of pinned or async topics, which a later recovery cannot add"]
+      [partial, "stay committed without the records that are listed above, which a later recovery cannot add"]
     ] as const
     const outcomes = isDryRun
       ? `${restored} to restore, ${abortedCount} to abort`

@@ -33,6 +33,12 @@ export const recoveryLimits = {
    * segment, so that the segments that are committed early still share log entries.
    */
   recoveryBatchesWaiting: 250_000,
+  /** The number of a partition's carried records that are compared with the retries of producers. */
+  recoveryCarriedRecordsMax: 1_000_000,
+  /** The number of segments that a dry run can read back although it has not written them. Each has up to one carried batch in memory. */
+  recoveryUnwrittenSegments: 1_000,
+  /** The heap size that the recovery requires for each moved batch that it compares with the original segments. */
+  recoveryHeapBytesPerMovedBatch: 1024,
   /** The number of a topic's rollbacks after the backup up to which its forwarded producers are recognized. */
   recoveryRollbacksMax: 8,
   /** The number of transaction markers that are read ahead of the segments with their records. */

@@ -22,6 +22,7 @@ import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder
 import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { mirrorsOf } from "../mirror/mirrors-in-log.ts"
 import { abortMarkers, buildCopy } from "../mirror/copied-batches.ts"
+import { type BackupFacts } from "./backup-facts.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { listedAs } from "../mirror/forward/copied-sequences.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -30,7 +31,7 @@ import { type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
 import { type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
 
-export interface CopyParts extends LoaderParts {
+export interface CopyParts extends LoaderParts, BackupFacts {
   readonly state: MutableLogState
   readonly partsAt: PartsAt
   readonly recovery: LogRecovery
@@ -45,8 +46,6 @@ export interface CopyParts extends LoaderParts {
   readonly order: Pick<CommitOrder, "isAnyCopyOf">
   /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
   readonly hasPacks: boolean
-  /** See `BackupFacts`. */
-  readonly backupSeq: number
   /** Whether an earlier recovery may have skipped segments. */
   readonly hasEarlierGaps: boolean
 }
@@ -179,7 +178,8 @@ export const fitCopies = Effect.fnUntraced(function* (
   for (const run of segment.runs) {
     const partition = state.topicById(run.topicId)?.partitions[run.partition]
     const { expectedOffset } = run.copied!
-    const endOffset = partition?.highWatermark ?? expectedOffset
+    // The log rejects a copy that has a step at this point (carried-steps.ts), so it stays unchanged.
+    const endOffset = partition === undefined || run.carried !== undefined ? expectedOffset : partition.highWatermark
     const isAfterHole = expectedOffset > endOffset && (yield* mayFollowGap(partition!))
     const overlaps =
       expectedOffset < endOffset && endOffset < nextOffsetOf(run) && !(yield* wasCutOff(parts, partition!, run))
@@ -197,10 +197,9 @@ const wasCutOff = Effect.fnUntraced(function* (
   partition: PartitionState,
   { copied }: RunSummary
 ): Copying<boolean> {
-  if (parts.hasEarlierGaps || isMirrored(partition.topic) || copied!.expectedOffset < partition.logStartOffset)
-    return false
+  if (isMirrored(partition.topic) || copied!.expectedOffset < partition.logStartOffset) return false
   const { run } = (yield* parts.partsAt(partition, copied!.expectedOffset))[0]!
-  return run !== undefined && run.segment.seq <= parts.backupSeq
+  return run !== undefined && run.segment.seq <= parts.firstBackupSeq
 })
 
 /**

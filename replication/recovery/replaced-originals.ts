@@ -3,22 +3,30 @@
  * when the bucket with their originals has returned.
  *
  * Agents may have merged and deleted a stand-in since. So each stand-in has a *receipt*, an output with the same batches
- * that no log refers to. As an orphan, it stays in the buckets for as long as the originals do.
+ * that no log refers to. As an orphan, it stays in the buckets for as long as the originals do. The database
+ * has the number of each partition's stand-ins, so the recovery notices if it cannot read all of them.
  */
 import { Effect } from "effect"
-import { type BatchSummary } from "#core/log/format/command.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
 import { outputIdOf, partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type Uuid, withVersion } from "#core/model/uuid.ts"
+import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { MovedBatches } from "./batch-fingerprints.ts"
+import { readProgress } from "../copies/progress.ts"
+import { MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
 import { bytesOfRun, type FoundSegment, NO_PRODUCER } from "./found-segment.ts"
-import { type OmitReplaced, readValidCopy } from "./segment-loader.ts"
-import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
+import { isInGap } from "./gap-notes.ts"
+import { readValidCopy, type ReplacedOriginals } from "./segment-loader.ts"
+import { committableRange, listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 
 export const standInIdOf = (digits: Uuid): Uuid => withVersion(digits, "4ddddddddd")
 
 export const receiptIdOf = outputIdOf
+
+export const standInCountNameOf = (partitionKey: string): string => `recovery/stand-ins/${partitionKey}`
 
 const isStandInOrReceipt = (id: Uuid): boolean => receiptIdOf(standInIdOf(id)) === receiptIdOf(id)
 
@@ -27,12 +35,21 @@ interface Replaced extends TimeRange {
   readonly batches: Map<string, MovedBatches>
 }
 
-/** Reads the stand-ins of these time ranges. It must be called before this invocation writes any. */
+interface ReplacedParts {
+  readonly store: MetadataStore["Service"]
+  readonly state: LogState
+  readonly buckets: ReadonlyArray<Bucket>
+  readonly heapBytes?: number
+}
+
+/** Reads the stand-ins of earlier invocations. It must be called before this invocation writes anything. */
 export const readReplaced = Effect.fnUntraced(function* (
-  buckets: ReadonlyArray<Bucket>,
-  ranges: ReadonlyArray<TimeRange>
-): Effect.fn.Return<OmitReplaced, ObjectStoreError> {
-  const all = ranges.map((range): Replaced => ({ ...range, batches: new Map() }))
+  { store, state, buckets, heapBytes }: ReplacedParts,
+  earlierGaps: ReadonlyArray<TimeRange>
+): Effect.fn.Return<ReplacedOriginals, ObjectStoreError | RecoveryFailed> {
+  const all = [...earlierGaps, committableRange(state)].map((range): Replaced => ({ ...range, batches: new Map() }))
+  const [counts, written] = [new Map<string, number>(), new Map<string, number>()]
+  const budget = new MovedBatchBudget(heapBytes)
   const read = new Set<Uuid>()
   const add = Effect.fnUntraced(function* ({ batches }: Replaced, segments: ReadonlyArray<StoredSegment>) {
     for (const stored of segments) {
@@ -43,19 +60,37 @@ export const readReplaced = Effect.fnUntraced(function* (
       read.add(receiptIdOf(segmentId))
       const run = copy.summary.runs[0]!
       const [bytes, moved] = [bytesOfRun(copy.bytes, run), batches.get(partitionKeyOf(run)) ?? new MovedBatches()]
-      batchHeader.walkBatches(bytes, (at) => moved.add(bytes, at))
+      batchHeader.walkBatches(bytes, (at) => {
+        if (budget.take()) moved.add(bytes, at)
+      })
       batches.set(partitionKeyOf(run), moved)
+      counts.set(partitionKeyOf(run), (counts.get(partitionKeyOf(run)) ?? 0) + 1)
     }
   })
   for (const replaced of all) yield* listSegments(buckets, replaced, (some) => add(replaced, some))
-  return (segment, bytes) => (read.size > 0 && mayBeReplaced(segment) ? omitReplaced(all, segment, bytes) : segment)
+  if (budget.problem !== undefined) return yield* new RecoveryFailed({ message: budget.problem })
+  const passedGaps = earlierGaps.map((gap) => ({ ...gap, untilMs: Math.min(gap.untilMs, state.timeMs) }))
+  // The log itself rejects a mirror's repeated copies. A skipped original may have been repaired or replicated since.
+  const mayBeReplaced = ({ author, stored: { address, copies } }: FoundSegment): boolean =>
+    author !== "mirror" &&
+    !isStandInOrReceipt(address.segmentId) &&
+    (isInGap(passedGaps, address) || new Set(copies.map(({ bucket }) => bucket.region)).size === 1)
+  const lacksStandIn = Effect.fnUntraced(function* (run: RunSummary) {
+    const key = partitionKeyOf(run)
+    if (!written.has(key)) written.set(key, yield* readProgress(store, standInCountNameOf(key)))
+    return written.get(key)! > (counts.get(key) ?? 0)
+  })
+  return {
+    counts,
+    omit: (segment, bytes) => (read.size > 0 && mayBeReplaced(segment) ? omitReplaced(all, segment, bytes) : segment),
+    has: (place, bytes, at) => all.some(({ batches }) => batches.get(partitionKeyOf(place))?.has(bytes, at) === true),
+    findUncompared: (segment) =>
+      Effect.filter(
+        isInGap(earlierGaps, segment.stored.address) && mayBeReplaced(segment) ? segment.runs : [],
+        lacksStandIn
+      )
+  }
 })
-
-/** The log itself rejects a mirror's repeated copies, by their offsets. */
-const mayBeReplaced = ({ author, stored: { address, copies } }: FoundSegment): boolean =>
-  author !== "mirror" &&
-  !isStandInOrReceipt(address.segmentId) &&
-  new Set(copies.map(({ bucket }) => bucket.region)).size === 1
 
 /** A replaced batch loses its producer, so that it is not mistaken for a retry of its stand-in. */
 const omitReplaced = (all: ReadonlyArray<Replaced>, segment: FoundSegment, bytes: Buffer): FoundSegment => {

@@ -22,18 +22,21 @@ import { type PartitionState, type TopicState } from "#core/log/state/log-state.
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { BoundedMap } from "#core/model/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
-import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { utcText } from "#core/segment/utc-text.ts"
+import { reviewCarried } from "./carried-review.ts"
 import { type CarryParts, planCarriedSteps, withStepsOfCopies } from "./carried-steps.ts"
 import { CommitOrder } from "./commit-order.ts"
+import { offsetsText, reportDoubt } from "./doubts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { isInGap, lateAddressOf, type LeftOutParts, listLeftOut, noteGap, noteSettled } from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
-import { makeIndexWalker, type PartsAt } from "./index-walk.ts"
+import { makeIndexWalker, type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { makePlacementSearch, type WasPlacedAfter } from "./later-placements.ts"
 import { RecoveryLedger, type Verdict } from "./ledger.ts"
 import { InlineCommits, openInlineCommits } from "./inline-commits.ts"
@@ -47,6 +50,7 @@ import {
   promotedTopicIdsOf,
   resolveAuthor
 } from "./mirror-copies.ts"
+import { carryOvertakenCopies, REFUSED_STEP } from "./overtaken-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
 import { endWaysBack, holdCopiedTopic, promoteTopic } from "./recovered-owners.ts"
 import { ensurePartition, regionToPinOf, setPin, type TopicParts } from "./recovered-topics.ts"
@@ -54,6 +58,7 @@ import { Retries } from "./retries.ts"
 import { loadSegment } from "./segment-loader.ts"
 import { makeSegmentQueue, type SegmentQueue } from "./segment-queue.ts"
 import { amendSequences } from "./sequence-check.ts"
+import { copiedOffsetOf } from "./source-records.ts"
 import {
   abortEmptyTransactions,
   batchesWantedBefore,
@@ -75,7 +80,6 @@ export interface ReplayParts
     Pick<LeftOutParts, "notedGaps"> {
   readonly store: MetadataStore["Service"]
   readonly acceptsGaps: boolean
-  readonly firstLostProducerId: number
   readonly blindSpots: ReadonlyArray<BlindSpot>
   /** The time range that a later recovery searches again if the operator asks for it (gap-notes.ts). */
   readonly unsearched?: TimeRange | undefined
@@ -94,6 +98,8 @@ interface Replay extends ReplayParts, CarryParts, TopicParts, Omit<TransactionPa
   readonly retries: Retries
   readonly wasPlacedAfter: WasPlacedAfter
   readonly history: ProducerHistory
+  /** The offsets of the copies that were refused because they start beyond the end of their partition, and of that gap. */
+  readonly copiesAhead: Map<PartitionState, OffsetRange>
   /** A segment that was created at or after this time may be in the time range of a recorded gap. */
   gapFromMs: number
   segmentsRead: number
@@ -125,6 +131,10 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     queue: makeSegmentQueue(parts, listNext, inlineCommits, (found) => retries.add(found)),
     retries,
     carriedRanges: new Map(),
+    overtakenOffsets: new Map(),
+    copiedEnds: new Map(),
+    copiesAhead: new Map(),
+    unwritten: new BoundedMap(recoveryLimits.recoveryUnwrittenSegments),
     wasPlacedAfter: makePlacementSearch(buckets),
     history: new ProducerHistory(),
     ledger,
@@ -144,6 +154,8 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
   for (const { untilMs } of parts.blindSpots) yield* passGap(replay, { fromMs: range.fromMs, untilMs })
   yield* restoreAll(replay)
   yield* endWaysBack(replay)
+  yield* reportCopiesAhead(replay)
+  yield* reviewCarried(replay, Math.min(parts.committableFromMs, ...notedGaps.map(({ fromMs }) => fromMs)))
   yield* fenceProducers(replay)
   yield* abortOpenTransactions(replay)
   return ledger
@@ -173,7 +185,11 @@ const restoreAll = Effect.fnUntraced(function* (replay: Replay): Replaying {
     if (typeof found === "string") {
       yield* report(ledger.leftOut(stored.key, found))
       yield* passGap(replay, { fromMs: createdAtMs, untilMs: createdAtMs })
-    } else order.add(found)
+    } else {
+      yield* reportUncompared(replay, found)
+      noteUnwritten(replay, found)
+      order.add(found)
+    }
     yield* reportProgress(replay, createdAtMs)
   }
   replay.next = undefined
@@ -217,9 +233,31 @@ const restoreLate = Effect.fnUntraced(function* (replay: Replay, stored: StoredS
   if (!state.segments.has(address.segmentId)) {
     const found = yield* loadSegment(replay, stored, address)
     if (typeof found === "string") return yield* report(ledger.leftOut(stored.key, found))
+    yield* reportUncompared(replay, found)
     yield* commit(replay, found)
   }
   if (!isDryRun) yield* noteSettled(store, stored.address.segmentId)
+})
+
+/** Lists the runs of a skipped segment that the log may have from another source, or that may have lost their author. */
+const reportUncompared = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {
+  const { state, replaced, hasEarlierGaps, passedGaps } = replay
+  if (!hasEarlierGaps) return
+  const uncompared = replaced === undefined ? [] : yield* replaced.findUncompared(found)
+  const mayBeCopy = found.author === "either" && isInGap(passedGaps, found.stored.address)
+  for (const run of mayBeCopy ? found.runs : uncompared) {
+    const partition = partitionOf(replay, run)
+    if (partition === undefined) continue
+    const records = `gets ${nextOffsetOf(run)} records from ${found.stored.key}`
+    if (uncompared.includes(run))
+      yield* reportDoubt(replay, partition, `${records} that may repeat moved records, which cannot be read`)
+    else if (copiedOffsetOf(state, partition) === 0)
+      yield* reportDoubt(
+        replay,
+        partition,
+        `${records}. If they are the mirror's first copy, a carry-over would repeat them`
+      )
+  }
 })
 
 const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: number): Replaying {
@@ -236,8 +274,10 @@ const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment)
   // The listing can include a remainder that has been committed since.
   if (found.lateRanges !== undefined && replay.state.segments.has(found.segmentId)) return replay.retries.remove(found)
   const { remainders, segment } = yield* planCarriedSteps(replay, found)
-  for (const remainder of remainders) yield* commitPlanned(replay, remainder, remainder)
-  yield* commitPlanned(replay, found, segment)
+  const commitRemainder = (remainder: FoundSegment) => commitPlanned(replay, remainder, remainder)
+  for (const remainder of remainders) yield* commitRemainder(remainder)
+  const isLate = isInGap(replay.passedGaps, found.stored.address)
+  yield* commitPlanned(replay, found, yield* carryOvertakenCopies(replay, { segment, isLate }, commitRemainder))
 })
 
 const commitPlanned = Effect.fnUntraced(function* (
@@ -265,6 +305,8 @@ const commitPlanned = Effect.fnUntraced(function* (
       verdictOf(replay, { run, result, isPassed: isLate || displaced.has(run) })
     )
   )
+  segment.runs.forEach((run, index) => trackCopiesAhead(replay, run, verdicts[index]![0]!))
+  noteUnwritten(replay, segment)
   const listed = ledger.committed(found.stored.key, segment, verdicts)
   if (listed !== "") yield* report(listed)
   // If the log refers to no part of this segment, mark it as settled. Otherwise a later recovery would mistake it for a
@@ -272,6 +314,29 @@ const commitPlanned = Effect.fnUntraced(function* (
   const isUnreferenced = verdicts.every((runVerdicts) => !runVerdicts.includes("restored"))
   if (isUnreferenced && !isDryRun && segment.createdAtMs >= replay.gapFromMs)
     yield* noteSettled(store, segment.segmentId)
+})
+
+const noteUnwritten = ({ isDryRun, unwritten }: Replay, { segmentId, stored }: FoundSegment): void => {
+  if (isDryRun && (stored.unwritten !== undefined || segmentId !== stored.address.segmentId))
+    unwritten.set(segmentId, stored)
+}
+
+const trackCopiesAhead = (replay: Replay, run: RunSummary, verdict: Verdict): void => {
+  const partition = partitionOf(replay, run)
+  if (partition === undefined || run.copied === undefined) return
+  const known = replay.copiesAhead.get(partition)
+  if (verdict !== "ahead" && (verdict !== "restored" || known === undefined)) return
+  const nextOffset = Math.max(known?.nextOffset ?? 0, nextOffsetOf(run))
+  replay.copiesAhead.set(partition, { baseOffset: partition.highWatermark, nextOffset })
+}
+
+/** A mirror copies the refused offsets again, but not into a topic that is promoted. */
+const reportCopiesAhead = Effect.fnUntraced(function* (replay: Replay): Replaying {
+  for (const [partition, { baseOffset, nextOffset }] of replay.copiesAhead) {
+    if (isMirrored(partition.topic) || nextOffset <= baseOffset) continue
+    const why = "no segment has the mirror's copy of the first of them"
+    yield* reportDoubt(replay, partition, `${offsetsText(baseOffset, nextOffset)} are missing: ${why}`)
+  }
 })
 
 interface Prepared {
@@ -285,7 +350,7 @@ interface Prepared {
  * at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
-  const { state, order, recovery, report } = replay
+  const { state, order, recovery } = replay
   // Runs are sorted by partition. Starting with the highest partition adds all missing partitions of a topic in one
   // step.
   for (const run of found.runs.toReversed()) {
@@ -316,9 +381,12 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     recovery.hasGaps() ? mayFollowGap : () => Effect.succeed(false)
   )
   for (const { partition, nextOffset } of holes) {
-    const offsets = `${partition.topic.name}/${partition.partition} offsets ${partition.highWatermark} to ${nextOffset - 1}`
-    yield* report(`${offsets} are missing, and become a gap: no segment has the mirror's copy of them\n`)
-    yield* requireConsent(replay)
+    const offsets = offsetsText(partition.highWatermark, nextOffset)
+    yield* reportDoubt(
+      replay,
+      partition,
+      `${offsets} are missing, and become a gap: no segment has the mirror's copy of them`
+    )
   }
   if (order.wasTakenEarly) yield* requireNoCopyAhead(replay, fitted)
   return { segment: yield* withStepsOfCopies(replay, fitted), displaced }
@@ -328,13 +396,23 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
 const restorePin = Effect.fnUntraced(function* (
   replay: Replay,
   topic: TopicState,
-  { address }: StoredSegment
+  { address, key }: StoredSegment
 ): Replaying {
   const region = regionToPinOf(replay.state, topic, address)
-  if (region === undefined || (yield* replay.wasPlacedAfter(topic, address.createdAtMs))) return
+  if (region === undefined) return
+  const isLate = isInGap(replay.passedGaps, address)
   // The proof may be in a bucket that the earlier recovery could read, and that is unavailable now.
-  if (isInGap(replay.passedGaps, address) && replay.lostSets.has(bucketSetOfTopic(topic.configs))) return
-  replay.ledger.topicPinned(topic.topicId, yield* setPin(replay, topic, region))
+  const mayHaveLeft = isLate && replay.lostSets.has(bucketSetOfTopic(topic.configs))
+  if (!mayHaveLeft && !(yield* replay.wasPlacedAfter(topic, address.createdAtMs)))
+    return replay.ledger.topicPinned(topic.topicId, yield* setPin(replay, topic, region))
+  // If the earlier recovery has missed a pin, the segments that agents have written since are no proof.
+  const current = pinnedRegionOf(topic.configs)
+  if (!replay.hasEarlierGaps || current === undefined) return
+  yield* replay.report(
+    `topic ${topic.name} stays pinned to ${current}, so its records in ${key} will leave ${region}. ` +
+      `If it must be in ${region}, pin it there before this recovery\n`
+  )
+  yield* requireConsent(replay)
 })
 
 /** Returns whether the mirror wrote the partition's next offsets again, as it does after a failed write. */
@@ -360,9 +438,12 @@ const requireNoCopyAhead = Effect.fnUntraced(function* (replay: Replay, { runs, 
     const partition = partitionOf(replay, run)
     const { expectedOffset } = run.copied!
     if (partition === undefined || expectedOffset <= partition.highWatermark) continue
-    const offsets = `${partition.topic.name}/${run.partition} offsets ${partition.highWatermark} to ${expectedOffset - 1}`
-    yield* replay.report(`${offsets} were not found in time, so the mirror's copy in ${stored.key} is not restored\n`)
-    yield* requireConsent(replay)
+    const offsets = offsetsText(partition.highWatermark, expectedOffset)
+    yield* reportDoubt(
+      replay,
+      partition,
+      `${offsets} were not found in time, so the mirror's copy in ${stored.key} is not restored`
+    )
   }
 })
 
@@ -375,11 +456,12 @@ const findDisplaced = Effect.fnUntraced(function* (
     const partition = partitionOf(replay, run)
     const range = partition && (yield* findDisplacedOffsets(replay, partition, run))
     if (range === undefined) continue
-    const offsets = `${partition!.topic.name}/${run.partition} offsets ${range.baseOffset} to ${range.nextOffset - 1}`
-    yield* replay.report(
-      `${offsets} hold a repeated first batch, so the mirror's copy in ${stored.key} is not restored\n`
+    const offsets = offsetsText(range.baseOffset, range.nextOffset)
+    yield* reportDoubt(
+      replay,
+      partition!,
+      `${offsets} hold a repeated first batch, so the mirror's copy in ${stored.key} is not restored`
     )
-    yield* requireConsent(replay)
     displaced.add(run)
   }
   return displaced
@@ -407,7 +489,7 @@ const verdictOf = (
     case "unknownTopic":
       return "deletedTopic"
     case "notNext":
-      if (run.carried !== undefined) return "duplicate"
+      if (run.carried !== undefined) return run.carried === REFUSED_STEP ? "passed" : "duplicate"
       if (run.copied!.expectedOffset > partitionOf(replay, run)!.highWatermark) return "ahead"
       return isPassed || nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark ? "passed" : "duplicate"
     case "unknownPartition":

@@ -6,7 +6,10 @@
  * record too.
  */
 import { Effect, Result } from "effect"
+import { type RunSummary } from "#core/log/format/command.ts"
+import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -25,11 +28,19 @@ export interface LoaderParts {
   readonly buckets: ReadonlyArray<Bucket>
   /** A dry run writes nothing. */
   readonly isDryRun: boolean
-  readonly omitReplaced?: OmitReplaced
+  readonly replaced?: ReplacedOriginals
 }
 
-/** Marks the batches of a segment that stand-ins have replaced (replaced-originals.ts). Call it once for each segment. */
-export type OmitReplaced = (segment: FoundSegment, bytes: Buffer) => FoundSegment
+/** The batches that stand-ins have replaced (replaced-originals.ts). */
+export interface ReplacedOriginals {
+  /** Marks the replaced batches of producers. Call it once for each segment. */
+  readonly omit: (segment: FoundSegment, bytes: Buffer) => FoundSegment
+  readonly has: (place: TopicPartition, batches: Buffer, at: number) => boolean
+  /** The number of stand-ins that could be read, by `partitionKeyOf`. */
+  readonly counts: ReadonlyMap<string, number>
+  /** Returns the segment's runs whose partitions have a stand-in that cannot be read. */
+  readonly findUncompared: (segment: FoundSegment) => Effect.Effect<ReadonlyArray<RunSummary>, MetadataError>
+}
 
 type Loading<A> = Effect.fn.Return<A, ObjectStoreError | RecoveryFailed>
 
@@ -52,7 +63,7 @@ export const loadSegment = Effect.fnUntraced(function* (
   const ackedBuckets = yield* makeDurable(parts, { address, bytes, validBuckets: as === undefined ? validBuckets : [] })
   const command = { kind: "commit-segment", ...address, ackedBuckets, ...summary } as const
   const found = foundSegmentOf(command, stored, bytes)
-  return parts.omitReplaced?.(found, bytes) ?? found
+  return parts.replaced?.omit(found, bytes) ?? found
 })
 
 const readOrBuild = Effect.fnUntraced(function* (stored: StoredSegment) {

@@ -1,24 +1,41 @@
 /** Finds out which records of a mirror's source a partition already has, for carried-steps.ts. */
 import { Effect } from "effect"
-import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { acceptedBatches } from "#core/fetch/run-bytes.ts"
+import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, promotionOf, shiftOf } from "#core/log/state/topic-ownership.ts"
+import { type BoundedMap } from "#core/model/bounded-map.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { type LateRange, promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { readLateRange } from "../mirror/carry-over/late-records.ts"
 import { mirrorsOf } from "../mirror/mirrors-in-log.ts"
+import { type PromotedTopic } from "../mirror/promoted-topics.ts"
 import { recordFingerprintOf } from "./batch-fingerprints.ts"
+import { type DoubtParts, offsetsText, reportDoubt } from "./doubts.ts"
 import { readRunBatches } from "./later-outputs.ts"
+import { readAgain } from "./segment-loader.ts"
 import { type Checking, type SequenceParts } from "./sequence-check.ts"
+import { type StoredSegment } from "./unknown-segments.ts"
 
-type ReaderParts = Pick<SequenceParts, "state" | "partsAt" | "buckets">
+export interface ReaderParts extends Pick<SequenceParts, "state" | "partsAt" | "buckets">, DoubtParts {
+  /** The segments that a dry run has committed without writing them, by id. */
+  readonly unwritten: BoundedMap<Uuid, StoredSegment>
+}
+
+export const promotionNotesOf = (
+  state: LogState
+): ReadonlyMap<TopicState, PromotedTopic & { readonly mirror: string }> =>
+  new Map(
+    mirrorsOf(state).flatMap(({ document: { name: mirror } }) =>
+      promotedTopicsOf(state, mirror).map(({ topic, promoted }) => [topic, { ...promoted, mirror }] as const)
+    )
+  )
 
 /** Returns the offset up to which the mirror had copied a promoted partition, or undefined for other partitions. */
 export const copiedOffsetOf = (state: LogState, { topic, partition }: PartitionState): number | undefined =>
-  mirrorsOf(state)
-    .flatMap(({ document }) => promotedTopicsOf(state, document.name))
-    .find((each) => each.topic === topic)?.promoted.copiedOffsets[partition]
+  promotionNotesOf(state).get(topic)?.copiedOffsets[partition]
 
 /** Returns the shift of the partition's last copies, also after its promotion. */
 export const lastShiftOf = (state: LogState, partition: PartitionState): number => {
@@ -30,22 +47,57 @@ export const lastShiftOf = (state: LogState, partition: PartitionState): number 
 
 /** Returns the source offsets of the carried batches. It reads all that the partition has received since its promotion. */
 export const readCarriedRanges = Effect.fnUntraced(function* (
-  { state, partsAt, buckets }: ReaderParts,
+  parts: ReaderParts,
   partition: PartitionState
 ): Checking<ReadonlyArray<LateRange>> {
   const ranges: Array<LateRange> = []
-  let offset = Math.max(partition.logStartOffset, copiedOffsetOf(state, partition) ?? 0)
-  while (offset < partition.highWatermark) {
-    for (const { run, nextOffset } of yield* partsAt(partition, offset)) {
-      const bytes = (run && (yield* readRunBatches(buckets, run))) ?? NO_BATCHES
-      batchHeader.walkBatches(bytes, (at) => {
-        const range = readLateRange(bytes, at)
-        if (range !== undefined) ranges.push(range)
-      })
+  const scan = { partition, fromOffset: copiedOffsetOf(parts.state, partition) ?? 0, isWanted: () => true }
+  const unreadable = yield* visitLoggedBatches(parts, scan, (bytes, at) => {
+    const range = readLateRange(bytes, at)
+    if (range !== undefined) ranges.push(range)
+  })
+  for (const line of unreadable) yield* reportDoubt(parts, partition, line)
+  return ranges
+})
+
+export interface Scan {
+  readonly partition: PartitionState
+  readonly fromOffset: number
+  readonly isWanted: (run: RunRef) => boolean
+}
+
+/** Calls `visit` with each batch of the wanted runs. Returns a line for each offset range that cannot be read. */
+export const visitLoggedBatches = Effect.fnUntraced(function* (
+  parts: ReaderParts,
+  { partition, fromOffset, isWanted }: Scan,
+  visit: (bytes: Buffer, at: number, run: RunRef) => void
+): Checking<ReadonlyArray<string>> {
+  const unreadable: Array<[number, number]> = []
+  for (let offset = Math.max(partition.logStartOffset, fromOffset); offset < partition.highWatermark;) {
+    for (const { run, nextOffset } of yield* parts.partsAt(partition, offset)) {
+      const bytes = run !== undefined && isWanted(run) ? yield* readLoggedBatches(parts, run) : NO_BATCHES
+      if (bytes !== undefined) batchHeader.walkBatches(bytes, (at) => visit(bytes, at, run!))
+      else if (unreadable.at(-1)?.[1] === offset) unreadable.at(-1)![1] = nextOffset
+      else unreadable.push([offset, nextOffset])
       offset = nextOffset
     }
   }
-  return ranges
+  return unreadable.map((range) => unreadableText(...range))
+})
+
+const unreadableText = (fromOffset: number, nextOffset: number): string =>
+  `${offsetsText(fromOffset, nextOffset)} cannot be read, so carried-over records may repeat them`
+
+/** Returns undefined if no available bucket has a valid copy. */
+const readLoggedBatches = Effect.fnUntraced(function* (
+  { state, buckets, unwritten }: ReaderParts,
+  run: RunRef
+): Checking<Buffer | undefined> {
+  if (state.abandoned.has(run.segment)) return NO_BATCHES
+  const stored = unwritten.get(run.segment.segmentId)
+  if (stored === undefined) return yield* readRunBatches(buckets, run)
+  const bytes = (yield* readAgain(stored)).subarray(run.byteOffset, run.byteOffset + run.byteLength)
+  return acceptedBatches(Buffer.from(bytes), run)
 })
 
 /**
@@ -53,10 +105,11 @@ export const readCarriedRanges = Effect.fnUntraced(function* (
  * its commit marker was copied too, because a promoted topic aborts all others.
  */
 export const readCopiedRecords = Effect.fnUntraced(function* (
-  { state, partsAt, buckets }: ReaderParts,
+  parts: ReaderParts,
   partition: PartitionState,
   range: LateRange
 ): Checking<ReadonlyMap<number, string>> {
+  const { state, partsAt } = parts
   const shift = lastShiftOf(state, partition)
   const endOffset = range.nextOffset + shift
   const committed = new Map<number, string>()
@@ -80,8 +133,9 @@ export const readCopiedRecords = Effect.fnUntraced(function* (
       // The first copy of a new topic can be restored as a producer's batch (found-segment.ts).
       const copy = run?.isCopied === true || run?.baseOffset === 0 ? run : undefined
       if (offset >= endOffset && (open.size === 0 || copy === undefined)) return committed
-      const bytes = (copy && (yield* readRunBatches(buckets, copy))) ?? NO_BATCHES
-      batchHeader.walkBatches(bytes, (at) => addBatch(bytes, at))
+      const bytes = copy === undefined ? NO_BATCHES : yield* readLoggedBatches(parts, copy)
+      if (bytes === undefined) yield* reportDoubt(parts, partition, unreadableText(offset, nextOffset))
+      else batchHeader.walkBatches(bytes, (at) => addBatch(bytes, at))
       offset = nextOffset
     }
   }

@@ -24,9 +24,11 @@ import { isMovedOutId, partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { hasOwnRange, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -36,15 +38,17 @@ import { stampBatch } from "#core/records/stamp-batch.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
+import { noteProgress } from "../copies/progress.ts"
 import { buildCopy } from "../mirror/copied-batches.ts"
-import { fingerprintOf, MovedBatches } from "./batch-fingerprints.ts"
+import { fingerprintOf, MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
+import { offsetsText } from "./doubts.ts"
 import { bytesOfRun } from "./found-segment.ts"
 import { type OffsetRange } from "./index-walk.ts"
 import { readRunBytes, type RunPlace } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
 import { locateAll, type OutputSearch, readCoveringRuns, type Source, sourcesOf } from "./output-search.ts"
 import { isPurged } from "./recovered-topics.ts"
-import { receiptIdOf, standInIdOf } from "./replaced-originals.ts"
+import { receiptIdOf, standInCountNameOf, standInIdOf } from "./replaced-originals.ts"
 import { groupLengthOf, type LoaderParts, makeDurable, readValidCopy } from "./segment-loader.ts"
 import { storedPartitionOf } from "./transaction-progress.ts"
 import {
@@ -57,10 +61,13 @@ import {
 
 interface StandInParts extends Omit<LoaderParts, "isDryRun">, Pick<OutputSearch, "report"> {
   readonly state: MutableLogState
+  /** The size limit of the process's heap, which limits the number of moved batches. */
+  readonly heapBytes?: number
 }
 
 export interface StandIn extends Required<StoredSegment> {
   readonly receipt: Required<StoredSegment>
+  readonly partitionKey: string
 }
 
 /** A partition that a move has copied beyond the backup's high watermark. */
@@ -96,21 +103,40 @@ export const findStandIns = Effect.fnUntraced(function* (
   const moved = yield* findMoved(parts, Math.max(parts.state.timeMs, ...earlierGaps.map(({ untilMs }) => untilMs)))
   if (moved.size === 0) return []
   yield* parts.report(`comparing ${moved.size} moved partitions with the segments that the log does not know\n`)
-  for (const partition of moved.values()) yield* addMovedBatches(parts, partition)
+  const budget = new MovedBatchBudget(parts.heapBytes)
+  for (const partition of moved.values()) yield* addMovedBatches(parts, partition, budget)
+  if (budget.problem !== undefined) return yield* new RecoveryFailed({ message: budget.problem })
   yield* listSegments(parts.buckets, committableRange(parts.state), (some) => addOriginals(parts, moved, some))
   const standIns: Array<StandIn> = []
   for (const partition of moved.values()) {
-    for (const draft of yield* draftStandIns(parts, partition)) standIns.push(standInOf(parts, partition, draft))
+    const drafts = yield* draftStandIns(parts, partition)
+    for (const draft of drafts) standIns.push(standInOf(parts, partition, draft))
+    yield* reportUnknownAuthor(parts, partition, drafts)
   }
   return standIns
 })
 
+/** Treating these batches as copies could make a promoted topic a mirror topic again, so they count as those of producers. */
+const reportUnknownAuthor = ({ state, report }: StandInParts, moved: Moved, drafts: ReadonlyArray<Draft>) => {
+  const [topic, first] = [state.topicById(moved.topicId), drafts.find(({ isCopy }) => !isCopy)]
+  if (topic === undefined || !isMirrored(topic) || first === undefined) return Effect.void
+  const offsets = offsetsText(first.baseOffset, moved.sources.at(-1)!.baseOffset)
+  return report(
+    `${topic.name}/${moved.partition} ${offsets} come back from a move as records of producers. ` +
+      "If the mirror had copied them, their transactions are aborted, and a carry-over would repeat the others\n"
+  )
+}
+
 export const writeStandIns = Effect.fnUntraced(function* (
-  parts: StandInParts,
+  parts: StandInParts & { readonly store: MetadataStore["Service"] },
   standIns: ReadonlyArray<StandIn>
-): Reading<void> {
-  for (const { address, unwritten } of standIns.flatMap((standIn) => [standIn, standIn.receipt])) {
-    yield* makeDurable({ ...parts, isDryRun: false }, { address, bytes: yield* unwritten.build, validBuckets: [] })
+) {
+  const counts = new Map(parts.replaced?.counts)
+  for (const { receipt, partitionKey, ...standIn } of standIns) {
+    for (const { address, unwritten } of [standIn, receipt])
+      yield* makeDurable({ ...parts, isDryRun: false }, { address, bytes: yield* unwritten.build, validBuckets: [] })
+    counts.set(partitionKey, (counts.get(partitionKey) ?? 0) + 1)
+    yield* noteProgress(parts.store, standInCountNameOf(partitionKey), counts.get(partitionKey)!)
   }
 })
 
@@ -138,14 +164,18 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
   return moved
 })
 
-const addMovedBatches = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<void> {
+const addMovedBatches = Effect.fnUntraced(function* (
+  parts: StandInParts,
+  moved: Moved,
+  budget: MovedBatchBudget
+): Reading<void> {
   const { state } = parts
   for (const { run, ...range } of moved.sources) {
     if (run === undefined) continue
     const bytes = yield* readOutput(parts, run)
     batchHeader.walkBatches(bytes, (at) => {
       if (!endsIn(range, bytes, at)) return
-      moved.batches.add(bytes, at)
+      if (budget.take()) moved.batches.add(bytes, at)
       // Only a mirror writes the transactions of another cluster's producers.
       const isForeign = hasOwnRange(state) && producerIdKindOf(state, batchHeader.producerId(bytes, at)) === "foreign"
       if (isForeign && batchHeader.isTransactional(bytes, at)) moved.copiedOffset = batchHeader.baseOffset(bytes, at)
@@ -181,7 +211,7 @@ const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): v
     const offset = isPack ? 0 : batchHeader.baseOffset(bytes, at)
     if (offset > 0) moved.copiedOffset = Math.max(moved.copiedOffset, offset)
     const key = offset > 0 ? offset : moved.batches.match(bytes, at)
-    if (key === undefined) return
+    if (key === undefined || (offset > 0 && !moved.sources.some((each) => each.run && endsIn(each, bytes, at)))) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address
     moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
   })
@@ -241,7 +271,7 @@ const standInOf = (parts: StandInParts, moved: Moved, draft: Draft): StandIn => 
   const segmentId = standInIdOf(digits.slice(0, 32))
   // Like every output, the receipt has the offsets of the lost log.
   const receipt = unwrittenOf(parts, moved, { ...draft, isCopy: true }, receiptIdOf(segmentId))
-  return { ...unwrittenOf(parts, moved, draft, segmentId), receipt }
+  return { ...unwrittenOf(parts, moved, draft, segmentId), receipt, partitionKey: partitionKeyOf(moved) }
 }
 
 const unwrittenOf = (

@@ -25,6 +25,7 @@ import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { bucketSetOfTopic, placementOf } from "#core/model/topic-placement.ts"
 import { type WantedBatch } from "./commit-order.ts"
+import { type DoubtParts } from "./doubts.ts"
 import {
   type EndedTransaction,
   type EndedTransactions,
@@ -47,7 +48,7 @@ import {
 import { abortOf, isRival } from "./transactional-batches.ts"
 import { type Visibility } from "./visibility.ts"
 
-export interface TransactionParts extends SequenceParts, Pick<Visibility, "lostSets" | "lacksBucket"> {
+export interface TransactionParts extends SequenceParts, DoubtParts, Pick<Visibility, "lostSets" | "lacksBucket"> {
   readonly state: MutableLogState
   readonly recovery: LogRecovery
   readonly ended: EndedTransactions
@@ -56,8 +57,6 @@ export interface TransactionParts extends SequenceParts, Pick<Visibility, "lostS
   readonly firstLostProducerId: number
   /** Whether the listing includes every segment that has reached a quorum of regions since the backup. */
   readonly listsAllDurable: boolean
-  /** Fails unless the operator accepts that records are lost. */
-  readonly requireConsent: Effect.Effect<void, RecoveryFailed>
 }
 
 /** Reads packs until the limit of markers in memory is reached. */

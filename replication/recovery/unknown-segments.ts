@@ -22,7 +22,7 @@ export interface StoredSegment {
   readonly address: SegmentAddress
   readonly key: string
   readonly copies: ReadonlyArray<{ readonly bucket: Bucket; readonly bytes: number }>
-  /** Set for a stand-in that no bucket has yet (stand-ins.ts). */
+  /** Set for a segment that the recovery builds itself, and that a dry run does not write. */
   readonly unwritten?: {
     readonly bytes: number
     readonly build: Effect.Effect<Buffer, ObjectStoreError | RecoveryFailed>

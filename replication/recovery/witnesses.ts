@@ -10,7 +10,7 @@
  * of an async topic may be in a single bucket, so every unavailable bucket of its set is a blind spot too.
  *
  * Nothing shows that a topic got such a placement after the backup. That possibility causes a warning instead of a
- * blind spot, because every recovery from the loss of a region would otherwise need `--accept-gaps`.
+ * blind spot, because a later search of the bucket would usually find only failed writes (gap-notes.ts).
  */
 import { Effect } from "effect"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -158,7 +158,10 @@ export const newPlacementWarningOf = (
     ? ". In that case, run the recovery again with --search-again when all buckets are available"
     : ""
   return {
-    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}`,
+    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}\n${LOST_PINS}`,
     canReturn
   }
 }
+
+const LOST_PINS =
+  "a topic that was pinned there after the backup loses its pin: pin it again before its producers resume, or other regions get its new records"

@@ -35,7 +35,10 @@ const metadataRecover = command(
   {
     config,
     accept: toggle("accept", "Restores the records that the buckets still have, and allows agents to start again"),
-    acceptGaps: toggle("accept-gaps", "With --accept: continues although the records that it lists cannot be restored"),
+    acceptGaps: toggle(
+      "accept-gaps",
+      "With --accept: continues although the records that it lists may be lost, repeated or misplaced"
+    ),
     searchAgain: toggle(
       "search-again",
       "Also searches the buckets that an earlier recovery could not reach, for topics that became async or pinned after its backup"

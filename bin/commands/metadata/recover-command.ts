@@ -1,4 +1,5 @@
 /** `meridian metadata recover`: opens the database and the buckets, and runs the recovery (recover.ts) on them. */
+import { getHeapStatistics } from "node:v8"
 import { Effect, type Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
@@ -37,5 +38,6 @@ export const recover = Effect.fnUntraced(function* (
   const { freeDelayMs } = settings
   const members = bucketMembersOf(log.tail.state)
   const grownSets = [...declared.bucketSets.values()].filter((set) => set.buckets.some((name) => !members.has(name)))
-  yield* recoverOpened({ store, log, bucketSets, grownSets, buckets, entropy, region, freeDelayMs }, flags, report)
+  const parts = { store, log, bucketSets, grownSets, buckets, entropy, region, freeDelayMs }
+  yield* recoverOpened({ ...parts, heapBytes: getHeapStatistics().heap_size_limit }, flags, report)
 })

@@ -79,6 +79,8 @@ export interface RecoverParts {
   readonly entropy: Entropy["Service"]
   readonly region: string
   readonly freeDelayMs: number
+  /** The size limit of the process's heap. */
+  readonly heapBytes?: number
   /** Overrides the number of runs in an index page, for the simulation. */
   readonly pageRuns?: number
 }
@@ -133,7 +135,8 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (isBehind) yield* report(blindSpotsText(visibility))
   const unseen = isBehind ? visibility : { ...visibility, blindSpots: [], unsearched: undefined }
   const acceptsGaps = flags.acceptGaps === true
-  const hasGaps = isLossy(surveyed) || unseen.blindSpots.length > 0
+  const hasGaps =
+    isLossy(surveyed) || unseen.blindSpots.length + standIns.length > 0 || (isBehind && visibility.mustAcceptWarning)
   const replay = {
     ...parts,
     state,
@@ -142,7 +145,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     ...unseen,
     notedGaps,
     hasEarlierGaps: earlierGaps.length > 0,
-    omitReplaced: yield* readReplaced(buckets, [...earlierGaps, committableRange(state)]),
+    replaced: yield* readReplaced(search, earlierGaps),
     collectedUntilMs,
     standIns,
     listsAllDurable: visibility.seesAllQuorums && state.timeMs > collectedUntilMs,
@@ -155,7 +158,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   yield* report(`nothing was changed: \`${commandText(flags, needsConsent)}\` recovers the log\n`)
   if (needsConsent && !acceptsGaps) {
     return yield* failed(
-      "the report above lists records that may not come back: make valid copies available, restore a newer backup, or add --accept-gaps"
+      "the report above lists records that may be repeated or misplaced, or may not come back: make valid copies available, restore a newer backup, or add --accept-gaps"
     )
   }
   if (isLost)
@@ -184,7 +187,7 @@ const blindSpotsText = ({ blindSpots, warning }: Visibility): string =>
 
 /** Finds and reports the records whose original segments cannot be read, and the outputs that have them. */
 const searchRewrites = Effect.fnUntraced(function* (
-  parts: Omit<SurveyParts, "backupSeq">,
+  parts: Omit<SurveyParts, "backupSeq"> & Pick<RecoverParts, "heapBytes">,
   earlierGaps: ReadonlyArray<TimeRange>
 ) {
   const { state, lostSets, report } = parts

@@ -30,6 +30,7 @@ import { confirmPromotedSource } from "../source-history.ts"
 import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
 import { compareLateBatches, forgetScan } from "./retried-batches.ts"
+import { restoredRangesOf, unknownRangesProblem } from "./restored-ranges.ts"
 
 export interface CarryRequest {
   /** The `nextOffset` of the previous response, or 0. A dry run stores nothing, so it needs this to continue. */
@@ -78,7 +79,7 @@ export const carryOver = Effect.fnUntraced(function* (
     const [range] = remaining()
     if (range === undefined) break
     const afterOffset = log.state.offsetMaps.get(topic.topicId, partition).carriedOffset
-    const found = yield* readStep(mirror, late, range)
+    const found = yield* readUnrestoredStep(mirror, late, range)
     yield* confirmPromotedSource(mirror, late)
     isBlocked = found === undefined
     if (found === undefined || found === "unfinished") break
@@ -94,6 +95,18 @@ export const carryOver = Effect.fnUntraced(function* (
   const isFedBack = feedProgressOf(log.state, late.state) !== undefined
   return { ...counts, nextOffset, offsetsLeft: offsetCountOf(remaining()), isBlocked, isFedBack }
 })
+
+/** Skips the offsets whose records a recovery has restored, or ends the step before them. */
+const readUnrestoredStep: typeof readStep = (mirror, late, { fromOffset, nextOffset }) => {
+  const message = unknownRangesProblem(mirror.log.state, mirror.document.name, late.state.topic)
+  if (message !== undefined) return Effect.fail(new MirrorError({ message }))
+  const ranges = restoredRangesOf(mirror.log.state, mirror.document.name, late.state)
+  const restored = ranges.find((each) => each.nextOffset > fromOffset && each.fromOffset < nextOffset)
+  if (restored === undefined || restored.fromOffset > fromOffset)
+    return readStep(mirror, late, { fromOffset, nextOffset: restored?.fromOffset ?? nextOffset })
+  const skipped = { batch: undefined, sequences: [], nextOffset: Math.min(nextOffset, restored.nextOffset) }
+  return Effect.succeed({ ...NOTHING_CARRIED, ...skipped })
+}
 
 /**
  * Returns undefined if the range starts with a transaction that is still open, or behind one. `unfinished` means that

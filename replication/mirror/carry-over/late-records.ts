@@ -22,7 +22,7 @@ import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
-import { clientProducerIdOf, feedNumberOf, isForwardedBatch, untranslatedIdOf } from "../source-producer-ids.ts"
+import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source-producer-ids.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"
@@ -183,7 +183,7 @@ export const originOf = (
   const scope = { clusterId: issuer.clusterId ?? "", term: promotion?.term ?? 0 }
   const sourceId = batchHeader.producerId(batches, at)
   // A feed that was ended has written some batches after its last stored position.
-  if (feedNumberOf(scope, sourceId) !== undefined) return "feed"
+  if (isFedBatch(scope, batches, at)) return "feed"
   const isHere = compared?.get(batchHeader.baseOffset(batches, at))
   if (isHere ?? isRetriedHere(issuer, producers, batches, at)) return "retried"
   if (!isForwardedBatch(issuer, batches, at, producers)) return "late"

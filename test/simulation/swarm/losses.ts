@@ -63,7 +63,6 @@ export class Losses {
       )
     // The second recovery appends them to their partitions.
     for (const { record } of this.#delayed) record.isUnordered = true
-    if (away !== undefined) this.#markDelayedCopies(away)
   }
 
   /** Is called with the output of a recovery. A second recovery cannot fill the gaps that it lists in mirror topics. */
@@ -76,6 +75,17 @@ export class Losses {
         if (record.partition === Number(partition) && Number(first) <= offset && offset <= Number(last))
           record.excuses.add("lost with the database")
       }
+    }
+  }
+
+  /** Is called with the output of a recovery, which keeps both a carried record and what may be its retry. */
+  repetitionsAccepted(printed: string): void {
+    const { model } = this.#swarm
+    const lines = printed.matchAll(/^(\S+)\/(\d+) offsets (\d+) to (\d+) may repeat the carried-over/gm)
+    for (const [, name, partition, first, last] of lines) {
+      const { topicId } = model.state.topicByName(name!)!
+      for (const { record, offset } of model.stored({ topicId, partition: Number(partition) }))
+        record.isListedAsRepeated ||= Number(first) <= offset && offset <= Number(last)
     }
   }
 
@@ -128,18 +138,6 @@ export class Losses {
     if (isStoredAgain || model.namesAtSource(record).has(nameOf(record))) return false
     model.violateFor(record, "acknowledged-lost", "a write is acknowledged after the loss of its only copy")
     return true
-  }
-
-  /** A forced promotion refuses copies of acknowledged records. If only the bucket that is down has one, it is appended late too. */
-  #markDelayedCopies(away: string): void {
-    const { model } = this.#swarm
-    const stored = new Set(model.stored().map(({ record }) => record))
-    const visible = new Set(
-      [...model.bodies].flatMap(([key, body]) => (this.#survives(key, away) ? namesIn(body) : []))
-    )
-    const delayed = [...model.bodies].flatMap(([key, body]) => (this.#survives(key) ? namesIn(body) : []))
-    for (const record of delayed.flatMap((name) => (visible.has(name) ? [] : (model.records.get(name) ?? []))))
-      record.isUnordered ||= !stored.has(record) && model.requested.forcedPromotions.has(record.topic)
   }
 
   #markDurable(): void {

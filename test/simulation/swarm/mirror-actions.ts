@@ -131,8 +131,6 @@ const restart: Action = Effect.fnUntraced(function* (user, topic) {
 
 const carryOver: Action = Effect.fnUntraced(function* (user, topic) {
   for (const late of (yield* sendMirror(user, "late-partitions", { topics: [topic] }))?.partitions ?? []) {
-    // The manual forbids this, because the status then mistakes fed records for late ones.
-    if (user.swarm.model.lostRollbacks.has(late.topic)) continue
     if (yield* sendMirror(user, "carry-over", { ...late, fromOffset: 0, isDryRun: false }))
       user.swarm.coverage.observe("carry-over", topic)
   }

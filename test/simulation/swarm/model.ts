@@ -63,8 +63,6 @@ export class Model {
   readonly everAsync = new Set<string>()
   /** The last entry that has created or configured a topic. */
   configuredSeq = 0
-  /** The names of the topics whose last rollback was lost with the database. */
-  readonly lostRollbacks = new Set<string>()
   /** The number of promotions whose outcome their operator does not know. */
   runningPromotions = 0
   /** What operators have requested. A request can take effect even if it gets no response. */
@@ -78,7 +76,6 @@ export class Model {
   }
   readonly #swarm: Swarm
   readonly #pins = new Map<string, Pin>()
-  readonly #rollbackSeqs = new Map<string, number>()
   readonly #mirrorTopicIds = new Set<string>()
 
   constructor(swarm: Swarm) {
@@ -224,7 +221,6 @@ export class Model {
 
   /** Forgets the rows after a backup. The manual states that the pins in those rows are lost. */
   rewind(seq: number): void {
-    for (const [name, rollbackSeq] of this.#rollbackSeqs) if (rollbackSeq > seq) this.lostRollbacks.add(name)
     this.rows.length = this.configuredSeq = seq
     this.timeline = new Timeline((key) => this.bodies.get(key)!, this.rows)
     for (const pin of this.#pins.values()) pin.isLifted ||= pin.seq > seq
@@ -273,7 +269,6 @@ export class Model {
     const { seq } = this.state
     this.configuredSeq = seq
     if (configs.has(MIRROR_CONFIG)) this.#mirrorTopicIds.add(topicId)
-    if (configs.has(MIRROR_CONFIG) && this.owners.get(name) === "meridian") this.#rollbackSeqs.set(name, seq)
     if (this.#mirrorTopicIds.has(topicId)) this.owners.set(name, configs.has(MIRROR_CONFIG) ? "source" : "meridian")
     const [placement, region] = [placementText(placementOf(configs)), pinnedRegionOf(configs)]
     if (placement === "async") this.everAsync.add(name)

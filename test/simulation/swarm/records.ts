@@ -41,6 +41,8 @@ export interface SentRecord extends Place {
   readonly sender: string
   /** True if the manual promises no order for the record. */
   isUnordered?: boolean
+  /** True if a recovery has listed the record as a possible repetition of a carried one. */
+  isListedAsRepeated?: boolean
   readonly transaction: SentTransaction | undefined
   readonly pin: Pin | undefined
   acknowledgedBy?: Side

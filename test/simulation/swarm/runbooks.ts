@@ -104,6 +104,7 @@ const recover = (swarm: Swarm, flags: { readonly away?: string | undefined; read
   const [promised, back] = [dryRun, printed].map((text) => /^(\d+) records (can come|are) back$/m.exec(text)?.[1])
   if (promised !== back) swarm.model.violate("claimed", "the dry run differs from the recovery", "", { promised, back })
   swarm.losses.gapsAccepted(printed)
+  swarm.losses.repetitionsAccepted(printed)
   swarm.coverage.used.add("metadata recover")
 }
 

@@ -12,6 +12,7 @@ import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { carryOver } from "#replication/mirror/carry-over/carry-over.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
+import { buildRestoredRanges, buildUnknownRanges } from "#replication/mirror/carry-over/restored-ranges.ts"
 import { findLateWrites } from "#replication/mirror/late-writes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { feedLossesOf } from "#replication/mirror/problems.ts"
@@ -97,6 +98,30 @@ describe("a carry-over", () => {
     writeLate(world, ["e"])
     await carry(world)
     assert.deepEqual([lettersOf(world), ...world.carried.map((batch) => recordCount(batch, 0))], ["abcde", 1, 3, 1])
+  })
+
+  it("skips the offsets that a recovery has restored", async () => {
+    const world = promoted()
+    writeLate(world, ["a", "b", "c", "d"])
+    for (const fromOffset of [13, 11])
+      world.submit(
+        buildRestoredRanges(world.state, "old", world.partition, [{ fromOffset, nextOffset: fromOffset + 1 }])
+      )
+    assert.deepEqual([(await carry(world)).offsetsLeft, lettersOf(world)], [0, "ac"])
+  })
+
+  it("repeats neither the fed records nor the copies that followed a lost rollback", async () => {
+    const world = promoted()
+    for (const [letter, clusterId] of [
+      ["a", world.state.clusterId!],
+      ["b", "another cluster"]
+    ])
+      writeLate(world, [letter], { producerId: feedIdOf({ clusterId, term: 1 }), producerEpoch: 0, baseSequence: 0 })
+    await carry(world)
+    writeLate(world, ["c"])
+    world.submit(buildUnknownRanges(world.state, "old", world.partition.topic))
+    assert.include(await carry(world).catch(String), "after a rollback")
+    assert.equal(lettersOf(world), "b")
   })
 
   it("reports the late records that the source has deleted", async () => {

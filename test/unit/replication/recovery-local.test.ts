@@ -256,8 +256,19 @@ for (const [second, unavailable, expected] of [
         yield* world.put(second, [produced("in b2")], IN_B2)
         yield* world.put(2, [produced("in b1")], { bucketSet: "local=b1", holders: ["b1"] })
         yield* world.recover({ accept: true, acceptGaps: true, unavailable: ["b2"] })
+        const dryRun = yield* world.recover({ unavailable })
+        assert.strictEqual(/stays pinned to b1, .* will leave b2[^]*FAILED/.test(dryRun), expected === "local:b1")
         assert.include(yield* world.recover({ accept: true, acceptGaps: true, unavailable }), "1 records are back")
         assert.strictEqual(yield* placementIn(world), expected)
       })
   )
 }
+
+it.live("a recovery at format level 6 asks for consent if an unavailable region may hide a pin", () =>
+  Effect.gen(function* () {
+    const world = yield* makeRecoveryWorld()
+    yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
+    yield* world.put(1, [produced("pinned")], IN_B2)
+    assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /loses its pin[^]*FAILED.*--accept-gaps/)
+  })
+)

@@ -190,7 +190,9 @@ for (const unavailable of ["b2", "b3"]) {
         count: 1,
         maxTimestampMs: 5
       }
-      yield* world.putMoved(0, [{ ...original, batch: rewriteBatch(original.batch, kept, 1_000) }])
+      const batch = rewriteBatch(original.batch, kept, 1_000)
+      stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: 0, appendTimeMs: 900 })
+      yield* world.putMoved(0, [{ ...original, batch }])
       yield* world.recover({ ...CONSENT, unavailable: [unavailable] })
       yield* world.recover(CONSENT)
       assert.deepEqual(yield* world.read(), ["0 null"])
@@ -227,5 +229,62 @@ it.live("a second recovery pins a topic that had returned to its region after a 
     assert.include(yield* world.recover(WITHOUT_B2), "pin it before its producers resume")
     yield* world.recover(CONSENT)
     assert.equal(yield* world.placement, "local:b2")
+  })
+)
+
+it.live("a second recovery lists the originals whose stand-ins it cannot read", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    const key = yield* world.put(1, plain("a"), IN_B2)
+    yield* world.putMoved(0, plain("a"), { bucketSet: "local=b1", holders: ["b1"] })
+    yield* world.recover(WITHOUT_B2)
+    assert.include(yield* world.recover({ unavailable: ["b1"] }), `orders/0 gets 1 records from ${key} that may repeat`)
+    assert.notInclude(yield* world.recover({}), "may repeat")
+  })
+)
+
+it.live("a second recovery repeats no moved record whose original has been replicated since", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.putMoved(0, plain("a"))
+    yield* world.put(110, plain("last"))
+    yield* world.recover(WITHOUT_B2)
+    yield* world.put(1, plain("a"))
+    yield* world.recover(CONSENT)
+    assert.deepEqual(yield* world.read(), ["0 a", "1 last"])
+  })
+)
+
+it.live("a moved batch comes back although a failed write has its sequence", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.put(1, [sequenced("failed", 0)])
+    yield* world.putMoved(0, [sequenced("acknowledged", 0)])
+    yield* world.recover(WITHOUT_B2)
+    assert.include(yield* world.read(), "0 acknowledged")
+  })
+)
+
+it.live("moved records that a mirror may have copied are listed, and their originals do not repeat them", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.configure({ [MIRROR_CONFIG]: "old", [PLACEMENT_CONFIG]: "local:b2" })
+    yield* world.put(1, [copied(0, 2)], IN_B2)
+    yield* world.putMoved(1, [copied(1, 1), copied(2, 2)])
+    assert.include(yield* world.recover(WITHOUT_B2), "orders/0 offsets 1 to 2 come back from a move as records of")
+    yield* world.recover(CONSENT)
+    assert.deepEqual(yield* world.read(), ["0 source 1", "1 source 2", "2 source 0"])
+  })
+)
+
+it.live("a recovery changes nothing if the moved batches do not fit into memory", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.putMoved(0, plain("a", "b"))
+    for (const flags of [WITHOUT_B2, CONSENT]) {
+      assert.match(yield* world.recover({ ...flags, heapBytes: 1_024 }), /FAILED.*--max-old-space-size=1,/)
+      assert.isFalse(yield* world.areAgentsBlocked)
+      assert.include(yield* world.recover({ ...flags, heapBytes: 2_048 }), "agents can start now")
+    }
   })
 )

@@ -5,7 +5,9 @@ import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { buildLateBatch } from "#replication/mirror/carry-over/late-records.ts"
+import { restoredRangesOf, unknownRangesProblem } from "#replication/mirror/carry-over/restored-ranges.ts"
 import { mirrorConfigs, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
+import { forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
 
@@ -43,6 +45,8 @@ it.live(
 )
 
 const ACCEPT = { accept: true }
+const CONSENT = { accept: true, acceptGaps: true }
+const ONLY_B2 = { holders: ["b2"] }
 const sourceRecords = (...offsets: ReadonlyArray<number>) => offsets.map((offset, index) => `${index} source ${offset}`)
 
 const mirroredWorld = Effect.tap(makeRecoveryWorld(), ({ backup }) => {
@@ -175,3 +179,137 @@ for (const [first, last, appended] of [
     })
   )
 }
+
+for (const appendsMax of [Infinity, 14, 15, 16]) {
+  it.live(
+    `the progress of a carry-over stays before a missing step if the recovery stops after ${appendsMax} entries`,
+    () =>
+      Effect.gen(function* () {
+        const world = yield* mirroredWorld
+        yield* world.put(1, [copied(0, 1)])
+        yield* world.put(2, [carried(2, 3)], ONLY_B2)
+        for (const second of [3, 4]) yield* world.put(second, [carried(4, 5)])
+        assert.match(yield* world.recover({ unavailable: ["b2"] }), /orders\/0 may lack late records[^]*FAILED/)
+        for (const stop of [{ appendsMax }, {}]) yield* world.recover({ ...CONSENT, unavailable: ["b2"], ...stop })
+        const state = yield* world.state
+        assert.equal(state.offsetMaps.get(TOPIC, 0).carriedOffset, 0)
+        assert.deepEqual(restoredRangesOf(state, "old", state.topicById(TOPIC).partitions[0]), [
+          { fromOffset: 4, nextOffset: 6 }
+        ])
+        yield* world.recover({ ...CONSENT, searchAgain: true })
+        assert.deepEqual(yield* world.read(), sourceRecords(0, 1, 4, 5, 2, 3))
+      })
+  )
+}
+
+for (const lastSecond of [5, 5_000]) {
+  it.live(`a second recovery carries over the copies that producers have overtaken at ${lastSecond} s`, () =>
+    Effect.gen(function* () {
+      const { put, recover, read, state } = yield* mirroredWorld
+      yield* put(1, [copied(0, 1)])
+      for (const [index, batch] of [copied(2, 3), copied(2, 4), copied(5, 5)].entries())
+        yield* put(2 + index, [batch], ONLY_B2)
+      yield* put(lastSecond, [produced("own")])
+      yield* recover({ ...ACCEPT, unavailable: ["b2"] })
+      assert.match(
+        yield* recover({ searchAgain: true }),
+        /orders\/0 source offsets 2 to 3 are carried over[^]*\n4 records can[^]*FAILED/
+      )
+      for (let runs = 0; (yield* recover({ ...CONSENT, searchAgain: true, appendsMax: 11 })).includes("FAILED");)
+        assert.isBelow(++runs, 20)
+      assert.deepEqual((yield* read()).slice(2), ["2 own", "3 source 2", "4 source 3", "5 source 4", "6 source 5"])
+      assert.equal((yield* state).offsetMaps.get(TOPIC, 0).carriedOffset, 6)
+    })
+  )
+}
+
+it.live("an overtaken copy repeats neither a carried record nor a retry", () =>
+  Effect.gen(function* () {
+    const { backup, put, recover, read } = yield* mirroredWorld
+    yield* backup.settle([{ kind: "raise-format", level: 6 }])
+    const retried = copied(2, 2, { producerId: 1, producerEpoch: 0, baseSequence: 0 })
+    const batches = [copied(0, 1), sequenced("source 2", 0), carried(4), retried, copied(3, 5)]
+    for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+    yield* recover(CONSENT)
+    assert.deepEqual(yield* read(), sourceRecords(0, 1, 2, 4, 3, 5))
+  })
+)
+
+it.live("a second recovery appends no part of a copy that a promotion refused before the backup", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(-1, [copied(0, 2)], ONLY_B2)
+    yield* put(0, [produced("own")], { isInBackup: true })
+    yield* recover({ ...ACCEPT, unavailable: ["b2"] })
+    assert.include(yield* recover({ ...ACCEPT, searchAgain: true }), "agents can start now")
+    assert.deepEqual(yield* read(), ["0 own"])
+  })
+)
+
+it.live("an overtaken copy is kept if another producer with the same id has used its sequence", () =>
+  Effect.gen(function* () {
+    const { backup, put, recover, read } = yield* mirroredWorld
+    yield* backup.settle([{ kind: "allocate-producer-ids" }])
+    yield* backup.settle([{ kind: "raise-format", level: 6 }])
+    const producerId = forwardedIdOf({ clusterId: backup.clusterId, term: 0 }, 1)
+    const batches = [copied(0, 1), sequenced("own", 0), copied(2, 2, { producerId, producerEpoch: 0, baseSequence: 0 })]
+    for (const [index, batch] of batches.entries()) yield* put(1 + index, [batch])
+    yield* recover(CONSENT)
+    assert.deepEqual((yield* read()).slice(2), ["2 own", "3 source 2"])
+  })
+)
+
+const [OWN, RETRY] = [produced("own"), sequenced("source 2", 0)]
+const IN_TRANSACTION = { isTransactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
+
+for (const [name, batches, line, values] of [
+  ["a retry after its carry-over", [carried(1, 2), RETRY], "offsets 3 to 3 may repeat", ["source 2", "source 2"]],
+  ["a retry before its carry-over", [RETRY, carried(2)], "offsets 2 to 2 may repeat", ["source 2", "source 2"]],
+  ["an overtaken transaction", [OWN, copied(2, 3, IN_TRANSACTION)], "offsets 2 to 3 are missing", ["own"]],
+  ["the copies after a vanished one", [copied(3, 4), OWN], "offsets 2 to 4 are missing", ["own"]],
+  ["a copy whose place a failed write has", [OWN, OWN, copied(3, 3)], "offsets 3 to 3 are missing", ["own", "own"]]
+] as const) {
+  it.live(`a recovery lists ${name}, and needs the operator's consent`, () =>
+    Effect.gen(function* () {
+      const { put, recover, read } = yield* mirroredWorld
+      for (const [index, batch] of [copied(0, 1), ...batches].entries()) yield* put(1 + index, [batch])
+      for (const flags of [{}, ACCEPT]) assert.match(yield* recover(flags), new RegExp(`orders/0 ${line}[^]*FAILED`))
+      assert.include(yield* recover(CONSENT), "agents can start now")
+      assert.deepEqual(
+        (yield* read()).slice(2),
+        values.map((value, index) => `${2 + index} ${value}`)
+      )
+    })
+  )
+}
+
+it.live("a second recovery lists the records with which it cannot compare a carried batch", () =>
+  Effect.gen(function* () {
+    const { put, recover, buckets } = yield* mirroredWorld
+    yield* put(1, [carried(5)], ONLY_B2)
+    const key = yield* put(2, [carried(5)])
+    yield* recover({ ...CONSENT, unavailable: ["b2"] })
+    for (const { store } of buckets) yield* store.replace(key, [Buffer.from("damaged")])
+    assert.match(yield* recover({ ...ACCEPT, searchAgain: true }), /orders\/0 offsets 0 to 0 cannot be read[^]*FAILED/)
+  })
+)
+
+it.live("a second recovery lists a batch that may be the first copy of a promoted partition", () =>
+  Effect.gen(function* () {
+    const { put, recover } = yield* mirroredWorld
+    yield* put(1, [copied(0, 0)], ONLY_B2)
+    yield* put(2, [OWN])
+    yield* recover({ ...ACCEPT, unavailable: ["b2"] })
+    assert.match(yield* recover({ ...ACCEPT, searchAgain: true }), /orders\/0 gets 1 records .* first copy[^]*FAILED/)
+  })
+)
+
+it.live("a topic gets no late records after the recovery has restored the copies that followed a rollback", () =>
+  Effect.gen(function* () {
+    const world = yield* mirroredWorld
+    for (const [index, batch] of [copied(0, 1), OWN, copied(3, 3)].entries()) yield* world.put(1 + index, [batch])
+    assert.include(yield* world.recover(ACCEPT), "4 records are back")
+    const state = yield* world.state
+    assert.isDefined(unknownRangesProblem(state, "old", state.topicById(TOPIC)))
+  })
+)

@@ -226,7 +226,7 @@ describe("a recovery of transactions while a bucket is unavailable", () => {
         yield* w.pack()
         assert.match(
           yield* w.recover(WITHOUT_B2),
-          /stays committed, but loses records in logs\/0[^]*FAILED.*--accept-gaps/
+          /stays committed, but loses records in logs\/0 \(of sequences 0 to 0\)[^]*FAILED.*--accept-gaps/
         )
         for (let invocations = 0; ; assert.isBelow(++invocations, 30)) {
           const printed = yield* w.recover({ ...CONSENT, appendsMax: 11 })

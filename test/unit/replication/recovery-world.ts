@@ -32,6 +32,7 @@ interface RecoverOptions extends Partial<RecoverFlags> {
   /** The buckets that the topology file lacks. */
   readonly removed?: ReadonlyArray<string>
   readonly freeDelayMs?: number
+  readonly heapBytes?: number
   /** The recovery stops when it has appended this many entries. */
   readonly appendsMax?: number
 }
@@ -113,6 +114,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
     unavailable = [],
     removed = [],
     freeDelayMs = 1e9,
+    heapBytes = Infinity,
     appendsMax = Infinity,
     ...flags
   }: RecoverOptions) {
@@ -127,6 +129,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
       buckets: declared.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",
+      heapBytes,
       freeDelayMs
     }
     let printed = ""
