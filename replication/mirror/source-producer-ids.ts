@@ -89,8 +89,9 @@ export const feedNumberOf = (scope: IdScope, sourceId: number): number | undefin
  * feed's number is the source offset at which it started, which tells it from the feeds of other clusters.
  */
 export const isFedBatch = (scope: IdScope, batches: Buffer, at: number): boolean => {
-  const distance = distanceIn(FEED, scope, batchHeader.producerId(batches, at)) ?? Infinity
-  if (distance < IDS_PER_TERM) return true
+  const sourceId = batchHeader.producerId(batches, at)
+  if (feedNumberOf(scope, sourceId) !== undefined) return true
+  const distance = distanceIn(FEED, scope, sourceId) ?? Infinity
   return (
     distance < (1 + LOST_TERMS_MAX) * IDS_PER_TERM && distance % IDS_PER_TERM <= batchHeader.baseOffset(batches, at)
   )

@@ -22,6 +22,7 @@ import { type LogState, type PartitionState } from "#core/log/state/log-state.ts
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { weightOf, continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 
@@ -207,7 +208,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
   /**
    * Yields the waiting segments whose batches precede those of this segment. A batch has no predecessor if the log
    * already expects its sequence number or a later one. A batch that was sent more than once has no predecessor either:
-   * the lost log rejected it too, or it is a duplicate.
+   * the lost log rejected it too, or it is a duplicate. That does not apply if this log would accept it early.
    */
   *#predecessors(segment: S): Iterable<S> {
     for (const wanted of this.#wantedBefore(segment)) {
@@ -225,7 +226,8 @@ export class CommitOrder<S extends Ordered = Ordered> {
         yield* this.#ofOlderEpoch(segment, run, batch).filter((other) => other !== segment)
         const ending = this.#holding(run, batch, (other) => sequenceAfter(other) === baseSequence)
         if (ending.length === 0 || ending.includes(segment)) continue
-        if (this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length === 1) yield ending[0]!
+        const isResent = this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length > 1
+        if (!isResent || maySkipSequences(partition, producerId)) yield ending[0]!
       }
     }
   }
@@ -254,6 +256,12 @@ export class CommitOrder<S extends Ordered = Ordered> {
     const segments = [...(this.#byProducer.get(producerId) ?? [])]
     return segments.filter(({ runs }) => findRun(runs, run)?.batches.some(isMatch) === true)
   }
+}
+
+/** The log accepts any later sequence of a producer that is new to it, or whose last batch went to a mirror's source. */
+export const maySkipSequences = (partition: PartitionState | undefined, producerId: number): boolean => {
+  const producer = partition?.producers?.get(producerId)
+  return producer === undefined || producer.owner === SOURCE_OWNER
 }
 
 const isOldEnough = ({ createdAtMs }: CommitBatches, addedBeforeMs: number): boolean =>

@@ -11,7 +11,7 @@ import { isMisplaced } from "#core/log/state/topic-moves.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
-import { type CommitOrder } from "./commit-order.ts"
+import { type CommitOrder, maySkipSequences } from "./commit-order.ts"
 import { weightOf, type FoundSegment } from "./found-segment.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { recoveryLimits } from "./limits.ts"
@@ -72,6 +72,8 @@ const isOrdinary = (
     return batches.every(
       ({ producerId, producerEpoch, transaction }) =>
         producerId < 0 ||
-        (transaction === undefined && partition.expectedSequence(producerId, producerEpoch) !== undefined)
+        (transaction === undefined &&
+          !maySkipSequences(partition, producerId) &&
+          partition.expectedSequence(producerId, producerEpoch) !== undefined)
     )
   })

@@ -12,7 +12,9 @@ type Sequences = number | Readonly<Record<number, number>>
 
 /** `expected`: the next sequence of every producer in the log. */
 const orderOf = (segments: ReadonlyArray<Sequences>, expected?: number): CommitOrder => {
-  const order = new CommitOrder({ topicById: () => ({ partitions: [{ expectedSequence: () => expected }] }) as never })
+  const producers = { get: () => (expected === undefined ? undefined : {}) }
+  const partition = { expectedSequence: () => expected, producers }
+  const order = new CommitOrder({ topicById: () => ({ partitions: [partition] }) as never })
   for (const [createdAtMs, sequences] of segments.entries()) {
     const batches = Object.entries(typeof sequences === "number" ? { 1: sequences } : sequences).map(
       ([id, baseSequence]) => ({ producerId: Number(id), producerEpoch: 0, baseSequence, offsetCount: 1 })
@@ -32,8 +34,9 @@ describe("the order of a recovery's commits", () => {
     assert.deepEqual(taken([2, 1, 0, 3]), [2, 1, 0, 3])
   })
 
-  it("is that of creation where a batch was sent again", () => {
-    assert.deepEqual(taken([1, 0, 1]), [0, 1, 2])
+  it("is that of creation where a batch was sent again, unless the log would accept it early", () => {
+    assert.deepEqual(taken([1, 0, 1], 0), [0, 1, 2])
+    assert.deepEqual(taken([1, 0, 1]), [1, 0, 2])
   })
 
   it("is that of creation where the log already has the batches", () => {

@@ -313,3 +313,19 @@ it.live("a topic gets no late records after the recovery has restored the copies
     assert.isDefined(unknownRangesProblem(state, "old", state.topicById(TOPIC)))
   })
 )
+
+for (const producerId of [1, 2]) {
+  it.live(
+    `the failed write of a ${producerId === 1 ? "switched" : "new"} producer does not overtake its previous batch`,
+    () =>
+      Effect.gen(function* () {
+        const { backup, put, recover, read } = yield* mirroredWorld
+        yield* backup.settle([{ kind: "raise-format", level: 6 }])
+        const source = [copied(0, 0), copied(1, 1, { producerId: 1, producerEpoch: 0, baseSequence: 0 })]
+        const sent = [2, 1, 2].map((sequence) => sequenced(`sequence ${sequence}`, sequence, { producerId }))
+        for (const [index, batch] of [...source, OWN, ...sent].entries()) yield* put(1 + index, [batch])
+        yield* recover(ACCEPT)
+        assert.deepEqual((yield* read()).slice(3), ["3 sequence 1", "4 sequence 2"])
+      })
+  )
+}

@@ -174,7 +174,7 @@ describe("a recovery and idempotent producers", () => {
       const { put, recover, read } = yield* makeRecoveryWorld()
       for (const [second, sequence] of [1, 0, 1, 2].entries()) yield* put(second, [sequenced(`v${sequence}`, sequence)])
       yield* recover(ACCEPT)
-      assert.deepEqual(yield* read(), ["0 v1", "1 v0", "2 v2"])
+      assert.deepEqual(yield* read(), ["0 v0", "1 v1", "2 v2"])
     })
   )
 
