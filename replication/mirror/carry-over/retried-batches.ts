@@ -43,12 +43,9 @@ export const compareLateBatches = Effect.fnUntraced(function* (
     if (offset !== undefined) compared.set(batchHeader.baseOffset(retry.batch, 0), isHere)
     if (!isHere) unlocated.push(retry)
   }
-  const scan = scans.get(state) ?? new OriginalScan(services, state)
+  const scan = scans.get(state) ?? new OriginalScan(services, state, promoted.copiedOffsets[state.partition] ?? 0)
   forgetScan(state)
-  const originals = yield* scan.find(unlocated, {
-    fromOffset: promoted.copiedOffsets[state.partition] ?? 0,
-    untilMs: (yield* monotonicMs) + mirrorLimits.mirrorCarryMs
-  })
+  const originals = yield* scan.find(unlocated, { untilMs: (yield* monotonicMs) + mirrorLimits.mirrorCarryMs })
   scans.set(state, scan)
   if (originals === undefined) return undefined
   for (const [index, retry] of unlocated.entries())

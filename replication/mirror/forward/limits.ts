@@ -41,8 +41,9 @@ export const forwardLimits = {
   forwardSwitchedPartitionsReported: 20_000,
   /** The number of producers whose sequences a scan for originals notes (original-scan.ts). */
   forwardScanProducersMax: 10_000,
-  /** How long such a scan may delay the response to a producer. */
-  forwardScanMs: 2_000,
+  /** How many runs and bytes such a scan reads at the same time. */
+  forwardScanRunsAtOnce: 32,
+  forwardScanBytesAtOnce: 8 * MiB,
   /** How much older than its retry an original may be, if the client gives each attempt new timestamps. */
   forwardRestampedWithinMs: 300_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */

@@ -10,7 +10,7 @@ import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { loadRunAt } from "#core/fetch/run-lookup.ts"
 import { type SearchServices, searchSince } from "#core/fetch/timestamp-search.ts"
 import { compareWithBatch } from "#core/fetch/original-records.ts"
-import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Match, type Retry } from "#core/records/compare-records.ts"
@@ -41,48 +41,70 @@ interface Wanted extends Sequences {
   readonly key: string
 }
 
+/** A call stops reading when it has reached one of these limits. `untilMs` is a time of the monotonic clock. */
+export interface ScanBudget {
+  readonly untilMs?: number
+  readonly runsMax?: number
+  readonly bytesMax?: number
+}
+
 type ByProducer = ReadonlyMap<string, ReadonlyArray<Wanted>>
 
 const covers = (outer: Sequences, inner: Sequences): boolean => outer.first <= inner.first && inner.end <= outer.end
 
+/** A producer's late sequences lie between those from before and after the promotion, so each side has its own range. */
+const rangeKeyOf = ({ producer }: Sequences, isAfterPromotion: boolean): string => `${producer}/${isAfterPromotion}`
+
 export class OriginalScan {
   readonly #services: SearchServices
   readonly #partition: PartitionState
+  readonly #promotedOffset: number
   #fromOffset = Infinity
   #nextOffset = Infinity
-  /** For each producer, a range that contains all of its sequences between those two offsets. */
+  /** Ranges that contain all sequences between those two offsets, by `rangeKeyOf`. */
   readonly #passed = new Map<string, Sequences>()
   /** The results so far for the retries of the last call. */
   #found = new Map<string, Original | undefined>()
 
-  constructor(services: SearchServices, partition: PartitionState) {
+  /** The scan starts at the retries' timestamps, or at `promotedOffset` if that is earlier. */
+  constructor(services: SearchServices, partition: PartitionState, promotedOffset = Infinity) {
     this.#services = services
     this.#partition = partition
+    this.#promotedOffset = promotedOffset
   }
 
   /**
-   * Returns a result for each retry, or undefined if the monotonic clock reaches `untilMs` first. The scan starts at the
-   * retries' timestamps, or at `fromOffset` if that is earlier. Calls must not overlap, or follow a failed one.
+   * Searches the records that the partition has now. Returns a result for each retry, or undefined if the budget ends
+   * first. Calls must not overlap, or follow a failed one.
    */
   readonly find = Effect.fnUntraced(
     { self: this },
     function* (
       this: OriginalScan,
       retries: ReadonlyArray<Retry>,
-      { fromOffset = Infinity, untilMs }: { readonly fromOffset?: number; readonly untilMs: number }
+      { untilMs = Infinity, runsMax = Infinity, bytesMax = Infinity }: ScanBudget
     ): Effect.fn.Return<ReadonlyArray<Original | undefined> | undefined, Failure> {
       if (retries.length === 0) return []
       const wanted = retries.map((retry) => {
         const key = `${batchHeader.baseOffset(retry.batch, 0)}/${batchHeader.crc(retry.batch, 0)}`
         return { ...this.#sequencesOf(retry.batch, 0), retry, key }
       })
-      this.#prepare(wanted, Math.min(fromOffset, yield* findEarliestOffset(this.#services, this.#partition, retries)))
+      const endOffset = this.#partition.highWatermark
+      const earliestOffset = yield* findEarliestOffset(this.#services, this.#partition, retries)
+      this.#prepare(wanted, Math.min(this.#promotedOffset, earliestOffset))
       const byProducer = Map.groupBy(wanted, ({ producer }) => producer)
       const isDone = (): boolean =>
-        this.#unreadOffset >= this.#partition.highWatermark || wanted.every(({ key }) => this.#found.get(key)?.isWhole)
-      for (let runs = 0; !isDone(); runs++) {
-        if (runs > 0 && (yield* monotonicMs) >= untilMs) return undefined
-        for (const stored of yield* this.#readRun(byProducer)) yield* this.#compare(stored, byProducer)
+        this.#unreadOffset >= endOffset || wanted.every(({ key }) => this.#found.get(key)?.isWhole)
+      for (let runCount = 0, bytes = 0; !isDone();) {
+        if (runCount >= runsMax || bytes >= bytesMax || (runCount > 0 && (yield* monotonicMs) >= untilMs))
+          return undefined
+        const next = yield* this.#takeRuns(endOffset)
+        const read = yield* Effect.forEach(next.runs, (run) => this.#readRun(run, byProducer), {
+          concurrency: "unbounded"
+        })
+        for (const stored of read.flat()) yield* this.#compare(stored, byProducer)
+        runCount += next.runs.length
+        bytes += next.bytes
       }
       return wanted.map(({ key }) => this.#found.get(key))
     }
@@ -98,8 +120,11 @@ export class OriginalScan {
 
   #prepare(wanted: ReadonlyArray<Wanted>, fromOffset: number): void {
     const mayHaveMissed = (each: Wanted): boolean => {
-      const passed = this.#passed.get(each.producer)
-      return !this.#found.has(each.key) && (passed === undefined ? this.#isFull : covers(passed, each))
+      const ranges = [false, true].map((isAfterPromotion) => this.#passed.get(rangeKeyOf(each, isAfterPromotion)))
+      return (
+        !this.#found.has(each.key) &&
+        ranges.some((passed) => (passed === undefined ? this.#isFull : covers(passed, each)))
+      )
     }
     if (fromOffset < this.#fromOffset || wanted.some(mayHaveMissed)) {
       this.#fromOffset = this.#nextOffset = fromOffset
@@ -108,31 +133,41 @@ export class OriginalScan {
     this.#found = new Map(wanted.map(({ key }) => [key, this.#found.get(key)]))
   }
 
-  /** Passes the next run, and returns copies of its batches that have wanted sequences. */
-  readonly #readRun = Effect.fnUntraced(
-    { self: this },
-    function* (this: OriginalScan, wanted: ByProducer): Effect.fn.Return<ReadonlyArray<Buffer>, Failure> {
-      const { log, pages, runs } = this.#services
-      const fromOffset = this.#unreadOffset
-      const run = yield* loadRunAt(pages, this.#partition, fromOffset)
+  /** Returns the runs to read next. A scan that read one at a time could not catch up with a busy partition. */
+  readonly #takeRuns = Effect.fnUntraced({ self: this }, function* (this: OriginalScan, endOffset: number) {
+    const { forwardScanRunsAtOnce, forwardScanBytesAtOnce } = forwardLimits
+    const runs: Array<RunRef> = []
+    let bytes = 0
+    while (this.#unreadOffset < endOffset && runs.length < forwardScanRunsAtOnce && bytes < forwardScanBytesAtOnce) {
+      const run = yield* loadRunAt(this.#services.pages, this.#partition, this.#unreadOffset)
       this.#nextOffset = run.nextOffset
-      if (log.state.abandoned.has(run.segment)) return []
-      const read = runs.read(run, (bytes) => {
-        const { chunks } = sliceRun(bytes, run, { fromOffset, bytesMax: bytes.length, minOneBatch: true })
-        return chunks.flatMap((chunk) => this.#pass(chunk, wanted))
-      })
-      return Array.isArray(read) ? read : yield* read
+      runs.push(run)
+      bytes += run.byteLength
     }
-  )
+    return { runs, bytes }
+  })
+
+  /** Passes a run, and returns copies of its batches that have wanted sequences. */
+  #readRun(run: RunRef, wanted: ByProducer): Effect.Effect<ReadonlyArray<Buffer>, Failure> {
+    const { log, runs } = this.#services
+    if (log.state.abandoned.has(run.segment)) return Effect.succeed([])
+    const fromOffset = Math.max(this.#fromOffset, this.#partition.logStartOffset)
+    const read = runs.read(run, (bytes) => {
+      const { chunks } = sliceRun(bytes, run, { fromOffset, bytesMax: bytes.length, minOneBatch: true })
+      return chunks.flatMap((chunk) => this.#pass(chunk, wanted))
+    })
+    return Array.isArray(read) ? Effect.succeed(read) : read
+  }
 
   #pass(batches: Buffer, wanted: ByProducer): Array<Buffer> {
     const candidates: Array<Buffer> = []
     batchHeader.walkBatches(batches, (at, length) => {
       if (batchHeader.producerId(batches, at) < 0 || batchHeader.isTransactional(batches, at)) return
       const stored = this.#sequencesOf(batches, at)
-      const { producer, first, end } = this.#passed.get(stored.producer) ?? stored
-      if (this.#passed.has(producer) || !this.#isFull)
-        this.#passed.set(producer, { producer, first: Math.min(first, stored.first), end: Math.max(end, stored.end) })
+      const key = rangeKeyOf(stored, batchHeader.baseOffset(batches, at) >= this.#promotedOffset)
+      const { producer, first, end } = this.#passed.get(key) ?? stored
+      if (this.#passed.has(key) || !this.#isFull)
+        this.#passed.set(key, { producer, first: Math.min(first, stored.first), end: Math.max(end, stored.end) })
       if (wanted.get(producer)?.some((each) => covers(stored, each)))
         candidates.push(copyChunks([batches.subarray(at, at + length)]))
     })

@@ -15,7 +15,7 @@ import { type Retry } from "#core/records/compare-records.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source-producer-ids.ts"
-import { type Original, originalOf, OriginalScan } from "./original-scan.ts"
+import { type Original, originalOf, OriginalScan, type ScanBudget } from "./original-scan.ts"
 
 type Finding = Effect.Effect<Original | undefined, Failure>
 
@@ -34,14 +34,14 @@ export const findOriginalAtSource = (source: Cluster, place: PartitionOffset, re
     Effect.map((match) => originalOf(match, place.offset))
   )
 
-/** `offset` is where the original must be, or -1 if the log no longer knows that. A scan gives up at `untilMs`. */
+/** `offset` is where the original must be, or -1 if the log no longer knows that. `budget` then limits the scan. */
 export const findOriginalHere = (
   services: SearchServices,
   state: PartitionState,
   offset: number,
   retry: Retry,
-  untilMs = Infinity
+  budget: ScanBudget = {}
 ): Finding =>
   offset < 0
-    ? Effect.map(new OriginalScan(services, state).find([retry], { untilMs }), (originals) => originals?.[0])
+    ? Effect.map(new OriginalScan(services, state).find([retry], budget), (originals) => originals?.[0])
     : Effect.map(compareWithStored(services, state, offset, retry), (match) => originalOf(match, offset))

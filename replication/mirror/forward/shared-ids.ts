@@ -8,17 +8,16 @@
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { fetchLimits } from "#core/fetch/limits.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { type SharedIds } from "#core/produce/write-forwarding.ts"
-import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
-import { forwardLimits } from "./limits.ts"
 import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
 
 /** This reserved broker has configs if a mirror was deleted. */
@@ -76,7 +75,8 @@ const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
     const { result, baseOffset } = outcome
     if (!isDuplicate(result)) return outcome
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
-    const untilMs = (yield* monotonicMs) + forwardLimits.forwardScanMs
-    const original = yield* findOriginalHere(services, partition, baseOffset, retry, untilMs)
+    // The refusal is permanent, so it must not depend on how fast the buckets respond.
+    const budget = { runsMax: fetchLimits.searchRunsMax, bytesMax: fetchLimits.searchBytesMax }
+    const original = yield* findOriginalHere(services, partition, baseOffset, retry, budget)
     return original === undefined ? UNVERIFIABLE : outcome
   })

@@ -157,7 +157,7 @@ describe.for(["Kafka", "both"] as const)("with an id of %s, retries a late write
 
   it.for([
     ["in one step", {}],
-    ["in many steps and requests", { mirrorCarryBytes: 1, mirrorCarryMs: 1 }],
+    ["in many steps and requests", { mirrorCarryBytes: 1, mirrorCarryMs: 1, forwardScanRunsAtOnce: 1 }],
     ["with too many producers to note", { mirrorCarryBytes: 1, forwardScanProducersMax: 0 }]
   ] as const)("and changes its epoch before a carry-over %s", ([, limits]) => {
     onTestFinished(changeLimits(limits))
