@@ -434,7 +434,11 @@ const topicsOf = (
   const busyness = (topic: Traffic): number => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond
   const rank = ({ state }: TopicStatus): number => (state === "available" ? 1 : 0)
   return log.topics
-    .map((topic) => ({ ...topic, state: stateOfTopic(topic), ...trafficOf(topic.name) }))
+    .map(({ unconfirmedMirror: _mirror, ...topic }) => ({
+      ...topic,
+      state: stateOfTopic(topic),
+      ...trafficOf(topic.name)
+    }))
     .toSorted(
       (left, right) => rank(left) - rank(right) || busyness(right) - busyness(left) || compare(left.name, right.name)
     )

@@ -126,14 +126,15 @@ export interface StatusProblem {
     | "copies"
     | "placement"
     | "records"
+    | "mirror"
     | "transaction"
     | "note"
-  /** The name of the region, bucket, agent or placement, or the transactional id. It is empty for a problem of the whole cluster. */
+  /** The name of the region, bucket, agent, placement or mirror, or the transactional id. It is empty for a problem of the whole cluster. */
   readonly name: string
   readonly text: string
   readonly why: string | null
   readonly since: string | null
-  /** The affected topics, for the kinds `placement` and `records`. Older agents omit this field. */
+  /** The affected topics, for the kinds `placement`, `records` and `mirror`. Older agents omit this field. */
   readonly topics?: { readonly total: number; readonly shown: ReadonlyArray<string> }
 }
 

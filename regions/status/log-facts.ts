@@ -1,6 +1,7 @@
 /** The topics and groups in the log state [pure]. Every agent knows them without a request to another agent. */
 import { type GroupOffsets } from "#core/log/state/group-offsets.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type BucketMembers, bucketMembersOf } from "#regions/bucket-members.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
@@ -26,6 +27,8 @@ export interface TopicFacts {
   readonly records: number
   readonly placement?: string
   readonly isInline?: boolean
+  /** The topic's mirror, if a recovery holds the topic until an operator confirms its owner. */
+  readonly unconfirmedMirror?: string | undefined
 }
 
 export interface GroupFacts {
@@ -65,7 +68,8 @@ export function* logFacts(
       partitions: partitions.length,
       records,
       placement: placementText(placementOf(configs)),
-      isInline: isInline(configs)
+      isInline: isInline(configs),
+      unconfirmedMirror: unconfirmedMirrorOf({ configs })
     })
     looked += partitions.length
     if (looked < SLICE) continue

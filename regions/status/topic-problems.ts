@@ -46,6 +46,7 @@ export const topicProblemsOf = (known: Known): ReadonlyArray<TopicProblem> => {
     ...holders.flatMap((region) => unreachableRecords(known, region)),
     ...unsearchedRecords(known, lostTopics),
     ...regions.flatMap((region) => doubtfulRecords(known, region, lostTopics)),
+    ...unconfirmedOwners(known),
     ...writes.filter(({ state }) => state !== "unavailable"),
     ...recordsAtRisk(known)
   ]
@@ -145,6 +146,16 @@ const refusedWrites = (known: Known, { placement, writes }: PlacementStatus): Re
   const state = blockedRegions === undefined ? "unavailable" : "partly-writable"
   return [topicProblem(state, topics, { kind: "placement", name: placement, text, why })]
 }
+
+/** A recovery holds the writes of topics that may have been rolled back to their mirror's source. */
+const unconfirmedOwners = (known: Known): ReadonlyArray<TopicProblem> =>
+  [...Map.groupBy(known.topics, ({ unconfirmedMirror }) => unconfirmedMirror)].flatMap(([mirror, held]) => {
+    if (mirror === undefined) return []
+    const topics = distinct(held.map(({ name }) => name))
+    const text = `${named(topics)} cannot be written until you confirm the owner`
+    const why = `The recovery could not rule out a rollback to the source. \`meridian mirror plan ${mirror}\` shows the next step.`
+    return topicProblem("not-writable", topics, { kind: "mirror", name: mirror, text, why })
+  })
 
 /** While the log accepts entries, `refusedWrites` reports the pinned topics whose recent records are unreachable. */
 const unreachableRecords = (known: Known, region: string): ReadonlyArray<TopicProblem> => {

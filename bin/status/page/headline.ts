@@ -31,7 +31,7 @@ export const headlineOf = (status: ClusterStatus): Headline => {
   return { tone: isMaintenance ? "planned" : "bad", problem, title: "Writes continue.", lead: lead.join(" ") }
 }
 
-const isOfTopics = ({ kind }: StatusProblem): boolean => kind === "placement" || kind === "records"
+const isOfTopics = ({ kind }: StatusProblem): boolean => ["placement", "records", "mirror"].includes(kind)
 
 /** The names of topics can be long, so they are in the lead. `cause` is a more severe problem, such as a failed region. */
 const topicsHeadline = (

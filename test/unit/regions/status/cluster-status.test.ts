@@ -14,6 +14,7 @@ import { RateWindow } from "#regions/status/rate-window.ts"
 import { peerProofTexts, writesVerdict } from "#regions/status/words.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { declaredMembers } from "#regions/bucket-members.ts"
+import { withOwnership } from "#core/model/mirror-config.ts"
 import { truncate } from "#core/model/user-text.ts"
 import {
   acting,
@@ -194,6 +195,22 @@ describe("the status of a cluster", () => {
     const status = statusOf({}, { transactions: { ...NO_TRANSACTIONS, transactionalIds: 1, openCount: 1, oldest } })
     assert.strictEqual(status.state, "degraded")
     assert.include(statusText(status), 'the transaction of "ledger" is still open, for 15 min')
+  })
+
+  it("is degraded by a topic that a recovery holds until its owner is confirmed", () => {
+    const topics = [
+      { name: "clicks", partitions: [], configs: new Map() },
+      { name: "orders", partitions: [], configs: withOwnership(new Map(), { kind: "unconfirmed", mirror: "old" }) }
+    ]
+    const log = logFacts({ topics: () => topics, groups: () => [], configsOf: () => new Map() }).next().value
+    const status = statusOf({}, { log })
+    assert.strictEqual(status.state, "degraded")
+    assert.sameMembers(
+      status.topics.shown.map(({ name, state }) => `${name} ${state}`),
+      ["clicks available", "orders not-writable"]
+    )
+    assert.include(statusText(status), "`meridian mirror plan old`")
+    assert.include(headlineOf(status).lead, "Topic orders cannot be written until you confirm the owner.")
   })
 
   it("truncates long group names, and finds their state in the report of an older agent", () => {
