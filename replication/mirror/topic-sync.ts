@@ -134,7 +134,7 @@ const skippedSettings = (planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<st
   const names = new Set(planned.flatMap(({ plan }) => ("skipped" in plan ? plan.skipped : [])))
   return Array.from(Map.groupBy([...names].toSorted(), isClusterSpecific), ([isSpecific, some]) =>
     isSpecific
-      ? `${some.join(", ")}, which refer to the source's regions and database: specify them under \`settings\``
+      ? `${some.join(", ")}, because such settings refer to the source's regions and database: specify them under \`settings\`, or a topic that is pinned at the source gets this cluster's default placement`
       : `settings that this cluster does not accept: ${some.join(", ")}`
   )
 }

@@ -67,7 +67,7 @@ it("mirrors another Meridian cluster, and is promoted, rolled back and promoted 
   }
   const document = writeDocument(copy, source, { include: '"*"', more: "forward: true\nreverse: true" })
   const applied = await until("the mirror is applied", async () => (await mirror("apply", document)).stdout)
-  assert.include(applied, "meridian.inline, meridian.placement, which refer to the source's regions and database")
+  assert.include(applied, "meridian.inline, meridian.placement, because such settings refer to the source's regions")
   for (const topic of NAMES) await until(`${topic} exists`, async () => (await endsOf(copy, topic)).length > 0)
   await Promise.all([moved.connect(), forwarded.connect()])
   await send(forwarded, "forwarded")

@@ -188,7 +188,11 @@ export const endFeed = ({ name, ...flags }: TopicFlags) =>
         )
       )
 
-const CONFIRMED = { meridian: "accepts writes again", source: "is deleted, and will be copied from the source again" }
+const CONFIRMED = {
+  meridian: "accepts writes again",
+  source:
+    "is deleted, and will be copied from the source again. To keep records that the source lacks, run `meridian storage undelete` with --as before the topic's grace period ends"
+}
 
 export const confirmOwner = ({
   name,
