@@ -1,7 +1,6 @@
 /** Applies the rules of witnesses.ts to a restored log: which of its segments can the available buckets show? [pure] */
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
@@ -27,8 +26,6 @@ export interface Visibility {
   readonly blindSpots: ReadonlyArray<BlindSpot>
   /** Describes what is missing only if a topic got a placement after the backup that no topic had before. */
   readonly warning: string | undefined
-  /** Whether the warning needs `--accept-gaps`. It does not for a backup of version 0.3.0, whose runbooks lack the flag. */
-  readonly mustAcceptWarning: boolean
   /** The time range that a later recovery can search again because of the warning (gap-notes.ts). */
   readonly unsearched: TimeRange | undefined
   /** The sets of which enough buckets are available. */
@@ -85,7 +82,6 @@ export const visibilityOf = (
     problem: unavailableText(groups, available),
     blindSpots,
     warning: warning?.text,
-    mustAcceptWarning: warning !== undefined && state.formatLevel > LEVEL_OF_TRANSACTIONS,
     unsearched: warning?.canReturn === true ? { fromMs, untilMs: nowMs } : undefined,
     visibleSets: new Map(visible.map((set) => [set.name, set])),
     lostSets,

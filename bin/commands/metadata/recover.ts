@@ -135,8 +135,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   if (isBehind) yield* report(blindSpotsText(visibility))
   const unseen = isBehind ? visibility : { ...visibility, blindSpots: [], unsearched: undefined }
   const acceptsGaps = flags.acceptGaps === true
-  const hasGaps =
-    isLossy(surveyed) || unseen.blindSpots.length + standIns.length > 0 || (isBehind && visibility.mustAcceptWarning)
+  const hasGaps = isLossy(surveyed) || unseen.blindSpots.length + standIns.length > 0
   const replay = {
     ...parts,
     state,

@@ -264,11 +264,11 @@ for (const [second, unavailable, expected] of [
   )
 }
 
-it.live("a recovery at format level 6 asks for consent if an unavailable region may hide a pin", () =>
+it.live("the released runbook completes at format level 6 while a region is down, and warns of a hidden pin", () =>
   Effect.gen(function* () {
     const world = yield* makeRecoveryWorld()
     yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
     yield* world.put(1, [produced("pinned")], IN_B2)
-    assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /loses its pin[^]*FAILED.*--accept-gaps/)
+    assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /loses its pin[^]*agents can start/)
   })
 )
