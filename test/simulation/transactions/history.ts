@@ -360,10 +360,12 @@ export class TransactionHistory {
 
   #checkAbort(id: TransactionalId, transaction: Transaction, { next, atMs }: TransactionEnded): void {
     if (transaction.requested.has("aborted")) return
-    if (next === undefined) throw violation("torn", "the abort of an earlier transaction ends a later one", transaction)
-    const { startedAtMs, startedAtDatabaseMs } = id.open!
+    if (next === undefined || id.open === undefined) {
+      throw violation("torn", "the abort of an earlier transaction ends a later one", transaction)
+    }
+    const { startedAtMs, startedAtDatabaseMs } = id.open
     const ageMs = Math.max(this.#options.nowMs() - startedAtMs, atMs - startedAtDatabaseMs)
-    const mayHaveLostRecords = id.open!.batches.some(({ partition, baseOffset }) =>
+    const mayHaveLostRecords = id.open.batches.some(({ partition, baseOffset }) =>
       partition.lostOffsets.values().some((offset) => offset >= baseOffset!)
     )
     if (mayHaveLostRecords && transaction.requested.has("committed")) this.count("aborted after an abandonment")
