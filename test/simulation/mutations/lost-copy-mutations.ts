@@ -9,7 +9,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a retry is acknowledged while only another region has its original",
     edits: [{ file: RULES, find: "regions.every((region) => region === own)", replace: "true" }],
     scenario: "placements-loss",
-    firstSeed: 20,
+    firstSeed: 21,
     caughtBy: ["at-risk"]
   },
   {
@@ -17,7 +17,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a retry is acknowledged at an offset that was given up",
     edits: [{ file: RULES, find: 'return "outOfOrderSequence"', replace: "return undefined" }],
     scenario: "placements-loss",
-    firstSeed: 5,
+    firstSeed: 8,
     caughtBy: ["results"]
   },
   {
@@ -29,6 +29,7 @@ export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["local", "async", "region-loss"],
+    firstSeed: 84,
     caughtBy: ["acknowledged-lost"]
   },
   {

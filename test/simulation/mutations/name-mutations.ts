@@ -26,7 +26,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["auto-create", "restart"],
-    firstSeed: 2275,
+    firstSeed: 2648,
     caughtBy: ["one-writer"]
   },
   {
@@ -35,7 +35,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/log/sequencer/decide.ts", find: "vacateName(context, topic)", replace: "" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
-    firstSeed: 1027,
+    firstSeed: 7770,
     caughtBy: ["resident"]
   }
 ]

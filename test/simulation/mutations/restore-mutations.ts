@@ -73,7 +73,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: SURVEY, find: "isIntact && topics.size === 0", replace: "isIntact" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 14,
+    firstSeed: 66,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -82,7 +82,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "replication/rewrite/rewrite-planning.ts", find: "? movedOutIdOf :", replace: "? outputIdOf :" }],
     scenario: "swarm",
     features: ["local", "move", "region-loss", "restore"],
-    firstSeed: 14,
+    firstSeed: 66,
     caughtBy: ["given-up", "acknowledged-lost", "torn"]
   },
   {
@@ -97,7 +97,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["local", "transactions", "restore"],
-    firstSeed: 38,
+    firstSeed: 119,
     caughtBy: ["lost-write"]
   },
   {
@@ -111,7 +111,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
-    features: ["local", "region-loss", "restore"],
+    // Few plans forward writes and pin every topic to the lost region, as this one does. The source then sees reused ids.
     firstSeed: 80,
     caughtBy: ["acknowledged-before-log"]
   },
@@ -123,7 +123,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["carry-over", "restore"],
-    firstSeed: 493,
+    firstSeed: 28574,
     caughtBy: ["doubled"]
   },
   {

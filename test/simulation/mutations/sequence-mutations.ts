@@ -58,6 +58,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
+    firstSeed: 3,
     caughtBy: ["fenced"]
   },
   {
@@ -71,6 +72,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
+    firstSeed: 2,
     caughtBy: ["results"]
   },
   {
@@ -91,6 +93,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "default",
+    firstSeed: 3,
     caughtBy: ["acknowledged-lost"]
   },
   {
@@ -110,6 +113,7 @@ export const SEQUENCE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: PRODUCER, find: "const OLD_BATCH_CHANCE = 0.08\n", replace: "const OLD_BATCH_CHANCE = 0\n" }
     ],
     scenario: "buckets",
+    firstSeed: 5,
     caughtBy: ["order"]
   }
 ]

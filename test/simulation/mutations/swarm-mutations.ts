@@ -14,6 +14,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["switched-producer", "forward"],
+    firstSeed: 451,
     caughtBy: ["acknowledged-before-log", "acknowledged-lost"]
   },
   {
@@ -27,8 +28,8 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "swarm",
-    features: ["reverse"],
-    firstSeed: 1020,
+    features: ["reverse", "promote"],
+    firstSeed: 3566,
     caughtBy: ["claimed"]
   },
   {

@@ -30,6 +30,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch that was delayed inside the cluster joins its producer's next transaction",
     edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, role)) return "staleTransaction"\n')],
     scenario: "transactions",
+    firstSeed: 5,
     caughtBy: ["torn"]
   },
   {
@@ -39,7 +40,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       { file: RULES, find: "producer.isEpochReused && command.seenSeq <", replace: "false && command.seenSeq <" }
     ],
     scenario: "transactions",
-    firstSeed: 4,
+    firstSeed: 9,
     caughtBy: ["torn"]
   },
   {
@@ -47,6 +48,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a delayed AddPartitionsToTxn or AddOffsetsToTxn extends its producer's next transaction",
     edits: [removal(RULES, '  if (isOfEarlierTransaction(producer, command)) return "stale"\n')],
     scenario: "transactions",
+    firstSeed: 11,
     caughtBy: ["torn"]
   },
   {
@@ -58,7 +60,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       removal(RULES, '  if (isOvertaken) return "stale"\n')
     ],
     scenario: "transactions",
-    firstSeed: 26,
+    firstSeed: 52,
     caughtBy: ["torn"]
   },
   {
@@ -80,6 +82,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions",
+    firstSeed: 20,
     caughtBy: ["lost-write"]
   }
 ]
@@ -90,6 +93,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "the log accepts a transactional batch with an old epoch",
     edits: [removal(RULES, '  if (!isSameIdentity(producer, batch)) return "invalidProducerEpoch"\n')],
     scenario: "transactions",
+    firstSeed: 2,
     caughtBy: ["zombie-fenced"]
   },
   {
@@ -104,6 +108,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "protocol 1 accepts a batch in a partition that is not in the transaction",
     edits: [removal(RULES, '  if (!role.addsPartition) return "notInTransaction"\n')],
     scenario: "transactions",
+    firstSeed: 11,
     caughtBy: ["results"]
   },
   {
@@ -126,6 +131,7 @@ const STATES: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
+    firstSeed: 2,
     caughtBy: ["torn"]
   },
   {
@@ -179,6 +185,7 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
     doc: "a fetch does not list the aborted transactions that have moved to pages",
     edits: [removal(ABORTED, "    found = found.concat(page.aborted.overlapping(span))\n")],
     scenario: "transactions",
+    firstSeed: 2,
     caughtBy: ["aborted-read"]
   },
   {
@@ -213,6 +220,7 @@ const READS_AND_STORAGE: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "transactions-storage",
+    firstSeed: 2,
     caughtBy: ["compacted"]
   }
 ]
@@ -236,6 +244,7 @@ const RECOVERY: ReadonlyArray<Mutation> = [
     doc: "a recovery aborts committed transactions although it has their markers and records",
     edits: [{ file: REPLAY, find: '  ledger.transactionEnded("restored")\n', replace: "  return abort\n" }],
     scenario: "transactions-restore",
+    firstSeed: 4,
     caughtBy: ["lost-write"]
   }
 ]
