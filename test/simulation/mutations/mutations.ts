@@ -186,8 +186,13 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   },
   {
     name: "offsets-with-a-gap",
-    doc: "a run begins one offset too late",
+    doc: "a run begins one offset too late, and the sequencer does not notice that when it checks its entry",
     edits: [
+      {
+        file: "core/log/state/effect-check.ts",
+        find: "if (run.baseOffset < 0) return check(",
+        replace: "if (run.baseOffset >= 0) return\n  return check("
+      },
       {
         file: SEGMENT_RULES,
         find: "  const decided = committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)\n",
@@ -304,8 +309,18 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   },
   {
     name: "slot-skipped",
-    doc: "a row leaves a gap in the log",
-    edits: [{ file: SLOT_WRITER, find: "      seq: state.seq + 1,\n", replace: "      seq: state.seq + 2,\n" }],
+    doc: "a row leaves a gap in the log, and the database accepts it without its predecessor",
+    edits: [
+      { file: SLOT_WRITER, find: "seq: state.seq + 1,", replace: "seq: state.seq + 2," },
+      { file: "backends/metadata/memory.ts", find: "!isNext || ", replace: "" }
+    ],
+    scenario: "calm",
+    caughtBy: ["chain"]
+  },
+  {
+    name: "slots-from-zero",
+    doc: "the first row has the seq 0, which the database's port does not allow",
+    edits: [{ file: SLOT_WRITER, find: "seq: state.seq + 1,", replace: "seq: state.seq," }],
     scenario: "calm",
     caughtBy: ["contract"]
   },
