@@ -279,7 +279,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       {
         file: "replication/quorum/copy-put.ts",
         find: "copy.store.put(copy.key, copy.chunks)",
-        replace: 'copy.store.put(copy.key, copy.store.bucket === "us-east-1" ? copy.chunks.toReversed() : copy.chunks)'
+        replace:
+          'copy.store.put(copy.key, copy.store.bucket === "us-east-1" ? [...copy.chunks, Buffer.of(0)] : copy.chunks)'
       }
     ],
     scenario: "calm",
@@ -331,7 +332,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       {
         file: "core/log/state/topic-log.ts",
         find: "    this.createdAtMs = created.createdAtMs\n",
-        replace: "    this.createdAtMs = performance.now()\n"
+        replace: "    this.createdAtMs = Math.floor(performance.now())\n"
       }
     ],
     scenario: "calm",
@@ -428,6 +429,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "kills",
+    firstSeed: 2,
     caughtBy: ["fenced"]
   },
   {

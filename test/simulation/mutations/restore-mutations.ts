@@ -53,6 +53,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
           'listed.filter(({ address, copies }) => copies.length > 1 && segmentStatusOf(parts.state, address) === "unknown")'
       }
     ],
+    firstSeed: 2,
     ...OF_ACCOUNTING
   },
   {

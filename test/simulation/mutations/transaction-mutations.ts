@@ -60,7 +60,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
       removal(RULES, '  if (isOvertaken) return "stale"\n')
     ],
     scenario: "transactions",
-    firstSeed: 52,
+    firstSeed: 78,
     caughtBy: ["torn"]
   },
   {
