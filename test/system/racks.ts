@@ -8,6 +8,7 @@ import { consoleProduce } from "../peers/apache-kafka/console-clients.ts"
 import { kafkaTool } from "../peers/apache-kafka/kafka.ts"
 import { until } from "../until.ts"
 import { type Agent, agentAt } from "./cluster-agent.ts"
+import { createTopic } from "./harness.ts"
 import { type SystemTest } from "./system-test.ts"
 
 const topic = "racks"
@@ -27,7 +28,8 @@ export const racks: SystemTest = {
     const agents = zones.map((name, index) =>
       agentAt({ name, region: 0, httpPort: cluster.httpPort + index, pid: () => cluster.pidsOf(0)[index]! })
     )
-    await cluster.createTopic(topic, partitions)
+    // As in Kafka, a consumer can choose only among the replicas.
+    await createTopic(bootstrap, topic, partitions, zones.length)
     const numbers = Array.from({ length: count }, (_, number) => String(number))
     const records = numbers.map((number) => ({ key: Buffer.from(number), value: Buffer.from(number) }))
     await consoleProduce({ bootstrap, topic, records, deadlineMs: stepDeadlineMs })
