@@ -105,15 +105,8 @@ export const ensurePartition = Effect.fnUntraced(function* (
   if (isPurged(state, topicId)) return
   const partitions = partition + 1
   if (state.topicById(topicId) === undefined) {
-    const name = parts.topicNames.get(topicId) ?? `recovered-${topicId}`
     const formerName = state.keptTopics.get(topicId)?.topic.name
-    const { result } = yield* formerName === undefined
-      ? recovery.submit({ kind: "create-topic", topicId, name, partitions, configs: KEEP_ALL_RECORDS })
-      : recovery.submit({ kind: "restore-topic", topicId, name })
-    if (result !== "created" && result !== "restored") {
-      const fix = result === "full" ? "" : `; choose another name with --topic-name ${topicId}=NAME`
-      return yield* Effect.fail(new RecoveryFailed({ message: `topic ${name} cannot be restored: ${result}${fix}` }))
-    }
+    yield* restoreTopic(parts, topicId, partitions)
     ledger.topicRestored(topicId, { formerName, key })
   }
   const before = state.topicById(topicId)!.partitions.length
@@ -121,6 +114,30 @@ export const ensurePartition = Effect.fnUntraced(function* (
   yield* recovery.submit({ kind: "create-partitions", topicId, partitions, mayBeDone: false })
   ledger.partitionsAdded(topicId, before)
 })
+
+/** Undeletes the topic if the backup has it, and otherwise creates it with this number of partitions. */
+export const restoreTopic = Effect.fnUntraced(function* (
+  { state, recovery, topicNames }: Omit<TopicParts, "ledger">,
+  topicId: Uuid,
+  partitions: number
+): Effect.fn.Return<void, RecoveryFailed> {
+  const name = topicNames.get(topicId) ?? `recovered-${topicId}`
+  const { result } = yield* state.keptTopics.has(topicId)
+    ? recovery.submit({ kind: "restore-topic", topicId, name })
+    : recovery.submit({ kind: "create-topic", topicId, name, partitions, configs: KEEP_ALL_RECORDS })
+  if (result === "created" || result === "restored") return
+  const fix = result === "full" ? "" : `; choose another name with --topic-name ${topicId}=NAME`
+  return yield* Effect.fail(new RecoveryFailed({ message: `topic ${name} cannot be restored: ${result}${fix}` }))
+})
+
+/**
+ * Returns whether the output of a rewrite shows the placement that the topic had in the lost log. A deleted topic
+ * cannot change its placement, so an output in another bucket set also shows that the topic was undeleted.
+ */
+export const showsPlacement = (state: MutableLogState, topicId: Uuid, output: SegmentAddress): boolean =>
+  !isPurged(state, topicId) &&
+  !isOldCopy(state, topicId, output) &&
+  output.createdAtMs >= (state.keptTopics.get(topicId)?.deletedAtMs ?? 0)
 
 /**
  * Returns the region to which a topic with records in this segment must be pinned, or undefined if its placement stays.
@@ -138,11 +155,7 @@ export const regionToPinOf = (
 }
 
 /** Returns whether the topic has left the segment's bucket set since the segment was created. */
-export const isOldCopy = (
-  state: MutableLogState,
-  topicId: Uuid,
-  { bucketSet, createdAtMs }: SegmentAddress
-): boolean => {
+const isOldCopy = (state: MutableLogState, topicId: Uuid, { bucketSet, createdAtMs }: SegmentAddress): boolean => {
   const move = state.moves.get(topicId)
   return move !== undefined && move.startedAtMs > createdAtMs && move.sources.includes(bucketSet)
 }

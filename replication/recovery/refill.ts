@@ -18,9 +18,9 @@ import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { outputIdOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
-import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
-import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -38,22 +38,18 @@ import { deleteHiddenPages, pagesOfRewrite, writeVerifiedPages } from "../rewrit
 import { recordOldCopies } from "../move/old-copy-pages.ts"
 import { AbortScan, findMissingAbortPages } from "./abort-pages.ts"
 import { type IndexPart, makeIndexWalker, type OffsetRange, overlap } from "./index-walk.ts"
-import { pinnedText } from "./ledger.ts"
 import { readRunBatches, type LaterRun } from "./later-outputs.ts"
 import { isAnyCompacted, type Source, sourcesOf } from "./output-search.ts"
-import { isOldCopy, regionToPinOf, setPin } from "./recovered-topics.ts"
+import { type PinParts, restorePins } from "./restored-pins.ts"
 import { putOrReplace } from "./segment-loader.ts"
-import { type PartitionLoss, type SurveyParts } from "./survey.ts"
+import { type PartitionLoss } from "./survey.ts"
 
-export interface RefillParts extends Pick<SurveyParts, "lostSets"> {
+export interface RefillParts extends PinParts {
   readonly store: MetadataStore["Service"]
-  readonly state: MutableLogState
-  readonly recovery: LogRecovery
   readonly bucketSets: BucketSets
   /** The available buckets. */
   readonly buckets: ReadonlyArray<Bucket>
   readonly entropy: Entropy["Service"]
-  readonly report: (text: string) => Effect.Effect<void>
 }
 
 type Refilling<A = void> = Effect.fn.Return<A, RecoveryFailed | MetadataError | ObjectStoreError>
@@ -294,28 +290,6 @@ const failure = ({ topic, partition }: PartitionState, { baseOffset, nextOffset 
   new RecoveryFailed({
     message: `${topic.name}/${partition} offsets ${baseOffset} to ${nextOffset - 1} cannot be rewritten: ${why}`
   })
-
-/**
- * Gives each topic the placement that its newest output shows. A topic is unpinned only if it was moved out of a region
- * that is lost, because a rewrite can write only to the bucket set of the topic's placement.
- */
-export const restorePins = Effect.fnUntraced(function* (
-  parts: RefillParts,
-  losses: ReadonlyArray<PartitionLoss>,
-  isDryRun: boolean
-): Refilling {
-  const { state, lostSets } = parts
-  for (const [{ topicId }, ofTopic] of Map.groupBy(losses, ({ partition }) => partition.topic)) {
-    const topic = state.topicById(topicId)
-    const outputs = ofTopic.flatMap(({ later }) => later[0]?.segment ?? [])
-    const [newest] = outputs.sort((left, right) => right.createdAtMs - left.createdAtMs)
-    if (topic === undefined || newest === undefined || isOldCopy(state, topicId, newest)) continue
-    const wasUnpinned = newest.bucketSet === QUORUM_SET && lostSets.has(bucketSetOfTopic(topic.configs))
-    const region = regionToPinOf(state, topic, newest)
-    if (wasUnpinned || region !== undefined)
-      yield* parts.report(`${pinnedText(yield* setPin(parts, topic, region), isDryRun)}\n`)
-  }
-})
 
 /** A generation grows without gaps, so runs that cannot be read enter it through a join, which needs no bucket. */
 const joinRuns = Effect.fnUntraced(function* (

@@ -34,7 +34,7 @@ import {
   sourcesOf,
   uncoveredRangesOf
 } from "./output-search.ts"
-import { isOldCopy, isPurged } from "./recovered-topics.ts"
+import { isPurged, showsPlacement } from "./recovered-topics.ts"
 import { type IsGone, scanStoredSegments } from "./stored-segments.ts"
 import { type Visibility } from "./visibility.ts"
 
@@ -168,9 +168,8 @@ const lossOf = ({ partition, ranges, later, mergedOffset }: Finding): PartitionL
 
 /** Returns whether the output may replace unreadable records of the partition. */
 const isUsable = (state: MutableLogState, { partition: { topic }, ranges }: Finding, output: SegmentAddress): boolean =>
-  ranges.some(({ why }) => why !== "stranded") ||
-  // The topic may have to get the output's placement. That is impossible for a deleted topic, and wrong for an old copy.
-  (state.topicById(topic.topicId) !== undefined && !isOldCopy(state, topic.topicId, output))
+  // To replace stranded records, the topic may have to get the output's placement.
+  ranges.some(({ why }) => why !== "stranded") || showsPlacement(state, topic.topicId, output)
 
 /**
  * Adds the runs that the lost log merged or compacted to the findings. Returns the losses of the partitions that the

@@ -6,12 +6,15 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { type LeftOutParts, listLeftOut } from "./gap-notes.ts"
 import { isPurged, type TopicNames } from "./recovered-topics.ts"
+import { pinChangesOf, type PinParts } from "./restored-pins.ts"
+import { type PartitionLoss } from "./survey.ts"
 import { type LoaderParts, loadSegment } from "./segment-loader.ts"
 import { openInlineCommits } from "./inline-commits.ts"
 import { makeSegmentQueue } from "./segment-queue.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 
-interface SearchParts extends Omit<LoaderParts, "isDryRun">, Pick<LeftOutParts, "notedGaps"> {
+interface SearchParts
+  extends Omit<LoaderParts, "isDryRun">, Pick<LeftOutParts, "notedGaps">, Pick<PinParts, "lostSets"> {
   readonly store: MetadataStore["Service"]
   readonly state: MutableLogState
   readonly topicNames: TopicNames
@@ -25,9 +28,13 @@ export const namesWithoutTopic = ({ topicNames, state }: Pick<SearchParts, "topi
  * Reads segments until it has seen every topic id of `--topic-name`, and returns the names whose ids it has not seen.
  * It changes nothing.
  */
-export const findUnusedTopicNames = Effect.fnUntraced(function* (parts: SearchParts) {
+export const findUnusedTopicNames = Effect.fnUntraced(function* (
+  parts: SearchParts,
+  losses: ReadonlyArray<PartitionLoss>
+) {
   const { state, buckets } = parts
   const unused = new Map(namesWithoutTopic(parts))
+  for (const { topic } of pinChangesOf(parts, losses)) unused.delete(topic.topicId)
   if (unused.size === 0) return unused
   const reader = { state, buckets, bucketSets: parts.bucketSets, isDryRun: true }
   const note = (found: OrProblem<FoundSegment>): void => {

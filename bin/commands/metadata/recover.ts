@@ -30,7 +30,8 @@ import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { deleteLostLists } from "#replication/recovery/lost-lists.ts"
 import { type BackupFacts, findBackupFacts } from "#replication/recovery/backup-facts.ts"
 import { parseTopicNames, type TopicNames } from "#replication/recovery/recovered-topics.ts"
-import { refillAll, restorePins } from "#replication/recovery/refill.ts"
+import { refillAll } from "#replication/recovery/refill.ts"
+import { restorePins } from "#replication/recovery/restored-pins.ts"
 import { readReplaced } from "#replication/recovery/replaced-originals.ts"
 import { type ReplayError, type ReplayParts, replaySegments } from "#replication/recovery/replay.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
@@ -242,7 +243,7 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, replay: Replay,
   const { tail } = parts.log
   const isOld = state.timeMs <= replay.collectedUntilMs
   yield* requireNoAgents(store)
-  yield* requireAllUsed(yield* findUnusedTopicNames(replay))
+  yield* requireAllUsed(yield* findUnusedTopicNames(replay, surveyed.known))
   // The search for unused topic names may have read every segment, and an agent may have started in the meantime.
   yield* requireNoAgents(store)
   // This marks the recovery as unfinished in the database. Agents cannot start until it finishes, even if the command

@@ -89,6 +89,33 @@ it.live("a topic that was moved to another region is pinned there, and stays out
   })
 )
 
+const makeWorldWithDeletedTopic = Effect.tap(makeWorld(["a", "b"]), ({ backup, backupMs }) =>
+  backup.append([
+    { kind: "topic-kept", topicId: TOPIC, deletedAtMs: backupMs, untilMs: backupMs + 86_400_000 },
+    { kind: "topic-deleted", topicId: TOPIC }
+  ])
+)
+
+it.live("a topic that was undeleted and then moved comes back with its records, under the given name", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorldWithDeletedTopic
+    yield* Effect.andThen(world.putMoved(0, plain("a", "b")), world.destroyB2)
+    const flags = { ...WITHOUT_B2, topicName: [`${TOPIC}=orders`] }
+    assert.match(yield* world.recover({ ...flags, accept: false }), /was undeleted .* will be restored as orders/)
+    assert.include(yield* world.recover(flags), "agents can start now")
+    assert.deepEqual([yield* world.read(), yield* world.placement], [["0 a", "1 b"], "quorum"])
+  })
+)
+
+it.live("an output from before a deletion does not undelete the topic", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorldWithDeletedTopic
+    yield* world.putMoved(0, plain("a", "b"), { second: -1 })
+    assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
+    assert.isUndefined((yield* world.state).topicById(TOPIC))
+  })
+)
+
 it.live("an old copy from before a topic was pinned does not unpin it", () =>
   Effect.gen(function* () {
     const world = yield* makeWorld(["a"])
