@@ -128,6 +128,14 @@ export const mirrorLimits = {
   mirrorVerifyBytes: 8 * MiB,
   mirrorVerifyMs: 500,
   /**
+   * Limits of the comparison in `confirm-owner`: its duration, the partitions that it compares concurrently, the bytes of
+   * each read, and the unmatched records that it holds for one partition.
+   */
+  mirrorMatchMs: 120_000,
+  mirrorMatchesAtOnce: 8,
+  mirrorMatchBytes: 256 * KiB,
+  mirrorUnmatchedMax: 100_000,
+  /**
    * Limits of the search for deleted keys: the number of records that one response covers (it may cover one more
    * batch), and the number of keys that are held in memory for one partition.
    */

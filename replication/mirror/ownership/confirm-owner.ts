@@ -2,17 +2,20 @@
  * Ends the hold that a recovery has placed on a topic whose owner it cannot know (recovery/recovered-owners.ts).
  *
  * If the source is the owner, the topic is deleted, and the mirror copies it again. It cannot become a mirror topic in
- * place, because the recovered records can differ from the source's in their number and order. A rollback has left
- * every record at the source.
+ * place, because the recovered records can differ from the source's in their number and order. Only a successful
+ * rollback leaves every record at the source, so the command first checks that they are there.
  */
 import { Effect } from "effect"
 import { invalid } from "#core/agent/cluster-commands.ts"
 import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { limits } from "#core/model/limits.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { firstItemsText } from "#regions/status/words.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { lostPinProblem } from "../mirror-placement.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
@@ -21,6 +24,7 @@ import { forgetPromotions, promotedOf } from "../promoted-topics.ts"
 import { listSourceTopics } from "../source-cluster.ts"
 import { changeOwnership } from "../topic-changes.ts"
 import { isSelected } from "../topic-patterns.ts"
+import { allRecordsOf, findUnshared, type Unshared } from "./unshared-records.ts"
 
 interface Confirmation {
   readonly mirror: string
@@ -37,23 +41,47 @@ export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: str
 const sourceNamesOf = (state: LogState, mirror: string): ReadonlyMap<string, string> =>
   new Map(Array.from(promotedOf(state, mirror).values(), ({ topic, sourceTopic }) => [topic, sourceTopic]))
 
-/** Fails unless the source still has each selected topic, with the id that it had at the promotion. */
+/** Fails unless the source has each selected topic, with the id that it had at the promotion, and with all its records. */
 export const checkSourceCopies = Effect.fnUntraced(function* (
-  { document, source, log: { state } }: OpenMirror,
+  mirror: OpenMirror,
   patterns: ReadonlyArray<string>
 ): Effect.fn.Return<void, Failure> {
-  const ids = new Map((yield* listSourceTopics(source)).map(({ name, topicId }) => [name, topicId]))
-  const promoted = new Map(Array.from(promotedOf(state, document.name).values(), (each) => [each.topic, each]))
-  for (const { name } of unconfirmedTopicsOf(state, document.name).filter((each) => isSelected(patterns, each.name))) {
-    const { sourceTopic = name, sourceTopicId } = promoted.get(name) ?? {}
-    if (sourceTopicId !== undefined && sourceTopicId === ids.get(sourceTopic)) continue
-    const message =
-      sourceTopicId === undefined
-        ? `the id of ${name} at the source is unknown, so check yourself that the source still has its records`
-        : `the source has deleted or recreated ${name}, so only \`--owner meridian\` keeps its records`
-    return yield* new MirrorError({ message })
-  }
+  const { document, source, log } = mirror
+  const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorMatchMs
+  const atSource = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const promotions = new Map(Array.from(promotedOf(log.state, document.name).values(), (each) => [each.topic, each]))
+  const compare = Effect.fnUntraced(function* (state: PartitionState): Effect.fn.Return<Unshared> {
+    const { name } = state.topic
+    const promoted = promotions.get(name)
+    if (promoted?.sourceTopicId === undefined) return allRecordsOf(state, `the id of ${name} at the source is unknown`)
+    const there = atSource.get(promoted.sourceTopic)
+    if (there?.topicId !== promoted.sourceTopicId)
+      return allRecordsOf(state, `the source has deleted or recreated ${name}`)
+    if (state.partition >= there.partitions) return allRecordsOf(state, `${name} has fewer partitions at the source`)
+    return yield* Effect.catch(findUnshared(mirror, state, promoted, untilMs), (error) =>
+      Effect.succeed(allRecordsOf(state, failureText(error)))
+    )
+  })
+  const partitions = unconfirmedTopicsOf(log.state, document.name).flatMap((topic) =>
+    isSelected(patterns, topic.name) ? topic.partitions : []
+  )
+  const found = yield* Effect.forEach(partitions, compare, { concurrency: mirrorLimits.mirrorMatchesAtOnce })
+  const ranges = partitions.flatMap(({ topic, partition }, index) => {
+    const { offset, endOffset } = found[index]!
+    return offset < endOffset ? [`${topic.name}/${partition} offsets ${offset} to ${endOffset - 1}`] : []
+  })
+  const doubt = found.find((each) => each.doubt !== undefined)?.doubt
+  const reasons = [...(ranges.length > 0 ? [unsharedText(ranges)] : []), ...(doubt === undefined ? [] : [doubt])]
+  if (reasons.length > 0)
+    return yield* new MirrorError({ message: `${reasons.join("; ")}; \`--owner meridian\` keeps the records` })
 })
+
+/** The list leaves room for the advice, because a response truncates its error message. */
+const unsharedText = (ranges: ReadonlyArray<string>): string => {
+  let room = limits.errorMessageLengthMax * 0.6
+  const shown = ranges.filter((text) => (room -= `${text}, `.length) >= 0)
+  return `the source is not shown to have all records of ${firstItemsText(shown, ranges.length)}`
+}
 
 /** Returns the names of the selected topics whose owner was unconfirmed. */
 export const confirmOwner = Effect.fnUntraced(function* (

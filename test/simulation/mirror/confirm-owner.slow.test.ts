@@ -2,13 +2,18 @@
  * Goal: a topic that a recovery has held accepts no write until an operator confirms its owner, and then works again.
  * Method: scripts on simulated agents and a simulated source.
  */
-import { assert, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeOwnership } from "#replication/mirror/topic-changes.ts"
+import { changeLimits } from "../../limits.ts"
+import { EPOCH_MS } from "../engine/world.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
-/** Leaves the topic as a recovery does. */
-const setUpHeld = () => {
+const batchOf = (value: string) => ({ timestampMs: EPOCH_MS, records: [{ key: null, value: Buffer.from(value) }] })
+
+/** Leaves the topic as a recovery does. Each letter is a record that is written before or after the feed's last progress. */
+const setUpHeld = ({ fed = "", later = "" } = {}) => {
   const m = new ScriptedMirror()
   const [orders] = m.topic("old-orders")
   m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
@@ -16,7 +21,15 @@ const setUpHeld = () => {
   m.apply({ forward: true, reverse: true, topics: { include: ["*"], rename: { "old-orders": "orders" } } })
   m.until("the topic is copied", () => m.endOf("orders") === 3)
   m.ask("promote", { allowsActiveClients: true })
+  m.pass(1_000)
+  for (const value of fed) m.produce("orders", batchOf(value))
+  m.until(
+    "the records are fed",
+    () => firstUnfedOffsetOf(m.state, m.state.topicByName("orders").partitions[0]) === 3 + fed.length
+  )
   m.ask("end-feed")
+  m.pass(2_000)
+  for (const value of later) m.produce("orders", batchOf(value))
   const topic = m.state.topicByName("orders")
   m.run(changeOwnership(m.agent.log, [topic], () => ({ kind: "recover", mirror: "old", mayHaveReturned: true })))
   m.pass(1_000)
@@ -87,4 +100,45 @@ it("the plan does not advise deleting the mirror while its last mirror topic res
     ["orders none"]
   )
   assert.match(problems[0], /has yet to copy clicks/)
+})
+
+describe("with the source as the owner", () => {
+  /** The topic has the records a, a, b and c at offsets 4 to 7, and the log does not show that they were fed. */
+  const setUp = (atSource: string, limits = {}) => {
+    onTestFinished(changeLimits({ mirrorMatchBytes: 1, ...limits }))
+    const { m, orders } = setUpHeld({ fed: "a", later: "aabc" })
+    for (const value of atSource) orders.append(batchOf(value))
+    return { m, orders, confirm: (args = {}) => m.ask("confirm-owner", { owner: "source", ...args }) }
+  }
+
+  it.each([
+    ["none of the records", "", "4 to 7"],
+    ["the first records", "aa", "6 to 7"],
+    ["as many other records", "wxyz", "4 to 7"],
+    ["one of two equal records", "abc", "5 to 5"]
+  ])("lists the offsets and requires --without-source if the source has %s", (_, atSource, range) => {
+    const { m, confirm } = setUp(atSource)
+    assert.throws(confirm, new RegExp(`orders/0 offsets ${range}; .--owner meridian.*add --without-source`))
+    assert.strictEqual(m.endOf("orders"), 8)
+    assert.deepEqual(confirm({ isWithoutSource: true }), ["orders"])
+  })
+
+  it("needs no flag if the source has all records, in any order", () => {
+    assert.deepEqual(setUp("cxabay").confirm(), ["orders"])
+  })
+
+  it("lists copied and fed records that the source no longer has", () => {
+    const { orders, confirm } = setUp("aabc")
+    orders.deleteBefore(2)
+    assert.throws(confirm, "orders/0 offsets 0 to 1;")
+    orders.truncate(3)
+    assert.throws(confirm, "orders/0 offsets 0 to 7; the source has truncated")
+  })
+
+  it.each([
+    [{ mirrorUnmatchedMax: 1 }, "4 to 7"],
+    [{ mirrorMatchMs: 0 }, "0 to 7"]
+  ])("lists the records that it cannot compare within %o", (limits, range) => {
+    assert.throws(setUp("cbaa", limits).confirm, `orders/0 offsets ${range}; the comparison has reached its limit`)
+  })
 })

@@ -89,6 +89,34 @@ export class Losses {
     }
   }
 
+  /** Returns the records of a topic that Meridian has acknowledged and must keep, and that the source lacks. */
+  lastCopiesIn(topicId: string): ReadonlyArray<Stored> {
+    const { model } = this.#swarm
+    model.excuseReplaced()
+    return model
+      .stored({ topicId })
+      .filter(({ record, isCommitted }) => isCommitted && record.acknowledgedBy === "meridian")
+      .filter(({ record }) => record.excuses.size === 0 && !model.namesAtSource(record).has(nameOf(record)))
+  }
+
+  /** Is called after `confirm-owner --owner source` without `--without-source`. It must keep and list each last copy. */
+  checkDiscard(topicId: string, refusal: string): void {
+    const { model } = this.#swarm
+    const ranges = Array.from(refusal.matchAll(/\/(\d+) offsets (\d+) to (\d+)/g), (match) => match.map(Number))
+    // The command got no response, or could not reach the source.
+    if (ranges.length === 0 && model.state.topicById(topicId) !== undefined) return
+    for (const { record, offset } of this.lastCopiesIn(topicId)) {
+      if (
+        ranges.some(
+          ([, partition, first, last]) => partition === record.partition && first! <= offset && offset <= last!
+        )
+      )
+        this.#swarm.count("last copies that confirm-owner lists")
+      else
+        model.violateFor(record, "given-up", "confirm-owner does not list a record that the source lacks", { offset })
+    }
+  }
+
   /** Is called with the list of offsets that `meridian region abandon` gives up. */
   checkAbandonment({ topics }: Abandonment): void {
     const { model, coverage } = this.#swarm

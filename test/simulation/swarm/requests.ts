@@ -154,7 +154,8 @@ export const read = Effect.fnUntraced(function* (user: SwarmUser, place: Place, 
 export const send = Effect.fnUntraced(function* <A>(
   { name, world, client, swarm }: SwarmUser,
   words: string,
-  args: object = {}
+  args: object = {},
+  onRefusal?: (message: string) => void
 ): Effect.fn.Return<A | undefined> {
   const [command, action] = words.split(" ")
   const sent = yield* Effect.result(
@@ -163,6 +164,7 @@ export const send = Effect.fnUntraced(function* <A>(
   const response = Result.isSuccess(sent) ? sent.success.answer : undefined
   const text = response?.errorCode === errorCodes.NONE ? Buffer.from(response.result).toString() : undefined
   world.trace.add(name, () => `${words} ${JSON.stringify(args)}: ${text ?? response?.errorMessage ?? "no response"}`)
+  if (typeof response?.errorMessage === "string") onRefusal?.(response.errorMessage)
   if (text === undefined) return yield* Effect.as(client.close, undefined)
   swarm.coverage.used.add(words)
   return JSON.parse(text) as A

@@ -109,17 +109,27 @@ const recover = (swarm: Swarm, flags: { readonly away?: string | undefined; read
 }
 
 export const confirmOwners = Effect.fnUntraced(function* (user: SwarmUser, owners: ReadonlyMap<string, Side>) {
-  const { model } = user.swarm
+  const { model, losses } = user.swarm
   for (const { name, topicId } of unconfirmedTopicsOf(model.state, MIRROR_NAME)) {
     const owner = owners.get(model.names.get(topicId)!)!
+    // The operator takes a failed rollback for a successful one, and relies on the command to refuse.
+    if (owner === "meridian" && losses.lastCopiesIn(topicId).length > 0) yield* tryDiscard(user, name, topicId)
     // The command refuses to discard a topic that is in a snapshot.
     for (const snapshot of owner === "source" ? [...model.state.snapshots.taken] : [])
       yield* insist(send(user, "snapshot delete", { name: snapshot.name }))
     model.owners.set(name, owner)
-    if (yield* sendMirror(user, "confirm-owner", { topics: [name], owner })) continue
-    // The source has recreated the topic, or its id is unknown.
-    yield* insist(sendMirror(user, "confirm-owner", { topics: [name], owner, isWithoutSource: true }))
+    if (owner === "source") yield* tryDiscard(user, name, topicId)
+    if (model.state.topicById(topicId) === undefined) continue
+    yield* insist(sendMirror(user, "confirm-owner", { topics: [name], owner, isWithoutSource: owner === "source" }))
   }
+})
+
+/** States that the source is the owner, without accepting any loss. */
+const tryDiscard = Effect.fnUntraced(function* (user: SwarmUser, name: string, topicId: string) {
+  let refusal = ""
+  const args = { name: MIRROR_NAME, topics: [name], owner: "source" }
+  yield* send(user, "mirror confirm-owner", args, (message) => (refusal = message))
+  user.swarm.losses.checkDiscard(topicId, refusal)
 })
 
 export const restoreRegions = Effect.fnUntraced(function* (user: SwarmUser) {
