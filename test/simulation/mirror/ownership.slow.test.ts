@@ -160,7 +160,7 @@ describe("a carry-over", () => {
   ])("refuses a topic that was recreated here, according to %s", ([, fields, hasId]) => {
     const { m, orders, topic } = setUpPromoted({ fields })
     const withoutIds = (notes) =>
-      new Map([...notes].map(([name, text]) => [name, text.replace(` ${topic.topicId}`, "")]))
+      new Map([...notes].map(([name, text]) => [name, text.replaceAll(/ [0-9a-f]{32}/g, "")]))
     for (const resource of hasId ? [] : notesOf(m.state, "old")) m.run(changeConfigs(m.agent, resource, withoutIds))
     const request = { topic: "orders", partition: 0, fromOffset: 0, endOffset: 4, isDryRun: false }
     m.write(orders, 1)
