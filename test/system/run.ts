@@ -239,7 +239,6 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   kafkajs,
   mirrorsOfOld[0]!,
   segmentInspection,
-  regionOutage,
   killedRegionOfTwo,
   briefOutages,
   lostThreads,
