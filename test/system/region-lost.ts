@@ -113,7 +113,13 @@ async function loseRegion(
   const cluster = await context.startCluster({ restart: "never", ...database })
   await cluster.createTopic(feed, partitions)
   const feeding = await startWriter(context, cluster, { region: feedRegion, topic: feed, client: clients.kafkajs })
-  const subjects = await Promise.all(plans.map((plan, index) => startSubject(context, cluster, plan, fault, index + 1)))
+  const subjects: Subject[] = []
+  // Programs that start together starve the agents, and kafka-python 2 gives up its bootstrap after 2 s.
+  for (const plan of plans) {
+    const subject = await startSubject(context, cluster, plan, fault, subjects.length + 1)
+    subjects.push(subject)
+    await until(`${subject.name} writes`, startDeadlineMs, () => subject.writer.acknowledged.length > 0)
+  }
   await until("all clients work", startDeadlineMs, () =>
     subjects.every(({ writer, reader }) => Math.min(writer.acknowledged.length, reader.read.length) >= enough)
   )

@@ -29,6 +29,7 @@ func main() {
 	if milliseconds, err := strconv.Atoi(timeout); err == nil {
 		limit := time.Duration(milliseconds) * time.Millisecond
 		config.Net.DialTimeout, config.Net.ReadTimeout, config.Net.WriteTimeout = dialTimeout, limit, limit
+		config.ApiVersionsRequest = false
 	}
 	if role == "write" {
 		partitions, err := strconv.Atoi(last)
