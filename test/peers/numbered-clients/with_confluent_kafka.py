@@ -56,6 +56,9 @@ def read(bootstrap, topic, group, timeout):
 
 
 role, bootstrap, topic, last, timeout = arguments("socket.timeout.ms")
+if timeout:
+    # A frozen agent accepts connections, so the client also waits for the handshake of its next one.
+    timeout |= {"socket.connection.setup.timeout.ms": 2_000, "reconnect.backoff.max.ms": 1_000}
 if role == "write":
     write(bootstrap, topic, int(last), timeout)
 else:
