@@ -4,6 +4,10 @@ import { BaseSequencer, type TestSpecification } from "vitest/node"
 /** Without timings from an earlier run, vitest starts with the largest files, and these files are small. */
 const LONGEST = [
   "test/simulation/seeds.slow.test.ts",
+  "test/simulation/swarm/seeds.slow.test.ts",
+  "test/integration/mirror-offsets.slow.test.ts",
+  "test/simulation/mirror/switched-producers.slow.test.ts",
+  "test/simulation/database-outage/groups.slow.test.ts",
   "test/integration/playground.slow.test.ts",
   "test/contract/metadata-store-sqlite.slow.test.ts",
   "test/simulation/determinism.slow.test.ts",

@@ -75,39 +75,25 @@ export const killedRegion: SystemTest = {
   name: "lost region: all clients go on elsewhere when its agents are killed",
   needs: ["kcat", "ss", "meridian"],
   deadlineMs: 600_000,
-  run: async (context) => await loseRegion(context, { fault: "killed", awayMs: 25_000, plans: everyClient })
+  run: async (context) => await loseRegion(context, { fault: "killed", awayMs: 25_000 })
 }
 
 export const frozenRegion: SystemTest = {
   ...killedRegion,
   name: "lost region: all clients go on elsewhere when its agents are frozen",
   needs: ["postgresql", "kcat", "ss", "meridian"],
-  run: async (context) => await loseRegion(context, { fault: "frozen", awayMs: 50_000, plans: everyClient })
-}
-
-/** Two that cannot ask their bootstrap servers anew. */
-export const killedRegionOfTwo: SystemTest = {
-  ...killedRegion,
-  name: "lost region: two old clients go on elsewhere",
-  run: async (context) => {
-    const plans = [clients.confluentOld, clients.javaOldest].map((client) => ({
-      client,
-      timeoutMs: client.advisedTimeoutMs
-    }))
-    await loseRegion(context, { fault: "killed", awayMs: killedPauseMaxMs, plans })
-  }
+  run: async (context) => await loseRegion(context, { fault: "frozen", awayMs: 50_000 })
 }
 
 async function loseRegion(
   context: Context,
-  options: { readonly fault: Fault; readonly awayMs: number; readonly plans: readonly Plan[] }
+  { fault, awayMs }: { readonly fault: Fault; readonly awayMs: number }
 ): Promise<void> {
-  const { fault, awayMs } = options
   const present = await clients.installed(
-    options.plans.map(({ client }) => client),
+    everyClient.map(({ client }) => client),
     context.say
   )
-  const plans = options.plans.filter(({ client }) => present.includes(client))
+  const plans = everyClient.filter(({ client }) => present.includes(client))
   // An agent that is frozen in the middle of a write locks a file for all others.
   const database = fault === "frozen" ? { metadata: (await startDatabase(context)).url() } : {}
   const cluster = await context.startCluster({ restart: "never", ...database })

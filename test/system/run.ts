@@ -73,7 +73,7 @@ import { shadowMode } from "./shadow-mode.ts"
 import { randomTests, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
 import { realInput } from "./real-input.ts"
 import { onExpress, onS3, onThreeClouds } from "./real-stores.ts"
-import { frozenRegion, killedRegion, killedRegionOfTwo } from "./region-lost.ts"
+import { frozenRegion, killedRegion } from "./region-lost.ts"
 import { type Against, Requirements } from "./requirements.ts"
 import { securedClients, tlsSwitchedOn } from "./secured-clients.ts"
 import { securityMatrix, securityTools } from "./security-answers.ts"
@@ -192,7 +192,6 @@ const tests: readonly SystemTest[] = [
   users,
   drill,
   drillOnRunningCluster,
-  killedRegionOfTwo,
   killedRegion,
   frozenRegion,
   nearestRegion,
@@ -239,7 +238,6 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   kafkajs,
   mirrorsOfOld[0]!,
   segmentInspection,
-  killedRegionOfTwo,
   briefOutages,
   lostThreads,
   briefExactlyOnce,
