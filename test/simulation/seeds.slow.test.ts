@@ -10,7 +10,9 @@ import { commitText } from "./runner/commit.ts"
 import { runPool } from "./runner/pool.ts"
 import { failureText, Totals } from "./runner/report.ts"
 
-const SEEDS_EACH = scaled(1)
+const SEEDS_PER_ROUND = scaled(1) * SCENARIO_NAMES.length
+/** One round of random seeds can miss a path by chance, so further seeds follow. Every seed must pass. */
+const ROUNDS_MAX = 3
 /** Two processors; more would only wait for them. */
 const JOBS = 2
 const FAILURES_MAX = 3
@@ -42,20 +44,22 @@ it("simulated clusters keep every promise", { timeout: scaled(900_000) }, async 
   const first = testSeed()
   const totals = new Totals()
   const failures: Array<string> = []
-  await runPool({
-    runs: Array.from({ length: SEEDS_EACH * SCENARIO_NAMES.length }, (_, index) => ({
-      seed: first + index,
-      scenario: SCENARIO_NAMES[index % SCENARIO_NAMES.length]!
-    })),
-    jobs: JOBS,
-    onReport: (report) => {
-      totals.add(report)
-      if (report.failure !== undefined) failures.push(failureText(report, commitText()))
-      return failures.length < FAILURES_MAX
-    }
-  })
-  assert.deepEqual(failures, [], `${failures.join("\n")}\n${totals.table()}`)
-  const unused = [...PLACEMENT_PATHS, ...MIGRATION_PATHS].filter((path) => !totals.paths.has(path))
-  assert.deepEqual(unused, [], "the scenarios no longer exercise these paths")
+  const unusedPaths = () => [...PLACEMENT_PATHS, ...MIGRATION_PATHS].filter((path) => !totals.paths.has(path))
+  for (let round = 0; round < ROUNDS_MAX && unusedPaths().length > 0; round++) {
+    await runPool({
+      runs: Array.from({ length: SEEDS_PER_ROUND }, (_, index) => ({
+        seed: first + round * SEEDS_PER_ROUND + index,
+        scenario: SCENARIO_NAMES[index % SCENARIO_NAMES.length]!
+      })),
+      jobs: JOBS,
+      onReport: (report) => {
+        totals.add(report)
+        if (report.failure !== undefined) failures.push(failureText(report, commitText()))
+        return failures.length < FAILURES_MAX
+      }
+    })
+    assert.deepEqual(failures, [], `${failures.join("\n")}\n${totals.table()}`)
+  }
+  assert.deepEqual(unusedPaths(), [], "the scenarios no longer exercise these paths")
   assert.isAbove(totals.withoutOffset, totals.seeds, "old duplicates are among what comes again")
 })
