@@ -3,15 +3,16 @@
  * acknowledges the name's writes. replication/mirror/README.md has the diagram, and mirror-config.ts the stored format.
  *
  * Invariants:
- * - Ownership belongs to the name. The deletion of a topic never moves its name from the source to this cluster.
+ * - Ownership belongs to the name. The deletion of a topic or a mirror never moves a name from the source to this cluster.
  * - Only a log entry changes the state. A deadline tells agents when to submit that entry, so no decision about the
  *   owner depends on a clock.
  */
+import { PLACEMENT_CONFIG, pinnedRegionOf } from "./topic-placement.ts"
 
 export type Ownership = Vacancy | TopicOwnership
 
 /** The states of a name that has no topic in this cluster. */
-export type Vacancy = { readonly kind: "free" } | Reservation
+export type Vacancy = { readonly kind: "free" } | Reservation | RetiredName
 
 /** The states of a name that has a topic. */
 export type TopicOwnership =
@@ -38,6 +39,17 @@ export interface Reservation {
   readonly mirror: string
   /** The source topic and the placement of the deleted topic, if the name had one. The next topic inherits the placement. */
   readonly sourceTopic?: string | undefined
+  readonly placement?: string | undefined
+}
+
+/**
+ * The name was reserved when its mirror was deleted. The source may still have the topic, and its producers may still
+ * be retrying here, so the name is never created automatically.
+ */
+export interface RetiredName {
+  readonly kind: "retired"
+  readonly name: string
+  /** Set if the deleted topic was pinned. The topic of a later mirror inherits the pin. */
   readonly placement?: string | undefined
 }
 
@@ -172,6 +184,12 @@ export const afterDeletion = (
   return { kind: "reserved", name, mirror, sourceTopic, placement }
 }
 
+/** Only a pin is kept, because another placement would override a pinned default when a later mirror copies the topic. */
+export const asRetired = ({ name, placement }: Pick<Reservation, "name" | "placement">): RetiredName => {
+  const isPinned = placement !== undefined && pinnedRegionOf(new Map([[PLACEMENT_CONFIG, placement]])) !== undefined
+  return { kind: "retired", name, placement: isPinned ? placement : undefined }
+}
+
 /** Returns whether a topic may be created or undeleted under the name, with `first` as its state. */
 export const admits = (state: Vacancy, first: TopicOwnership): boolean =>
-  state.kind === "free" || linkIn(first)?.mirror === state.mirror
+  state.kind !== "reserved" || linkIn(first)?.mirror === state.mirror

@@ -18,7 +18,6 @@ import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
-import { reservationResource, reservationsOf } from "#core/log/state/reserved-names.ts"
 import {
   fedBackTopicsOf,
   holdOf,
@@ -63,6 +62,7 @@ import { checkSourceCopies, confirmOwner, unconfirmedTopicsOf } from "./ownershi
 import { prepareForwarding } from "./ownership/forward-mark.ts"
 import { removesForward, withForwardRemoval } from "./ownership/forward-removal.ts"
 import { requireSource } from "./ownership/last-copy.ts"
+import { retireNames } from "./ownership/retired-names.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
@@ -463,10 +463,10 @@ const remove: Act<MirrorResponses["delete"]> = Effect.fnUntraced(function* (clus
       )
     yield* releaseAcls(log, name, precondition)
     const records = lastPromotionsOf(log.state, name).map(({ topicId }) => promotionResourceOf(topicId))
-    const reservations = reservationsOf(log.state, name).map((each) => reservationResource(each.name))
-    yield* Effect.forEach([...notesOf(log.state, name), ...records, ...reservations], clear, {
+    yield* Effect.forEach([...notesOf(log.state, name), ...records], clear, {
       concurrency: mirrorLimits.mirrorCommandsAtOnce
     })
+    yield* retireNames(log, name, precondition)
     yield* noteFormerSource(cluster)
     yield* clear(own)
   }

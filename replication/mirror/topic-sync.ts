@@ -11,6 +11,7 @@ import { sizeProblem } from "#core/log/change-configs.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import {
   buildVacancyChange,
+  inheritedPlacementOf,
   reservationOf,
   reservationResource,
   reservationsOf
@@ -46,7 +47,7 @@ export interface PlannedTopic {
   readonly plan: TopicPlan
   /** The name's reservation at the time of the plan. */
   readonly reservation?: Reservation | undefined
-  /** The placement config of the existing topic at the time of the plan. */
+  /** The placement config of the existing topic, or the placement of the vacant name, at the time of the plan. */
   readonly placement?: string | undefined
 }
 
@@ -93,7 +94,8 @@ export const surveyTopics = Effect.fnUntraced(function* ({
     if (rival !== undefined) return { source: topic, name, plan: { kind: "refuse", why: sameNameText(name, rival) } }
     const configs = described?.get(topic.name) ?? []
     const [existing, reservation] = [state.topicByCollisionKey(collisionKey(name)), reservationOf(state, name)]
-    const previous = existing?.configs ?? inheritedFrom(reservation) ?? inheritedFrom(predecessors.get(topic.name))
+    const placement = existing ? existing.configs.get(PLACEMENT_CONFIG) : inheritedPlacementOf(state, name)
+    const previous = existing?.configs ?? inheritedConfigs(placement ?? predecessors.get(topic.name)?.placement)
     const plan = planTopic(document.name, {
       source: topic,
       name,
@@ -103,7 +105,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
       wasPromoted: promoted.has(topic.name)
     })
     if (plan.kind === "create") claimed.set(name, topic.name)
-    return { source: topic, name, plan, reservation, placement: existing?.configs.get(PLACEMENT_CONFIG) }
+    return { source: topic, name, plan, reservation, placement }
   })
   const there = new Set(all.map(({ name }) => name))
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
@@ -111,10 +113,8 @@ export const surveyTopics = Effect.fnUntraced(function* ({
 })
 
 /** The placement is the only setting of a mirror topic that comes neither from the document nor from the source. */
-const inheritedFrom = (reservation: Reservation | undefined): Configs | undefined =>
-  reservation?.placement === undefined
-    ? undefined
-    : new Map(reservation.placement === "quorum" ? [] : [[PLACEMENT_CONFIG, reservation.placement]])
+const inheritedConfigs = (placement: string | undefined): Configs | undefined =>
+  placement === undefined ? undefined : new Map(placement === "quorum" ? [] : [[PLACEMENT_CONFIG, placement]])
 
 /** Returns the mirror of the reservation if it is another one, and still matches the name. */
 const rivalMirrorOf = (state: LogState, mirror: string, reservation: Reservation | undefined): string | undefined =>
@@ -241,7 +241,7 @@ const applyPlan = Effect.fnUntraced(function* (
 
 const create = Effect.fnUntraced(function* (
   mirror: OpenMirror,
-  { source, name, reservation }: PlannedTopic,
+  { source, name, reservation, placement }: PlannedTopic,
   settings: ReadonlyMap<string, string>
 ) {
   const { document, log, entropy } = mirror
@@ -265,7 +265,7 @@ const create = Effect.fnUntraced(function* (
   }
   // Another agent may have created the topic since the plan was made, and a restart may have left another placement.
   const isAsPlanned: Precondition = (state) =>
-    reservationOf(state, name)?.placement === reservation?.placement ? [reservationResource(name)] : undefined
+    inheritedPlacementOf(state, name) === placement ? [reservationResource(name)] : undefined
   const isWanted = allOf(isRunning(document), isNotPromoted(document.name, source.name), isAsPlanned)
   if (reservation !== undefined && reservation.mirror !== document.name) {
     yield* submitWhile(log, isWanted, buildVacancyChange(log.state, name, { ...reservation, mirror: document.name }))

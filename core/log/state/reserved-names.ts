@@ -1,12 +1,13 @@
 /**
  * Stores the ownership of names that have no topic (core/model/ownership.ts) [pure]. A reservation is the configs of the
- * reserved broker `reserved/NAME`. It also covers the names that differ only in "." and "_", as a topic does.
+ * reserved broker `reserved/NAME`. It also covers the names that differ only in "." and "_", as a topic does. A retired
+ * name has the same resource, without a mirror.
  *
  * Older agents preserve reservations but never remove them. A reservation therefore applies only while its mirror
- * exists and the name has no topic.
+ * exists and the name has no topic. Without its mirror, it counts as a retired name.
  */
 import { type ConfigResource, type Configs, type Configure } from "#core/log/format/command.ts"
-import { FREE, type Reservation, type Vacancy } from "#core/model/ownership.ts"
+import { asRetired, FREE, type Reservation, type RetiredName, type Vacancy } from "#core/model/ownership.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type LogState } from "./log-state.ts"
 import { sortedConfigs } from "./resource-configs.ts"
@@ -30,17 +31,20 @@ export const reservationResource = (name: string): ConfigResource => ({
 export const isReservationResource = ({ type, name }: ConfigResource): boolean =>
   type === "broker" && name.startsWith(PREFIX)
 
-const reservationIn = (state: ConfigReader, resource: ConfigResource): Reservation | undefined => {
-  const { name = "", mirror, placement, sourceTopic } = Object.fromEntries(state.configsOf(resource))
+const vacancyIn = (state: ConfigReader, resource: ConfigResource): Vacancy => {
+  const { name, mirror, placement, sourceTopic } = Object.fromEntries(state.configsOf(resource))
+  if (name === undefined) return FREE
   const applies = mirror !== undefined && [...state.configsOf(mirrorResource(mirror))].length > 0
-  return applies ? { kind: "reserved", name, mirror, placement, sourceTopic } : undefined
+  return applies ? { kind: "reserved", name, mirror, placement, sourceTopic } : asRetired({ name, placement })
 }
 
 /** Returns the configs sorted by key. */
-export const encodeVacancy = (vacancy: Vacancy): Configs =>
-  (["mirror", "name", "placement", "sourceTopic"] as const).flatMap((key) =>
-    vacancy.kind === "free" || vacancy[key] === undefined ? [] : [[key, vacancy[key]] as const]
+export const encodeVacancy = (vacancy: Vacancy): Configs => {
+  const fields: Partial<Omit<Reservation, "kind">> = vacancy.kind === "free" ? {} : vacancy
+  return (["mirror", "name", "placement", "sourceTopic"] as const).flatMap((key) =>
+    fields[key] === undefined ? [] : [[key, fields[key]] as const]
   )
+}
 
 /** Builds a command that takes effect only if the name's reservation is still as it is in this log state. */
 export const buildVacancyChange = (state: Pick<LogState, "configsOf">, name: string, vacancy: Vacancy): Configure => {
@@ -53,20 +57,31 @@ export const buildVacancyChange = (state: Pick<LogState, "configsOf">, name: str
   }
 }
 
-export const reservationOf = (state: ConfigReader, name: string): Reservation | undefined =>
-  reservationIn(state, reservationResource(name))
+export const vacancyOf = (state: ConfigReader, name: string): Vacancy => vacancyIn(state, reservationResource(name))
 
-export const vacancyOf = (state: ConfigReader, name: string): Vacancy => reservationOf(state, name) ?? FREE
+export const reservationOf = (state: ConfigReader, name: string): Reservation | undefined => {
+  const vacancy = vacancyOf(state, name)
+  return vacancy.kind === "reserved" ? vacancy : undefined
+}
 
-/** Returns the reservations of a mirror, oldest first. */
-export const reservationsOf = (
-  state: Pick<LogState, "configured" | "configsOf">,
-  mirror: string
-): ReadonlyArray<Reservation> =>
+/** Returns the placement that the next mirror topic of this name inherits. */
+export const inheritedPlacementOf = (state: ConfigReader, name: string): string | undefined => {
+  const vacancy = vacancyOf(state, name)
+  return vacancy.kind === "free" ? undefined : vacancy.placement
+}
+
+type ConfigLister = Pick<LogState, "configured" | "configsOf">
+
+const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
   state
     .configured("broker")
     .filter(isReservationResource)
-    .flatMap((resource) => {
-      const reservation = reservationIn(state, resource)
-      return reservation?.mirror === mirror ? [reservation] : []
-    })
+    .map((resource) => vacancyIn(state, resource))
+
+/** Returns the reservations of a mirror, oldest first. */
+export const reservationsOf = (state: ConfigLister, mirror: string): ReadonlyArray<Reservation> =>
+  vacanciesOf(state).flatMap((each) => (each.kind === "reserved" && each.mirror === mirror ? [each] : []))
+
+/** Returns the retired names, oldest first. */
+export const retiredNamesOf = (state: ConfigLister): ReadonlyArray<RetiredName> =>
+  vacanciesOf(state).filter((each) => each.kind === "retired")

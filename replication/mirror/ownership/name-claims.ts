@@ -1,8 +1,9 @@
 /** Finds the mirrors that would copy a source topic to a given name [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
-import { type Mirror, mirrorsOf, mirrorTopicsBySource } from "../mirrors-in-log.ts"
-import { promotedOf } from "../promoted-topics.ts"
+import { type Mirror, mirrorResource, mirrorsOf, mirrorTopicsBySource } from "../mirrors-in-log.ts"
+import { allOf, type Precondition } from "../precondition.ts"
+import { isNotPromoted, promotedOf } from "../promoted-topics.ts"
 import { isIncluded, namesBeforeRenaming } from "../topic-patterns.ts"
 
 export interface NameClaim extends Mirror {
@@ -23,3 +24,11 @@ export const claimsOn = (state: LogState, name: string): ReadonlyArray<NameClaim
     const isUnfinished = mirrored.size > 0 || promoted.size === 0
     return sourceTopics.length === 0 ? [] : [{ ...mirror, sourceTopics, isUnfinished }]
   })
+
+/** The precondition that the mirror still claims the name. A pause or another change of its file does not end the claim. */
+export const isStillClaimed = (name: string, { document: { name: mirror }, sourceTopics }: NameClaim): Precondition =>
+  allOf(
+    (state) =>
+      claimsOn(state, name).some(({ document }) => document.name === mirror) ? [mirrorResource(mirror)] : undefined,
+    ...sourceTopics.map((each) => isNotPromoted(mirror, each))
+  )

@@ -5,21 +5,21 @@
  * If a mirror would copy a topic to the name, the guard queries the source. If the source has that topic, the guard
  * reserves the name. The sequencer then enforces the reservation, and the mirror's controller creates the topic at once.
  * A reservation that the source no longer justifies is ended by an explicit creation, and never by an automatic one.
+ * The same applies to a retired name.
  */
 import { Effect, Layer } from "effect"
 import { type Creation, NameGuard, type NameRefusal } from "#core/agent/name-guard.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { buildVacancyChange, reservationOf } from "#core/log/state/reserved-names.ts"
+import { buildVacancyChange, inheritedPlacementOf, reservationOf, vacancyOf } from "#core/log/state/reserved-names.ts"
 import { FREE } from "#core/model/ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
-import { allOf, isRunning, submitWhile } from "../precondition.ts"
-import { isNotPromoted } from "../promoted-topics.ts"
-import { claimsOn, type NameClaim } from "./name-claims.ts"
+import { submitWhile } from "../precondition.ts"
+import { claimsOn, isStillClaimed, type NameClaim } from "./name-claims.ts"
 import { makeSourceLookup, type SourceLookup } from "./source-lookup.ts"
 
 interface Guard {
@@ -63,6 +63,7 @@ const checkName = Effect.fnUntraced(function* (guard: Guard, name: string, creat
     const refusal = yield* checkClaim(guard, { ...claim, isUnfinished }, name, creation)
     if (refusal !== undefined) return refusal
   }
+  if (creation === "automatic" && vacancyOf(log.state, name).kind === "retired") return retired(name)
   if (reservation === undefined) return undefined
   // A name that merely collides with the reserved one says nothing about the source's topic.
   if (reservation.name !== name) return reserved(reservation.name, reservation.mirror)
@@ -95,8 +96,9 @@ const checkClaim = Effect.fnUntraced(function* (
     reservationOf(log.state, name) === undefined &&
     log.state.topicByName(name) === undefined
   ) {
-    const isDue = allOf(isRunning(document), ...sourceTopics.map((each) => isNotPromoted(mirror, each)))
-    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, { kind: "reserved", name, mirror }))
+    const isDue = isStillClaimed(name, claim)
+    const placement = inheritedPlacementOf(log.state, name)
+    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, { kind: "reserved", name, mirror, placement }))
   }
   return { owner: "source", message: `the source of mirror ${mirror} owns ${name}, and the mirror creates that topic` }
 })
@@ -104,6 +106,11 @@ const checkClaim = Effect.fnUntraced(function* (
 const reserved = (name: string, mirror: string): NameRefusal => ({
   owner: "source",
   message: `${name} is reserved for mirror ${mirror}: if the mirror no longer copies that topic, create it explicitly`
+})
+
+const retired = (name: string): NameRefusal => ({
+  owner: "source",
+  message: `${name} belongs to the source of a deleted mirror: move its clients to that cluster, or create the topic explicitly`
 })
 
 const hidden = (name: string, mirror: string): NameRefusal => ({

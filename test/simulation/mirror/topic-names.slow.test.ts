@@ -125,14 +125,21 @@ describe("a name that the source owns", () => {
     m.until("the other mirror has the topic", () => mirrorNameOf(m.state.topicByName("orders")) === "new")
   })
 
-  it("is free after the mirror's deletion", () => {
+  it("needs an explicit creation after `delete --delete-topics`", () => {
     const { m } = setUp({ settings })
-    m.ask("pause")
-    restart(m)
-    assert.isDefined(reservationOf(m.state, "orders"))
-    m.ask("delete")
+    assert.strictEqual(m.command((send) => deleteMirror(send, "old", { deleteTopics: true })).exitCode, 0)
+    assert.deepEqual([autoCreate(m, "orders"), create(m, "orders")], ["LEADER_NOT_AVAILABLE", "NONE"])
     assert.isEmpty(m.state.configured("broker").filter(isReservationResource))
-    assert.strictEqual(autoCreate(m, "orders"), "NONE")
+  })
+
+  it("is not created automatically if the mirror is deleted while a producer waits for its first copy", () => {
+    const { m } = setUpPromoted({ settings })
+    m.ask("pause")
+    m.topic("refunds")
+    autoCreate(m, "refunds")
+    assert.isDefined(reservationOf(m.state, "refunds"))
+    m.ask("delete")
+    assert.strictEqual(autoCreate(m, "refunds"), "LEADER_NOT_AVAILABLE")
   })
 })
 
@@ -276,6 +283,19 @@ describe("the placement of a recreated topic", () => {
     setConfig(m, ALL_BROKERS, "meridian.default.placement", later)
     restart(m)
     assert.strictEqual(awaitPlacement(m, name), placement)
+  })
+
+  it.each([
+    [PINNED, "quorum"],
+    ["quorum", PINNED]
+  ])("is pinned in a later mirror if it was %s and the default is %s", (placement, later) => {
+    const { m } = setUp({ settings, fields: { settings: { [PLACEMENT_CONFIG]: placement } } })
+    m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
+    setConfig(m, ALL_BROKERS, "meridian.default.placement", later)
+    const deliver = holdBack(m, /create-topic/, () => m.apply({ name: "new" }))
+    assert.strictEqual(autoCreate(m, "orders"), "LEADER_NOT_AVAILABLE")
+    deliver()
+    assert.strictEqual(awaitPlacement(m, "orders"), PINNED)
   })
 
   it("is not taken from a creation that was planned before the restart", () => {

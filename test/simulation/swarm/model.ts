@@ -9,6 +9,7 @@
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { isReservationResource } from "#core/log/state/reserved-names.ts"
 import { endsWithRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -77,6 +78,10 @@ export class Model {
   readonly #swarm: Swarm
   readonly #pins = new Map<string, Pin>()
   readonly #mirrorTopicIds = new Set<string>()
+  /** The first entry in which a mirror has copied or reserved each name. */
+  readonly #claimedSeqs = new Map<string, number>()
+  /** The topics that were created without a mirror, under names that no mirror had seen. Meridian cannot know their source. */
+  readonly #independentTopicIds = new Set<string>()
 
   constructor(swarm: Swarm) {
     this.#swarm = swarm
@@ -145,8 +150,10 @@ export class Model {
       return this.violateFor(record, "one-writer", "a write is forwarded to an unrelated cluster")
     if (stored.length === 0)
       return this.violateFor(record, "acknowledged-before-log", "an acknowledged record is in neither cluster")
-    const isOrdinary = stored.every(({ topicId }) => !this.#mirrorTopicIds.has(topicId))
-    if (isOrdinary && this.hasMirror && this.owners.get(topic) === "source") {
+    const isOrdinary = stored.every(
+      ({ topicId }) => !this.#mirrorTopicIds.has(topicId) && !this.#independentTopicIds.has(topicId)
+    )
+    if (isOrdinary && this.owners.get(topic) === "source") {
       this.violateFor(record, "one-writer", "an ordinary topic accepts a record for a name that the source owns")
     }
   }
@@ -224,6 +231,7 @@ export class Model {
     this.rows.length = this.configuredSeq = seq
     this.timeline = new Timeline((key) => this.bodies.get(key)!, this.rows)
     for (const pin of this.#pins.values()) pin.isLifted ||= pin.seq > seq
+    for (const [name, claimedSeq] of this.#claimedSeqs) if (claimedSeq > seq) this.#claimedSeqs.delete(name)
     for (const topic of this.state.topics()) this.#configured(topic)
   }
 
@@ -239,8 +247,10 @@ export class Model {
     switch (effect.kind) {
       case "topic-created":
         if (!this.names.has(effect.topicId)) this.names.set(effect.topicId, effect.name)
+        if (!this.hasMirror && !this.#claimedSeqs.has(effect.name)) this.#independentTopicIds.add(effect.topicId)
         return this.#configured(this.state.topicById(effect.topicId))
       case "configured":
+        if (isReservationResource(effect.resource)) this.#claim(new Map(effect.configs).get("name"))
         return this.#configured(this.state.topicById(effect.resource.name))
       case "topic-deleted":
         if (!this.requested.deletedTopicIds.has(effect.topicId)) return
@@ -268,7 +278,10 @@ export class Model {
     const { name, topicId, configs } = topic
     const { seq } = this.state
     this.configuredSeq = seq
-    if (configs.has(MIRROR_CONFIG)) this.#mirrorTopicIds.add(topicId)
+    if (configs.has(MIRROR_CONFIG)) {
+      this.#mirrorTopicIds.add(topicId)
+      this.#claim(name)
+    }
     if (this.#mirrorTopicIds.has(topicId)) this.owners.set(name, configs.has(MIRROR_CONFIG) ? "source" : "meridian")
     const [placement, region] = [placementText(placementOf(configs)), pinnedRegionOf(configs)]
     if (placement === "async") this.everAsync.add(name)
@@ -281,6 +294,10 @@ export class Model {
     if (isRequested && this.#pins.get(name)?.region !== region) this.#liftPin(name)
     if (region === undefined || this.#pins.get(name)?.isLifted === false) return
     this.#pins.set(name, { region, seq, wasEmpty: this.recordsOf(name).length === 0, isLifted: false })
+  }
+
+  #claim(name: string | undefined): void {
+    if (name !== undefined && !this.#claimedSeqs.has(name)) this.#claimedSeqs.set(name, this.state.seq)
   }
 
   #liftPin(name: string): void {

@@ -2,9 +2,11 @@
  * Goal: no order of commands lets an ordinary topic take the name of a deleted topic that the source may own.
  * Method: the sequencer's rules decide the commands on a log state in memory.
  */
-import { assert, describe, it } from "vitest"
-import { mirrorResource, reservationOf } from "#core/log/state/reserved-names.ts"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { mirrorResource, reservationOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
+import { buildRetirements } from "#replication/mirror/ownership/retired-names.ts"
 import { namesBeforeRenaming } from "#replication/mirror/topic-patterns.ts"
+import { changeLimits } from "../../limits.ts"
 import { applyEffects, createTopicOf, settle, stateWithTopic } from "./log-builders.ts"
 
 const MIRRORED = ["meridian.mirror", "old"]
@@ -37,13 +39,31 @@ describe.each([
     assert.isUndefined(reservationOf(state, "a.b"))
   })
 
-  it("is free after an older agent has deleted the mirror and left the reservation", () => {
+  it("is retired after an older agent has deleted the mirror and left the reservation", () => {
     const state = stateWith([ownership])
     settle(state, [DELETION])
     setMirror(state, [])
+    assert.lengthOf(retiredNamesOf(state), 1)
     assert.deepEqual(resultsOf(state, creation(3)), ["created"])
     assert.isEmpty(state.configured("broker"))
   })
+})
+
+it("retires the pinned and the newest names of a deleted mirror, until they get a topic", () => {
+  onTestFinished(changeLimits({ mirrorRetiredNamesMax: 2 }))
+  const state = stateWith([MIRRORED, PINNED])
+  settle(state, [DELETION])
+  for (const topic of [creation(3, [MIRRORED], "older"), creation(4, [MIRRORED], "newer")]) {
+    settle(state, [topic, { ...DELETION, topicId: topic.topicId }])
+    settle(state, buildRetirements(state, "old"))
+  }
+  setMirror(state, [])
+  assert.deepEqual(retiredNamesOf(state), [
+    { kind: "retired", name: "a.b", placement: "local:eu" },
+    { kind: "retired", name: "newer", placement: undefined }
+  ])
+  assert.deepEqual(resultsOf(state, creation(5), creation(6, [MIRRORED], "newer")), ["created", "created"])
+  assert.isEmpty(state.configured("broker"))
 })
 
 it("frees the name of a deleted ordinary topic", () => {
