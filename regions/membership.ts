@@ -231,7 +231,7 @@ const directoryOf = (
     self: state.self,
     ...own,
     pinnedOnly: () => state.pinnedOnly,
-    allPinnedOnly: () => withoutMembers(state.leased, state.agents),
+    allAgents: () => [...state.agents, ...withoutMembers(state.leased, state.agents)],
     isPinnedOnly: () => isPinnedOnly(state),
     members: () => state.members,
     allMembers: () => state.agents,

@@ -129,6 +129,8 @@ export class LogPeers extends Context.Service<
     readonly self: LogMember
     /** Returns the live agents of all regions and agent groups, including this agent, in node id order. */
     readonly members: () => ReadonlyArray<LogMember>
+    /** Returns the members, and the agents that serve only pinned topics. All of them read the log. */
+    readonly allAgents: () => ReadonlyArray<LogMember>
     /** The region in which the sequencer prefers to run. */
     readonly homeRegion: string
     /** The region in which the sequencer prefers to run while the home region is down. */

@@ -186,7 +186,8 @@ const openAndGreet = Effect.fnUntraced(function* (options: PeerConnectOptions, p
     return yield* refusal(peer, "Denied", tlsProblem ?? response.errorMessage)
   }
   if (response.errorCode !== errorCodes.NONE) return yield* refusal(peer, "Malformed", response.errorMessage)
-  if (expected !== undefined && (response.name !== expected.name || response.session !== expected.session)) {
+  // The session identifies the process. The names differ if the address comes from a pinned lease.
+  if (expected !== undefined && response.session !== expected.session) {
     const [theirs, wanted] = [response, expected].map(({ name, session }) => `${name}, session ${session}`)
     return yield* refusal(peer, "Foreign", `another agent is listening there: found ${theirs}, expected ${wanted}`)
   }

@@ -18,11 +18,10 @@ export const authorizationLayer = (settings: Settings) =>
     Authorization,
     Effect.gen(function* () {
       const authorizer = yield* makeAuthorizer(yield* CommitLog, settings)
-      const { self, allMembers, allPinnedOnly } = yield* PeerDirectory
+      const { self, allAgents } = yield* PeerDirectory
       const links = yield* PeerLinks
       const denials = Effect.gen(function* () {
-        // A fenced agent is not a member, but it still authorizes the clients of pinned topics.
-        const others = [...allMembers(), ...allPinnedOnly()].filter(({ name }) => name !== self.name)
+        const others = allAgents().filter(({ name }) => name !== self.name)
         const theirs = yield* Effect.forEach(others, (other) => requestDenials(links, other), {
           concurrency: "unbounded"
         })

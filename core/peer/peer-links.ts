@@ -32,7 +32,7 @@ interface PeerLinksOptions {
   readonly self: PeerIdentity
   readonly clusterId: string
   readonly security?: PeerSecurity
-  /** Returns the current members. It does no I/O. */
+  /** Returns the current members, and the agents that serve only pinned topics. It does no I/O. */
   readonly members: () => ReadonlyArray<Pick<PeerIdentity, "session">>
 }
 

@@ -50,6 +50,7 @@ export const makeLogPeers = (parts: {
     primaryRegion: preference.primaryRegion,
     bucketsOnlyRegions: preference.bucketsOnlyRegions,
     members: directory.allMembers,
+    allAgents: directory.allAgents,
     membersRequestedAtMs: directory.askedAtMs,
     memberUntilMs: directory.memberUntilMs,
     isFenced: directory.isFenced,

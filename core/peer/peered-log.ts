@@ -114,7 +114,7 @@ export const linksLayer = ({
     Effect.gen(function* () {
       const own = yield* ownIdentity(shard)
       const directory = yield* PeerDirectory
-      return PeerLinks.layer({ ...own, members: directory.allMembers })
+      return PeerLinks.layer({ ...own, members: directory.allAgents })
     })
   )
 

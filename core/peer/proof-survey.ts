@@ -30,9 +30,9 @@ interface Finding {
 /** Runs the survey until the scope closes. Returns a function that reports the latest findings without I/O. */
 export const surveyProofs: Effect.Effect<() => ProofSurvey, never, PeerDirectory | PeerLinks | Scope.Scope> =
   Effect.gen(function* () {
-    const { self, allMembers } = yield* PeerDirectory
+    const { self, allAgents } = yield* PeerDirectory
     const links = yield* PeerLinks
-    const others = () => allMembers().filter(({ session }) => session !== self.session)
+    const others = () => allAgents().filter(({ session }) => session !== self.session)
     const findings = new Map<Uuid, Finding>()
     const probe = Effect.fnUntraced(function* (agent: PeerAddress) {
       const atMs = yield* monotonicMs

@@ -45,8 +45,11 @@ export class PeerDirectory extends Context.Service<
      * (regions/pinned-lease.ts). The array is replaced, never modified.
      */
     readonly pinnedOnly: () => ReadonlyArray<AgentRecord>
-    /** Works like `pinnedOnly`, but returns such agents of production and of all agent groups. */
-    readonly allPinnedOnly: () => ReadonlyArray<AgentRecord>
+    /**
+     * Returns `allMembers`, followed by the `pinnedOnly` agents of production and of all agent groups. Use it to survey
+     * every agent that serves clients, and not to divide work. A pinned-only agent is listed under the name of its lease.
+     */
+    readonly allAgents: () => ReadonlyArray<AgentRecord>
     /** Returns whether this agent is fenced, but serves the topics that are pinned to its region. */
     readonly isPinnedOnly: () => boolean
     /**

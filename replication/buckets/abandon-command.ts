@@ -45,7 +45,7 @@ import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">
-  readonly directory: Pick<PeerDirectory["Service"], "self" | "allMembers" | "allPinnedOnly">
+  readonly directory: Pick<PeerDirectory["Service"], "self" | "allAgents">
 }
 
 export interface ReportedLoss {
@@ -202,7 +202,7 @@ const findLostLocalIds = Effect.fnUntraced(function* (
 
 /** A region whose agents run may have lost only its connection to this agent. */
 const refuseWithLiveAgents = ({ directory }: AbandonParts, region: string, { responding }: RegionContents) => {
-  const agents = [...directory.allMembers(), ...directory.allPinnedOnly()].filter((agent) => agent.region === region)
+  const agents = directory.allAgents().filter((agent) => agent.region === region)
   if (responding.length > 0 || agents.length === 0) return Effect.void
   const names = agents.map(({ name }) => name).join(", ")
   return invalid(`agents still run in ${region} (${names}): if its buckets are lost for good, stop these agents first`)

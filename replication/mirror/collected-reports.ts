@@ -36,13 +36,15 @@ export const collectReports = Effect.fnUntraced(function* (
   mirror: string
 ): Effect.fn.Return<CollectedReports> {
   const { directory, links, log } = collector
+  const members = new Set(directory.allMembers().map(({ session }) => session))
   const reports = yield* Effect.forEach(
-    directory.allMembers(),
+    directory.allAgents(),
     Effect.fnUntraced(function* (agent): Effect.fn.Return<ReadonlyArray<NamedReport>> {
       if (agent.session === directory.self.session) return [{ name: agent.name, report: ownReportOf(collector) }]
       const response = yield* requestReport(links, agent, mirrorLimits.mirrorReportMs)
       const report = response.kind === "report" ? decodeReport(response.report) : undefined
-      return report === undefined ? [] : [{ name: agent.name, report }]
+      if (report === undefined) return []
+      return [{ name: agent.name, report: members.has(agent.session) ? report : forwardedPartOf(report) }]
     }),
     { concurrency: statusLimits.statusAgentsMax }
   )
@@ -55,6 +57,16 @@ export const collectFedGroups = (collector: Collector, mirror: string): Effect.E
     const groups = reports.values().flatMap(({ control }) => control?.fedGroups ?? [])
     return new Map(groups.map((each) => [each.group, each]))
   })
+
+/** An agent that serves only pinned topics still forwards their writes, but the members have taken over its other work. */
+const forwardedPartOf = (report: NamedReport["report"]): NamedReport["report"] => ({
+  mirrors: mirrorReportsIn(report).map(({ mirror, forwarded }): MirrorReport => ({
+    mirror,
+    partitions: [],
+    bytesCopied: 0,
+    forwarded
+  }))
+})
 
 const ownReportOf = ({ reports, coordinator }: Collector): NamedReport["report"] => {
   const coordinated = coordinator.groups()

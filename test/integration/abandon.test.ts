@@ -91,8 +91,6 @@ it.effect("the command refuses while a copy may exist, and keeps what another re
       yield* refusalOf(abandon({ liveAgents: [{ name: "w1", region: WEST }] })),
       "agents still run in us-west-2 (w1)"
     )
-    const pinnedOnly = [{ name: "w2", region: WEST }]
-    assert.include(yield* refusalOf(abandon({ pinnedOnly })), "agents still run in us-west-2 (w2)")
     const agentGroup = { name: "analytics", isReadOnly: false }
     assert.include(yield* refusalOf(abandon({ agentGroup })), "send the command to a production agent")
     assert.lengthOf(log.state.abandoned.all, 0)

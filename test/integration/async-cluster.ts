@@ -90,7 +90,6 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       isDryRun = false,
       region = WEST,
       liveAgents = [],
-      pinnedOnly = [],
       buckets = stores,
       regions = REGIONS,
       isOurs = true,
@@ -98,7 +97,7 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       agentGroup
     } = {}) => {
       const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
-      const directory = { self, allMembers: () => liveAgents, allPinnedOnly: () => pinnedOnly }
+      const directory = { self, allAgents: () => liveAgents }
       const topology = { regions: regions.map((name) => ({ name })) }
       const sets = evacuated === undefined ? bucketSets : new Map([[QUORUM_SET, { ...set, evacuated }]])
       const access = { buckets, bucketSets: sets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }

@@ -26,7 +26,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 
 interface FormatRaiserParts {
   readonly state: () => Pick<MutableLogState, "formatLevel" | "shard">
-  readonly peers: Pick<LogPeers["Service"], "self" | "members" | "ping">
+  readonly peers: Pick<LogPeers["Service"], "self" | "allAgents" | "ping">
   readonly store: Pick<MetadataStore["Service"], "noteProgress">
   readonly submit: (command: RaiseFormat) => Effect.Effect<RaiseFormatResult, CommitLogError>
   readonly clock: Clock.Clock
@@ -58,7 +58,7 @@ export const raiseFormat = Effect.fnUntraced(function* (parts: FormatRaiserParts
 
 /** Returns the highest level that all live agents can read, or undefined while one of them has not responded. */
 const findCommonLevel = Effect.fnUntraced(function* ({ peers, state }: FormatRaiserParts, known: Map<Uuid, number>) {
-  const members = peers.members().filter(({ session }) => session !== peers.self.session)
+  const members = peers.allAgents().filter(({ session }) => session !== peers.self.session)
   const sessions = new Set(members.map(({ session }) => session))
   for (const session of known.keys()) if (!sessions.has(session)) known.delete(session)
   const ping = (member: (typeof members)[number]) =>

@@ -206,6 +206,7 @@ export class SharedLog {
     return {
       self,
       members: () => cluster.members,
+      allAgents: () => cluster.members,
       homeRegion: REGIONS[0],
       membersRequestedAtMs: () => EPOCH_MS + cluster.world.nowMs,
       memberUntilMs: () => Infinity,

@@ -37,7 +37,7 @@ const raiserOf = Effect.fnUntraced(function* (delayMs) {
     }
     return Effect.succeed({ epoch: 1, tailSeq: 1, isActing: false, formatLevel })
   }
-  const members = () => [self, ...[...levels.keys()].map((name, index) => memberOf(name, index + 1))]
+  const allAgents = () => [self, ...[...levels.keys()].map((name, index) => memberOf(name, index + 1))]
   const submit = (command) =>
     Effect.sync(() => {
       applyEffects(state, [{ kind: "format-raised", level: command.level }])
@@ -46,7 +46,7 @@ const raiserOf = Effect.fnUntraced(function* (delayMs) {
   const clock = yield* Clock.Clock
   const store = { noteProgress: (note) => Effect.sync(() => void notes.push(note)) }
   const fiber = yield* Effect.forkScoped(
-    raiseFormat({ state: () => state, peers: { self, members, ping }, store, submit, clock, delayMs })
+    raiseFormat({ state: () => state, peers: { self, allAgents, ping }, store, submit, clock, delayMs })
   )
   return { state, levels, asked, notes, fiber }
 })

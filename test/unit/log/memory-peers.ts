@@ -78,6 +78,9 @@ export class MemoryPeers {
           .filter((each) => each === place || (!place.isAlone && each.isListed))
           .map((each) => each.member)
           .sort((left, right) => left.nodeId - right.nodeId),
+      allAgents() {
+        return this.members()
+      },
       membersRequestedAtMs: () => Number.POSITIVE_INFINITY,
       memberUntilMs: () => place.memberUntilMs,
       isFenced: () => place.isFenced,

@@ -97,6 +97,7 @@ export const startBlockAgent = Effect.fnUntraced(function* (options: BlockAgentO
       self,
       members: () => agent.members,
       allMembers: () => agent.members,
+      allAgents: () => agent.members,
       askedAtMs: () => 0,
       memberUntilMs: () => Infinity,
       isFenced: () => false

@@ -81,12 +81,13 @@ describe("hello", () => {
   it.effect("answered by another agent, or by another process of the same one, is no connection", () =>
     Effect.gen(function* () {
       const port = yield* listenOnLoopback(new HeldHandlers())
-      for (const expected of [identity("server", 2, "9"), identity("other", 2)]) {
+      for (const expected of [identity("server", 2, "9"), identity("other", 2, "8")]) {
         const error = yield* Effect.flip(connect(to(port, { expected })))
         assert.strictEqual(summary(error), "Foreign definite")
         assert.include(error.message, expected.session)
         assert.include(error.message, SERVER.session)
       }
+      yield* connect(to(port, { expected: { ...SERVER, name: "pinned topics of 2" } }))
       const anyone = yield* connect(to(port, { expected: undefined }))
       assert.deepStrictEqual(anyone.peer, SERVER)
     }).pipe(Effect.provide(loopback))

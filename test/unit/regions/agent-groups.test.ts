@@ -154,8 +154,8 @@ it.effect("production knows the agents of an agent group that serve only pinned 
     for (const { directory } of [analyst, loader]) yield* store.register(pinnedLeaseOf(directory.self), 60_000)
     yield* settle
     assert.deepStrictEqual(
-      [hostsOf(server.directory.allPinnedOnly()), server.directory.pinnedOnly()],
-      [["analyst"], []]
+      [hostsOf(server.directory.allAgents()), server.directory.pinnedOnly()],
+      [["analyst", ...hostsOf(server.directory.allMembers())], []]
     )
   })
 )
