@@ -30,7 +30,7 @@ import * as HttpServer from "./http-server.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { makeLogWriter } from "./log-writer.ts"
 import { PeerRollout } from "#regions/topology/peer-rollout.ts"
-import { httpListenHost, listenFailure, requireFreeNewPorts, requireFreePorts } from "./ports.ts"
+import { httpListenHost, listenFailure, portFlag, requireFreeNewPorts, requireFreePorts } from "./ports.ts"
 import { RestartTurns } from "#regions/topology/restart-turns.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type AgentProcess, runAgent } from "./running-agent.ts"
@@ -104,7 +104,7 @@ const keepRunning = Effect.fnUntraced(function* (
     status: http.status,
     tokens: () => http.tokens(),
     serveMetrics: http.serveMetrics
-  }).pipe(Effect.mapError((error) => listenFailure(error, "--http-port")))
+  }).pipe(Effect.mapError((error) => listenFailure(error, portFlag(flags, "--http-port"))))
   const restartTurns = new RestartTurns()
   const knownBuckets = new KnownBuckets()
   const peerRollout = new PeerRollout()

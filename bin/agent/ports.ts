@@ -24,6 +24,8 @@ export interface HostFlags {
 
 interface PortOptions extends HostFlags {
   readonly region: string
+  /** Whether a playground has started this agent. */
+  readonly supervised: boolean
   /** The port for the clients of each other region. */
   readonly guestPorts: ReadonlyMap<string, number>
   readonly topology: Pick<Topology, "listeners">
@@ -60,7 +62,7 @@ export const requireFreePorts = Effect.fnUntraced(function* (
     {
       host: peerListenHost(options),
       port: peerPort,
-      source: "--peer-port",
+      source: portFlag(options, "--peer-port"),
       advertisedFlag: "--advertised-peer-host",
       advertised: options.advertisedPeerHost
     }
@@ -110,7 +112,7 @@ const requireFree = Effect.fnUntraced(function* (listener: {
 
 /** Returns a message if two listeners of this agent would use the same port [pure]. */
 export const portClash = (options: PortOptions): string | undefined => {
-  const users = new Map([[options.peerPort, { what: "other agents", source: "--peer-port" }]])
+  const users = new Map([[options.peerPort, { what: "other agents", source: portFlag(options, "--peer-port") }]])
   for (const listener of options.listeners) {
     const { port, clientsOf } = listener
     const own = { what: `clients of ${clientsOf}`, source: portSource(options, listener) }
@@ -123,22 +125,27 @@ export const portClash = (options: PortOptions): string | undefined => {
   return undefined
 }
 
+/** Returns the flag that the user can change. A playground derives its agents' port flags from two of its own. */
+export const portFlag = ({ supervised }: Pick<PortOptions, "supervised">, agentFlag: string): string => {
+  if (!supervised) return agentFlag
+  return agentFlag === "--http-port" ? "--http-port-base" : "--port-base"
+}
+
 /** Returns the flag or field that determines the port of a client listener. */
-const portSource = (
-  { region, guestPorts, topology }: Pick<PortOptions, "region" | "guestPorts" | "topology">,
-  { clientsOf, protocol }: ClientListener
-): string => {
+const portSource = (options: PortOptions, { clientsOf, protocol }: ClientListener): string => {
+  const { region, guestPorts, topology } = options
   const isGuest = clientsOf !== region
-  if (isGuest && protocol === "PLAINTEXT" && guestPorts.has(clientsOf)) return `--guest-port ${clientsOf}`
+  if (isGuest && protocol === "PLAINTEXT" && guestPorts.has(clientsOf))
+    return portFlag(options, `--guest-port ${clientsOf}`)
   const index = topology.listeners.findIndex(
     (each) => each.protocol === protocol && each.guests === (isGuest ? clientsOf : undefined)
   )
-  return index === -1 ? "--port" : `the topology's listeners[${index}].port`
+  return index === -1 ? portFlag(options, "--port") : `the topology's listeners[${index}].port`
 }
 
 export const explainListenError = (options: PortOptions, error: ListenError): CommandFailed => {
   const listener = options.listeners.find(({ port }) => port === error.port)
-  return listenFailure(error, listener === undefined ? "--peer-port" : portSource(options, listener))
+  return listenFailure(error, listener === undefined ? portFlag(options, "--peer-port") : portSource(options, listener))
 }
 
 /** `source` is the flag or field that determines the port. */

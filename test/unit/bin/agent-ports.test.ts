@@ -1,18 +1,20 @@
 /** Goal: two listeners of an agent on one port are named by the flags or fields that decide it. */
 import { assert, describe, it } from "vitest"
-import { portClash } from "../../../bin/agent/ports.ts"
+import { explainListenError, portClash, portFlag } from "../../../bin/agent/ports.ts"
 import { listenersOf } from "#regions/topology/listeners.ts"
 
-const clashOf = ({ declared = [], ports = {}, port = 9092, peerPort = 7092 }) => {
+const optionsOf = ({ declared = [], ports = {}, port = 9092, peerPort = 7092 }) => {
   const flags = { region: "east", port, guestPorts: new Map(Object.entries(ports)), advertisedHost: "me" }
-  return portClash({
+  return {
     ...flags,
     host: "::",
     peerPort,
     topology: { listeners: declared },
     listeners: listenersOf(declared, flags)
-  })
+  }
 }
+
+const clashOf = (given) => portClash(optionsOf(given))
 
 const FROM_WEST = { name: "from-west", port: 9092, protocol: "PLAINTEXT", advertised: {}, guests: "west" }
 const OWN = { name: "own", port: 9000, protocol: "PLAINTEXT", advertised: {} }
@@ -31,4 +33,11 @@ describe("two listeners on one port", () => {
   it("may both be any free port", () => {
     assert.isUndefined(clashOf({ port: 0, peerPort: 0, ports: { west: 0 } }))
   })
+})
+
+it("an agent of a playground advises the playground's flags for a port that is in use", () => {
+  const options = { ...optionsOf({ ports: { west: 9108 } }), supervised: true }
+  for (const port of [9092, 9108, 7092])
+    assert.match(explainListenError(options, { reason: "AddressInUse", port }).message, /with --port-base$/)
+  assert.strictEqual(portFlag(options, "--http-port"), "--http-port-base")
 })
