@@ -11,8 +11,11 @@ import { mirrorLimits } from "./limits.ts"
 
 export interface SampledBatch {
   readonly baseOffset: number
+  readonly nextOffset: number
   /** The id is -1 for a producer that is not idempotent. */
   readonly producerId: number
+  readonly producerEpoch: number
+  readonly baseSequence: number
   /** The type of the transaction marker, or undefined for a batch of ordinary records. */
   readonly marker: "committed" | "aborted" | undefined
 }
@@ -29,7 +32,10 @@ export const sampleBatches = Effect.fnUntraced(function* (
     const marker = batchHeader.isControl(batches, at) ? markerOf(batches, at) : undefined
     sampled.push({
       baseOffset: batchHeader.baseOffset(batches, at),
+      nextOffset: batchHeader.nextOffset(batches, at),
       producerId: batchHeader.producerId(batches, at),
+      producerEpoch: batchHeader.producerEpoch(batches, at),
+      baseSequence: batchHeader.baseSequence(batches, at),
       marker
     })
   })

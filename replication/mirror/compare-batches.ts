@@ -24,6 +24,8 @@ export interface Comparison {
   readonly bytes: number
   /** The number of records that exist only in the mirror. */
   readonly goneAtSource: number
+  /** The number of records that were carried over. They have other offsets at the source, and are not compared. */
+  readonly carried?: number
   /** The offset of the first record that differs or is missing in the mirror. */
   readonly differsAt: number | undefined
 }

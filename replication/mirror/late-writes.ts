@@ -6,12 +6,16 @@
  * end a transaction that the promotion has aborted in this cluster.
  *
  * The reverse feed watches the partitions that it feeds (reverse/source-check.ts). If it is ended, the count
- * includes the foreign ranges that it has found, and continues after its last batch.
+ * includes the foreign ranges that it has found. It omits the feed's own batches, and the records that a recovery has restored.
  */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
-import { sampleBatches, withProducers } from "./batch-sample.ts"
+import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { withProducers } from "./batch-sample.ts"
+import { type LateRange, offsetCountOf } from "./carry-over/late-ranges.ts"
+import { mergeRanges, restoredRangesOf } from "./carry-over/restored-ranges.ts"
+import { type LateSample, NO_SAMPLE, sampleLateBatches } from "./late-sample.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type OpenMirror } from "./mirror-services.ts"
@@ -20,8 +24,7 @@ import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
 import { progressSince } from "#core/log/state/feed-progress.ts"
 import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
-import { foreignCountOf, uncarriedOf } from "./reverse/foreign-ranges.ts"
-import { feedProducerIdOf } from "./reverse/feed-producer.ts"
+import { uncarriedOf } from "./reverse/foreign-ranges.ts"
 
 /** A partition that has grown at the source since its promotion. */
 export interface WatchedPartition extends LateWrite {
@@ -63,43 +66,82 @@ export const findLateWrites = Effect.fnUntraced(function* (
     if (isOther && nextOffset > 0) diverged.add(place.topic)
     const record = records.get(place.topic)
     const progress = record && progressSince(log.state, record, place.partition)
-    const topicId = log.state.topicByName(topic)?.topicId
-    const carriedOffset = topicId === undefined ? 0 : log.state.offsetMaps.get(topicId, place.partition).carriedOffset
+    const state = log.state.topicByName(topic)?.partitions[place.partition]
+    const carriedOffset = carriedOffsetOf(log.state, state)
+    const restored = state === undefined ? [] : restoredRangesOf(log.state, document.name, state)
     const checkedOffset = Math.max(progress?.sourceOffset ?? sourceOffsets[place.partition] ?? 0, carriedOffset)
     const uncarried = uncarriedOf(progress?.foreign ?? [], carriedOffset)
     const fromOffset = uncarried[0]?.sourceOffset ?? checkedOffset
-    const counts = { records: foreignCountOf(uncarried), commits: 0 }
+    const foreign = uncarried.map(({ sourceOffset, count }) => ({
+      fromOffset: sourceOffset,
+      nextOffset: sourceOffset + count
+    }))
+    const counts = { records: countWithout(foreign, restored), commits: 0 }
     const first = { ...place, ...counts, producerIds: [], fromOffset, nextOffset: checkedOffset }
     const last = known.get(placeText(place))
-    return nextOffset > fromOffset ? [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset }] : []
+    return nextOffset > fromOffset
+      ? [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset, restored }]
+      : []
   })
-  const unnamedFirst = late
-    .filter(({ last, nextOffset }) => nextOffset > last.nextOffset)
-    .toSorted((left, right) => left.last.producerIds.length - right.last.producerIds.length)
-  const sampled = new Set(unnamedFirst.slice(0, mirrorLimits.mirrorProblemsShown))
+  const grown = late.filter(({ last, nextOffset }) => nextOffset > last.nextOffset)
+  const sampled = new Set(grown.slice(0, mirrorLimits.mirrorProblemsShown))
   const watched = yield* Effect.forEach(
     late,
     Effect.fnUntraced(function* (each) {
       const { last, nextOffset } = each
+      if (nextOffset <= last.nextOffset)
+        return { ...last, records: Math.max(0, last.records + nextOffset - last.nextOffset), nextOffset }
       const from = { topic: last.topic, partition: last.partition, offset: last.nextOffset }
-      const record = nextOffset > last.nextOffset ? records.get(last.topic) : undefined
-      if (record !== undefined) {
-        // An ended feed has written some batches after its last stored position.
-        const [newest] = yield* sampleBatches(source, { ...from, offset: nextOffset - 1 })
-        if (newest?.producerId === feedProducerIdOf(log.state, record, last.partition)) return { ...last, nextOffset }
-      }
-      const sample = sampled.has(each) ? yield* sampleBatches(source, from) : []
-      const batches = sample.filter(({ baseOffset }) => baseOffset < nextOffset)
-      const markers = batches.flatMap(({ marker }) => marker ?? [])
-      return {
-        ...last,
-        records: Math.max(0, last.records + nextOffset - last.nextOffset - markers.length),
-        commits: last.commits + markers.filter((marker) => marker === "committed").length,
-        producerIds: withProducers(last.producerIds, batches),
-        nextOffset
-      }
+      const scope = { clusterId: log.state.clusterId ?? "", term: records.get(last.topic)?.term ?? 0 }
+      // The first batches may be those of an ended feed, so a partition is never reported without a sample.
+      const isDue = sampled.has(each) || last.producerIds.length === 0
+      return withSample(each, isDue ? yield* sampleLateBatches(source, scope, from, nextOffset) : NO_SAMPLE)
     }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
   )
   return { watched, diverged: [...diverged] }
 })
+
+interface Growth {
+  readonly last: WatchedPartition
+  readonly nextOffset: number
+  readonly restored: ReadonlyArray<LateRange>
+}
+
+const withSample = (
+  { last, nextOffset, restored }: Growth,
+  { fed, batches, isComplete }: LateSample
+): WatchedPartition => {
+  const markers = batches.filter(({ marker }) => marker !== undefined)
+  const ofMarkers = markers.map((each) => ({ fromOffset: each.baseOffset, nextOffset: each.nextOffset }))
+  const added = countWithout([{ fromOffset: last.nextOffset, nextOffset }], [...restored, ...fed, ...ofMarkers])
+  return {
+    ...last,
+    records: last.records + added,
+    ...(!isComplete && { isUpperBound: true }),
+    commits: last.commits + markers.filter(({ marker }) => marker === "committed").length,
+    producerIds: withProducers(last.producerIds, batches),
+    nextOffset
+  }
+}
+
+/** Returns the number of offsets that are in `ranges` and not in `omitted`. */
+const countWithout = (ranges: ReadonlyArray<LateRange>, omitted: ReadonlyArray<LateRange>): number =>
+  offsetCountOf(mergeRanges([...ranges, ...omitted])) - offsetCountOf(mergeRanges(omitted))
+
+const carriedOffsetOf = (log: LogState, state: PartitionState | undefined): number =>
+  state === undefined ? 0 : log.offsetMaps.get(state.topic.topicId, state.partition).carriedOffset
+
+/** Returns the losses of the last check, except those that have been carried over since. */
+export const remainingLossesOf = (
+  { log: { state }, document }: OpenMirror,
+  watched: ReadonlyArray<WatchedPartition>
+): ReadonlyArray<WatchedPartition> => {
+  const losses = watched.filter(isLoss)
+  if (losses.length === 0) return []
+  const promoted = promotedOf(state, document.name)
+  return losses.filter(({ topic, partition, nextOffset }) => {
+    const note = promoted.get(topic)
+    return carriedOffsetOf(state, note && state.topicByName(note.topic)?.partitions[partition]) < nextOffset
+  })
+}

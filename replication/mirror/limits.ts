@@ -18,6 +18,8 @@ export const mirrorLimits = {
    * reported.
    */
   mirrorSampleBytes: 64 * KiB,
+  /** The number of samples with which one check separates the late records of a partition from those of an ended feed. */
+  mirrorLateSamplesMax: 16,
   mirrorLateProducersShown: 8,
   /** The number of samples of a partition in which to search for a record that both clusters have (source-history.ts). */
   mirrorHistorySamples: 4,

@@ -14,7 +14,7 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { isReservationResource } from "#core/log/state/reserved-names.ts"
 import { watchEffects } from "./config-watch.ts"
 import { clearStaleNotes } from "./forward/stale-notes.ts"
-import { findLateWrites, isLoss, type WatchedPartition } from "./late-writes.ts"
+import { findLateWrites, isLoss, remainingLossesOf, type WatchedPartition } from "./late-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
@@ -118,7 +118,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
         groups: groups.map(withShortName),
         ...(fedGroups.length > 0 && { fedGroups: fedGroups.map(withShortName) }),
         observed: [...findings.values()].reduce<Observed>((merged, { observed }) => ({ ...merged, ...observed }), {}),
-        lateWrites: lateWrites.filter(isLoss)
+        lateWrites: remainingLossesOf(mirror, lateWrites)
       }
     }
   }

@@ -78,6 +78,8 @@ const LateWrite = Schema.Struct({
    * that were found.
    */
   records: Count,
+  /** Set if `records` includes offsets that were not read. */
+  isUpperBound: Schema.optional(Schema.Boolean),
   /** The number of commit markers that were found. */
   commits: Schema.optional(Count),
   /** An id of -1 stands for a producer that is not idempotent. */

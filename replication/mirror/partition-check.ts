@@ -63,6 +63,7 @@ const compareAllRanges = Effect.fnUntraced(function* <E>(
     sum = {
       ...next,
       records: next.records + (sum?.records ?? 0),
+      carried: (next.carried ?? 0) + (sum?.carried ?? 0),
       bytes: next.bytes + (sum?.bytes ?? 0),
       goneAtSource: next.goneAtSource + (sum?.goneAtSource ?? 0)
     }

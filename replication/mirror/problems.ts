@@ -128,7 +128,7 @@ const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines
 export const namesText = (names: Lines, total: number = names.length): string =>
   firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), total)
 
-const lateText = (mirror: string, { topic, partition, records, producerIds }: LateWrite): string =>
+const lateText = (mirror: string, { topic, partition, records, isUpperBound, producerIds }: LateWrite): string =>
   records === 0
     ? `${topic}/${partition}: a transaction that the promotion aborted here was later committed at the source${producersText(producerIds)}: send its records again`
-    : `${topic}/${partition}: ${plural(records, "record")} written to the source after the promotion${producersText(producerIds)}: move the producers here, and run \`meridian mirror carry-over ${mirror}\``
+    : `${topic}/${partition}: ${isUpperBound === true ? "up to " : ""}${plural(records, "record")} written to the source after the promotion${producersText(producerIds)}: move the producers here, and run \`meridian mirror carry-over ${mirror}\``

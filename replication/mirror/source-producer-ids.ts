@@ -88,13 +88,10 @@ export const feedNumberOf = (scope: IdScope, sourceId: number): number | undefin
  * Returns whether the feed wrote a batch in this term, or in one of the next terms, whose rollbacks a recovery has lost. A
  * feed's number is the source offset at which it started, which tells it from the feeds of other clusters.
  */
-export const isFedBatch = (scope: IdScope, batches: Buffer, at: number): boolean => {
-  const sourceId = batchHeader.producerId(batches, at)
+export const isFedBatch = (scope: IdScope, sourceId: number, baseOffset: number): boolean => {
   if (feedNumberOf(scope, sourceId) !== undefined) return true
   const distance = distanceIn(FEED, scope, sourceId) ?? Infinity
-  return (
-    distance < (1 + LOST_TERMS_MAX) * IDS_PER_TERM && distance % IDS_PER_TERM <= batchHeader.baseOffset(batches, at)
-  )
+  return distance < (1 + LOST_TERMS_MAX) * IDS_PER_TERM && distance % IDS_PER_TERM <= baseOffset
 }
 
 const LOST_TERMS_MAX = 8

@@ -141,7 +141,7 @@ export const deleteMirror = Effect.fnUntraced(function* (
   const last = yield* send("status", { name })
   const losses = [...lossesOf(last), ...feedLossesOf(last)]
   yield* print(
-    linesText(listed("warning: these records are missing here, and this is the last report of them", losses))
+    linesText(listed("warning: the mirror has not copied these records, and its deletion ends this report", losses))
   )
   yield* print(linesText(nameConflictLines(last).map((line) => `warning: ${line}`)))
   if (deleteTopics) {

@@ -95,11 +95,13 @@ const topicText = (
   const compacted = sum(({ goneAtSource }) => goneAtSource) - deleted
   const uncopied = sum((each) => each.uncopied ?? 0)
   const onlyHere = sum((each) => each.deletedAtSource ?? 0)
+  const carried = sum((each) => each.carried ?? 0)
   const parts = [
     `${printable(topic)}: ${verdictOf(found, { isIncomplete })} (${plural(records, "record")}, ${bytesText(bytes)})`,
     deleted > 0 && `the mirror topic has ${plural(deleted, "key")} that the source has deleted`,
     compacted > 0 && `the mirror topic also has ${plural(compacted, "record")} that the source has compacted`,
     onlyHere > 0 && `the source has deleted ${plural(onlyHere, "offset")} that this cluster still has`,
+    carried > 0 && `${plural(carried, "carried-over record")} not compared`,
     uncopied > 0 && `${plural(uncopied, "newer record")} not copied yet`
   ]
   return `${parts.filter((part) => part !== false).join("; ")}\n`

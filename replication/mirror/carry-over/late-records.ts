@@ -183,7 +183,7 @@ export const originOf = (
   const scope = { clusterId: issuer.clusterId ?? "", term: promotion?.term ?? 0 }
   const sourceId = batchHeader.producerId(batches, at)
   // A feed that was ended has written some batches after its last stored position.
-  if (isFedBatch(scope, batches, at)) return "feed"
+  if (isFedBatch(scope, sourceId, batchHeader.baseOffset(batches, at))) return "feed"
   const isHere = compared?.get(batchHeader.baseOffset(batches, at))
   if (isHere ?? isRetriedHere(issuer, producers, batches, at)) return "retried"
   if (!isForwardedBatch(issuer, batches, at, producers)) return "late"

@@ -91,8 +91,11 @@ export const compareTranslated = (
     digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)
   const isWithin = (local: number): boolean => local >= offset && local < endOffset
   const unmatched = new Map<number, string>()
+  let carried = 0
   eachCommittedRecord(here.batches, here.isCommitted, (record, isCarried) => {
-    if (isWithin(record.offset) && !isCarried) unmatched.set(record.offset, digestOf(record))
+    if (!isWithin(record.offset)) return
+    if (isCarried) carried += 1
+    else unmatched.set(record.offset, digestOf(record))
   })
   const mayBeCompacted = (local: number): boolean =>
     isCompacted &&
@@ -113,6 +116,7 @@ export const compareTranslated = (
   if (!isCompacted) differsAt = Math.min(differsAt, unmatched.keys().next().value ?? Infinity)
   return {
     records,
+    carried,
     markers: 0,
     bytes: there.batches.length,
     goneAtSource: isCompacted ? unmatched.size : 0,

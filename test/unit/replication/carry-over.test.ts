@@ -193,6 +193,22 @@ describe("a carry-over", () => {
     assert.isEmpty(await findLate(late))
   })
 
+  it("finds as many records as the status reports after a recovery has lost the feed's progress", async () => {
+    const world = promoted()
+    const fed = { producerId: feedIdOf({ clusterId: world.state.clusterId ?? "", term: 0 }, 10) }
+    const countLate = async () => {
+      const { watched } = await Effect.runPromise(findLateWrites(world.mirror, [{ name: "orders", partitions: 1 }], []))
+      return watched.map(({ records, producerIds }) => ({ records, producerIds }))
+    }
+    writeLate(world, ["fed", "fed", "fed"], fed)
+    writeLate(world, ["late", "restored", "restored"])
+    world.submit(buildRestoredRanges(world.state, "old", world.partition, [{ fromOffset: 14, nextOffset: 16 }]))
+    assert.deepEqual(await countLate(), [{ records: 1, producerIds: [-1] }])
+    writeLate(world, ["fed"], fed)
+    assert.deepEqual(await countLate(), [{ records: 1, producerIds: [-1] }])
+    assert.strictEqual((await carry(world)).records, 1)
+  })
+
   it("keeps a limited number of detours, and still makes no group skip a late record", async () => {
     const world = promoted()
     for (let late = 0; late < logLimits.detoursMax + 5; late++) {
