@@ -47,6 +47,7 @@ import * as NameGuard from "#replication/mirror/ownership/name-guard.ts"
 import * as Quorum from "#replication/quorum/quorum.ts"
 import * as WriteCheck from "#replication/quorum/write-check.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
+import * as PinGuards from "#replication/recovery/pin-guards.ts"
 import * as Repair from "#replication/repair/layer.ts"
 import * as Rewriter from "#replication/rewrite/rewriter.ts"
 import * as Scrub from "#replication/scrub/layer.ts"
@@ -129,6 +130,7 @@ export const dataPlaneLayer = (given: AgentParts & { readonly hasBackgroundWork:
 const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
   const { topology, settings, stores, copies, listeners, overrides } = parts
   const { buckets, bucketSets } = stores
+  const quorum = { buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! }
   const limitUsage = Layer.sync(LimitUsage, () => new LimitUsages())
   const pageCache = Layer.succeed(IndexPageCacheBytes, indexPageCacheBytesOf(settings.memoryBytes))
   return Layer.provideMerge(Quorum.layer({ ...stores, settings }), limitUsage).pipe(
@@ -139,8 +141,9 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
       RegionBlocks.layer({ shard: SHARD, cacheBytes: settings.cacheBytes, scope: RegionBlocks.scopeOf(settings) })
     ),
     andThen(overrides?.writeCache ?? Layer.empty),
-    andThen(WriteCheck.layer({ buckets, bucketSet: () => bucketSets.get(QUORUM_SET)! })),
+    andThen(WriteCheck.layer(quorum)),
     andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.forwarding))),
+    andThen(PinGuards.layer(quorum)),
     andThen(Packer.layer({ bucketSet: QUORUM_SET })),
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),

@@ -49,5 +49,10 @@ export const recoveryLimits = {
    * The number of segment ids in memory while the index of an older backup is checked. The index is read once for each
    * group of this many ids.
    */
-  recoverySegmentIdsAtOnce: 4_000_000
+  recoverySegmentIdsAtOnce: 4_000_000,
+  /** The time within which a bucket must accept a pin guard, and the time for which a command waits for its guard. */
+  pinGuardPutMs: 2_000,
+  pinGuardWaitMs: 5_000,
+  /** The interval at which an agent retries the guards of regions that already had pinned topics when it started. */
+  pinGuardRetryMs: 60_000
 } as const

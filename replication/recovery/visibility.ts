@@ -45,16 +45,19 @@ interface VisibilityParts {
   readonly state: LogState
   readonly bucketSets: BucketSets
   readonly grownSets?: ReadonlyArray<TopologyBucketSet>
+  /** The regions that have a pin guard (pin-guards.ts). */
+  readonly guardedRegions: ReadonlySet<string>
 }
 
 export const visibilityOf = (
-  { state, bucketSets, grownSets = [] }: VisibilityParts,
+  { state, bucketSets, grownSets = [], guardedRegions }: VisibilityParts,
   absences: Absences,
   times: { readonly fromMs: number; readonly nowMs: number }
 ): Visibility => {
   const [{ available }, { fromMs, nowMs }] = [absences, times]
   const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
-  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || state.usedLocalSets.has(set.name)
+  const usedSets = new Set([...state.usedLocalSets, ...Array.from(guardedRegions, localSetOf)])
+  const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || usedSets.has(set.name)
   const groupsOf = (set: TopologyBucketSet) => witnessGroupsOf(set, nowMs - fromMs)
   const outageOf = (set: TopologyBucketSet) => (isLocal(set) ? localBlindSpotOf(set, available, times) : undefined)
   const recreatedOf = (set: TopologyBucketSet) => recreatedBlindSpotsOf(groupsOf(set), absences)
@@ -64,11 +67,11 @@ export const visibilityOf = (
   const quorum = bucketSets.get(QUORUM_SET)!
   const hasAsync = hasAsyncTopics(state)
   const asyncGroups = quorum.failureDomain === "region" ? [asyncGroupOf(quorum)] : []
-  const removed = removedRegionsOf(state, bucketSets)
+  const removed = removedRegionsOf(state, bucketSets, guardedRegions)
   const blindSpots = [
     ...recreatedBlindSpotsOf([...groups, ...(hasAsync ? asyncGroups : [])], absences),
     ...sets.filter(isUsed).map(outageOf),
-    ...removed.filter((region) => isNeeded(state, region)).map((region) => removedBlindSpotOf(region, nowMs)),
+    ...removed.filter((region) => usedSets.has(localSetOf(region)) || isNeeded(state, region)).map((region) => removedBlindSpotOf(region, nowMs)),
     hasAsync ? asyncBlindSpotOf(quorum, available, nowMs) : undefined
   ].filter((blindSpot) => blindSpot !== undefined)
   const unusedGroups = sets.flatMap((set) => (isUsed(set) ? [] : groupsOf(set)))
@@ -99,11 +102,12 @@ const hasAsyncTopics = (state: LogState): boolean => {
 
 const isNeeded = (state: LogState, region: string): boolean => localNeedOf(state, region) !== undefined
 
-/** Returns the regions that were in use at the time of the backup, and that have no local set in the topology. */
-const removedRegionsOf = (state: LogState, bucketSets: BucketSets): ReadonlyArray<string> => {
+/** Returns the regions that were in use at the time of the backup or later, and that have no local set in the topology. */
+const removedRegionsOf = (state: LogState, bucketSets: BucketSets, guardedRegions: ReadonlySet<string>): ReadonlyArray<string> => {
   const isRemoved = (region: string): boolean => bucketSets.get(localSetOf(region)) === undefined
   const members = [...bucketMembersOf(state).values()].filter((member) => member.state === "counts")
   const used = Array.from(state.usedLocalSets, (set) => regionOfLocalSet(set)!).filter(isRemoved)
   const needed = used.filter((region) => isNeeded(state, region))
-  return [...new Set([...members.map(({ region }) => region).filter(isRemoved), ...needed])]
+  const pinnedLater = [...guardedRegions].filter((region) => isRemoved(region) && !used.includes(region))
+  return [...new Set([...members.map(({ region }) => region).filter(isRemoved), ...needed, ...pinnedLater])]
 }

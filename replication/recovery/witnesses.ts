@@ -9,8 +9,9 @@
  * If too few of them are available, that is a blind spot, and does not prevent the recovery of the other sets. A segment
  * of an async topic may be in a single bucket, so every unavailable bucket of its set is a blind spot too.
  *
- * Nothing shows that a topic got such a placement after the backup. That possibility causes a warning instead of a
- * blind spot, because a later search of the bucket would usually find only failed writes (gap-notes.ts).
+ * A pin guard shows that a region got its first pinned topic after the backup (pin-guards.ts). Nothing shows that a topic
+ * became async, or that version 0.3.0 pinned it. That possibility causes a warning instead of a blind spot, because a
+ * later search of the bucket would usually find only failed writes (gap-notes.ts).
  */
 import { Effect } from "effect"
 import { type Bucket } from "#core/ports/object-store.ts"
@@ -65,11 +66,11 @@ export const localBlindSpotOf = (
 ): BlindSpot | undefined =>
   blindSpotOf("pinned", unavailableText(witnessGroupsOf(set, nowMs - fromMs), available), nowMs)
 
-/** Returns the blind spot of a region that the restored log needs for pinned topics, and that the topology lacks. */
+/** Returns the blind spot of a region that may have pinned topics, and that the topology lacks. */
 export const removedBlindSpotOf = (region: string, untilMs: number): BlindSpot => ({
   untilMs,
   text:
-    `segments of pinned topics may be missing: the backup needs ${region}, but the topology file has no bucket there. ` +
+    `segments of pinned topics may be missing: topics were pinned to ${region}, but the topology file has no bucket there. ` +
     "Add its buckets if they still exist. Otherwise change every placement that names this region after the recovery"
 })
 
@@ -158,10 +159,10 @@ export const newPlacementWarningOf = (
     ? ". In that case, run the recovery again with --search-again when all buckets are available"
     : ""
   return {
-    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}\n${LOST_PINS}`,
+    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}`,
     canReturn
   }
 }
 
-const LOST_PINS =
+export const LOST_PINS =
   "a topic that was pinned there after the backup loses its pin: pin it again before its producers resume, or other regions get its new records"

@@ -30,6 +30,7 @@ import { resetCollection } from "#replication/garbage-collection/schedule.ts"
 import { deleteLostLists } from "#replication/recovery/lost-lists.ts"
 import { type BackupFacts, findBackupFacts } from "#replication/recovery/backup-facts.ts"
 import { parseTopicNames, type TopicNames } from "#replication/recovery/recovered-topics.ts"
+import { readPinGuards } from "#replication/recovery/pin-guards.ts"
 import { refillAll } from "#replication/recovery/refill.ts"
 import { restorePins } from "#replication/recovery/restored-pins.ts"
 import { readReplaced } from "#replication/recovery/replaced-originals.ts"
@@ -45,7 +46,7 @@ import {
 } from "#replication/recovery/unknown-segments.ts"
 import { findUnusedTopicNames, namesWithoutTopic } from "#replication/recovery/unused-topic-names.ts"
 import { type Visibility, visibilityOf } from "#replication/recovery/visibility.ts"
-import { findAbsences } from "#replication/recovery/witnesses.ts"
+import { findAbsences, LOST_PINS } from "#replication/recovery/witnesses.ts"
 import { adoptRestoreGuards, readRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog, readOn, SHARD } from "../shared/offline-log.ts"
@@ -106,7 +107,8 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   const isLost = yield* reportLogEnd(parts, report)
   const nowMs = yield* store.now
   const times = { fromMs: committableRange(state).fromMs, nowMs }
-  const visibility = visibilityOf({ ...parts, state }, yield* findAbsences(buckets, times.fromMs), times)
+  const guardedRegions = yield* readPinGuards(buckets)
+  const visibility = visibilityOf({ ...parts, state, guardedRegions }, yield* findAbsences(buckets, times.fromMs), times)
   const { problem, visibleSets: bucketSets, lostSets } = visibility
   if (problem !== undefined) return yield* failed(problem)
   const { later } = yield* readRestoreGuards(store, buckets)
@@ -180,8 +182,8 @@ const reportLogEnd = Effect.fnUntraced(function* ({ store, log: { tail, hole } }
 })
 
 /** Describes where acknowledged segments may be missing, because buckets are unavailable or were recreated. */
-const blindSpotsText = ({ blindSpots, warning }: Visibility): string =>
-  [...new Set(blindSpots.map(({ text }) => text)), ...(warning === undefined ? [] : [warning])]
+const blindSpotsText = ({ blindSpots, warning, lostSets }: Visibility): string =>
+  [...new Set(blindSpots.map(({ text }) => text)), ...(warning === undefined ? [] : [warning]), ...(lostSets.size > 0 ? [LOST_PINS] : [])]
     .map((line) => `${line}\n`)
     .join("")
 

@@ -264,7 +264,7 @@ for (const [second, unavailable, expected] of [
   )
 }
 
-it.live("the released runbook completes at format level 6 while a region is down, and warns of a hidden pin", () =>
+it.live("the released runbook completes at format level 6 while a region is down, and warns of a pin without a guard", () =>
   Effect.gen(function* () {
     const world = yield* makeRecoveryWorld()
     yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
