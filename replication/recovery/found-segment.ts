@@ -42,6 +42,8 @@ export type FoundSegment = CommitBatches & {
   readonly forwarded: ReadonlyArray<ReadonlyArray<ForwardedBatch>>
   /** For each run of a carry-over, the source offsets of its records. Undefined if there is no such run. */
   readonly lateRanges?: ReadonlyArray<LateRange | undefined>
+  /** The indexes of the overtaken copies whose records are not carried over (overtaken-copies.ts). */
+  readonly refusedRuns?: ReadonlySet<number>
   /** The batches that the log gets from stand-ins instead (replaced-originals.ts). */
   readonly replaced?: ReadonlySet<BatchSummary>
   /** For each run, the CRC in the header of its first batch. */

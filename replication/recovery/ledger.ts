@@ -6,7 +6,7 @@ import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/lo
 import { type TopicPartition } from "#core/log/format/transaction.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
-import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 
@@ -139,12 +139,7 @@ export class RecoveryLedger {
   topicRestored(topicId: Uuid, found: { readonly formerName: string | undefined; readonly key: string }): void {
     const { formerName, key } = found
     this.#restored.add(topicId)
-    const change = formerName === undefined ? "created" : `undeleted (it was ${formerName})`
-    this.#topics.set(topicId, (isDryRun) => {
-      const { name, partitions } = this.#state.topicById(topicId)!
-      const fate = `${isDryRun ? "will be" : "is"} restored as ${name} with ${partitions.length} partitions`
-      return `topic ${topicId} (${uuidToBase64(topicId)}) was ${change} after the backup, and ${fate}; its first records are in ${key}`
-    })
+    this.#topics.set(topicId, (isDryRun) => `${restoredText(this.#state.topicById(topicId)!, formerName, isDryRun)}; its first records are in ${key}`)
   }
 
   partitionsAdded(topicId: Uuid, before: number): void {
@@ -231,6 +226,13 @@ const refusalsIn = (counts: ReadonlyMap<Verdict, number>): ReadonlyArray<string>
       ? []
       : [`${count} batches are ${REFUSALS[verdict]}`]
   )
+
+/** `formerName` is undefined if the topic was created after the backup. */
+export const restoredText = ({ topicId, name, partitions }: TopicState, formerName: string | undefined, isDryRun: boolean): string => {
+  const change = formerName === undefined ? "created" : `undeleted (it was ${formerName})`
+  const fate = `${isDryRun ? "will be" : "is"} restored as ${name} with ${partitions.length} partitions`
+  return `topic ${topicId} (${uuidToBase64(topicId)}) was ${change} after the backup, and ${fate}`
+}
 
 export interface Pinned {
   readonly topic: string

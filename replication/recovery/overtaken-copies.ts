@@ -29,9 +29,6 @@ import { readAgain } from "./segment-loader.ts"
 import { type Checking } from "./sequence-check.ts"
 import { copiedOffsetOf, lastShiftOf, promotionNotesOf } from "./source-records.ts"
 
-/** The log rejects a run with this step, and the report counts the run as refused. */
-export const REFUSED_STEP = { ...REJECTED_STEP }
-
 interface Copy {
   readonly segment: FoundSegment
   readonly run: RunSummary
@@ -48,6 +45,7 @@ export const carryOvertakenCopies = Effect.fnUntraced(function* <E>(
 ) {
   if (segment.author !== "mirror") return segment
   const runs = [...segment.runs]
+  const refusedRuns = new Set<number>()
   for (const [index, run] of segment.runs.entries()) {
     const partition = parts.state.topicById(run.topicId)?.partitions[run.partition]
     if (partition === undefined || isMirrored(partition.topic) || run.carried !== undefined) continue
@@ -59,9 +57,10 @@ export const carryOvertakenCopies = Effect.fnUntraced(function* <E>(
     parts.overtakenOffsets.set(key, Math.max(parts.overtakenOffsets.get(key) ?? 0, nextOffsetOf(run)))
     // If the backup has the producers' records, the lost log has certainly refused the copy.
     const isCarried = own.segment.seq > parts.firstBackupSeq && (yield* carry(parts, copy, own.baseOffset, commit))
-    runs[index] = { ...run, carried: isCarried ? REJECTED_STEP : REFUSED_STEP }
+    runs[index] = { ...run, carried: REJECTED_STEP }
+    if (!isCarried) refusedRuns.add(index)
   }
-  return { ...segment, runs }
+  return { ...segment, runs, refusedRuns }
 })
 
 /** Returns the first run after the partition's copies if it has overtaken this copy. A copy that follows a rollback has none. */

@@ -50,7 +50,7 @@ import {
   promotedTopicIdsOf,
   resolveAuthor
 } from "./mirror-copies.ts"
-import { carryOvertakenCopies, REFUSED_STEP } from "./overtaken-copies.ts"
+import { carryOvertakenCopies } from "./overtaken-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
 import { endWaysBack, holdCopiedTopic, promoteTopic } from "./recovered-owners.ts"
 import { ensurePartition, regionToPinOf, setPin, type TopicParts } from "./recovered-topics.ts"
@@ -300,11 +300,10 @@ const commitPlanned = Effect.fnUntraced(function* (
   yield* recovery.endTransactions(before)
   const amend = (first: CommitSegmentResult) => amendSequences(replay, segment, first)
   const committed = yield* recovery.commit(segment, { amend, omitted, after })
-  const verdicts = segment.runs.map((run, index) =>
-    committed.runs[index]!.map(({ result }) =>
-      verdictOf(replay, { run, result, isPassed: isLate || displaced.has(run) })
-    )
-  )
+  const verdicts = segment.runs.map((run, index) => {
+    const isPassed = run.carried === undefined ? isLate || displaced.has(run) : segment.refusedRuns?.has(index) === true
+    return committed.runs[index]!.map(({ result }) => verdictOf(replay, { run, result, isPassed }))
+  })
   segment.runs.forEach((run, index) => trackCopiesAhead(replay, run, verdicts[index]![0]!))
   noteUnwritten(replay, segment)
   const listed = ledger.committed(found.stored.key, segment, verdicts)
@@ -489,7 +488,7 @@ const verdictOf = (
     case "unknownTopic":
       return "deletedTopic"
     case "notNext":
-      if (run.carried !== undefined) return run.carried === REFUSED_STEP ? "passed" : "duplicate"
+      if (run.carried !== undefined) return isPassed ? "passed" : "duplicate"
       if (run.copied!.expectedOffset > partitionOf(replay, run)!.highWatermark) return "ahead"
       return isPassed || nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark ? "passed" : "duplicate"
     case "unknownPartition":

@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
-import { pinnedText } from "./ledger.ts"
+import { pinnedText, restoredText } from "./ledger.ts"
 import { regionToPinOf, restoreTopic, setPin, showsPlacement, type TopicParts } from "./recovered-topics.ts"
 import { type PartitionLoss, type SurveyParts } from "./survey.ts"
 
@@ -41,8 +41,7 @@ export const restorePins = Effect.fnUntraced(function* (
     const { topicId, name, partitions } = topic
     if (state.topicById(topicId) === undefined) {
       yield* restoreTopic(parts, topicId, partitions.length)
-      const fate = `${isDryRun ? "will be" : "is"} restored as ${state.topicById(topicId)!.name}`
-      yield* report(`topic ${topicId} was undeleted (it was ${name}) after the backup, and ${fate}\n`)
+      yield* report(`${restoredText(state.topicById(topicId)!, name, isDryRun)}\n`)
     }
     yield* report(`${pinnedText(yield* setPin(parts, state.topicById(topicId)!, region), isDryRun)}\n`)
   }
