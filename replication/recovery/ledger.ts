@@ -4,6 +4,7 @@
  */
 import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
 import { type TopicPartition } from "#core/log/format/transaction.ts"
+import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
@@ -95,6 +96,14 @@ export class RecoveryLedger {
 
   transactionEnded(result: "restored" | "aborted" | "unmarked", count = 1): void {
     this.#transactions[result] += count
+  }
+
+  /** Returns the line that lists transactional batches which are aborted although no abort marker covers them. */
+  batchesAborted({ topicId, partition }: TopicPartition, producerId: number, range: SequenceRange): string {
+    return (
+      `${this.#state.storedTopicById(topicId)!.name}/${partition}: sequences ${range.firstSequence} to ${range.lastSequence} ` +
+      `of producer ${producerId} in epoch ${range.producerEpoch} are aborted, but may have been committed\n`
+    )
   }
 
   /** Counts a committed transaction that must be aborted because of these partitions, and returns the line that reports it. */

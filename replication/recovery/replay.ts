@@ -296,7 +296,8 @@ const commitPlanned = Effect.fnUntraced(function* (
     replay.state.transactions.ofProducer(producerId) === undefined
   ledger.hasLateTransactions ||=
     replay.passedGaps.length > 0 && segment.runs.some(({ batches }) => batches.some(isOfFenced))
-  const { before, after, omitted } = yield* planTransactionalBatches(replay, segment)
+  const { before, after, omitted, lines } = yield* planTransactionalBatches(replay, segment)
+  for (const line of lines) yield* report(line)
   yield* recovery.endTransactions(before)
   const amend = (first: CommitSegmentResult) => amendSequences(replay, segment, first)
   const committed = yield* recovery.commit(segment, { amend, omitted, after })
@@ -326,7 +327,11 @@ const trackCopiesAhead = (replay: Replay, run: RunSummary, verdict: Verdict): vo
   const known = replay.copiesAhead.get(partition)
   if (verdict !== "ahead" && (verdict !== "restored" || known === undefined)) return
   const nextOffset = Math.max(known?.nextOffset ?? 0, nextOffsetOf(run))
-  replay.copiesAhead.set(partition, { baseOffset: partition.highWatermark, nextOffset })
+  // If other records have taken the first missing offsets, no later copy can fill them.
+  const endBefore = verdict === "ahead" ? partition.highWatermark : run.copied.expectedOffset
+  const isOvertaken = known !== undefined && known.baseOffset < Math.min(known.nextOffset, endBefore)
+  if (isOvertaken && verdict === "restored") return
+  replay.copiesAhead.set(partition, { baseOffset: isOvertaken ? known.baseOffset : partition.highWatermark, nextOffset })
 }
 
 /** A mirror copies the refused offsets again, but not into a topic that is promoted. */
@@ -349,7 +354,7 @@ interface Prepared {
  * at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
-  const { state, order, recovery } = replay
+  const { state, recovery } = replay
   // Runs are sorted by partition. Starting with the highest partition adds all missing partitions of a topic in one
   // step.
   for (const run of found.runs.toReversed()) {
@@ -387,7 +392,7 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
       `${offsets} are missing, and become a gap: no segment has the mirror's copy of them`
     )
   }
-  if (order.wasTakenEarly) yield* requireNoCopyAhead(replay, fitted)
+  yield* requireNoCopyAhead(replay, fitted)
   return { segment: yield* withStepsOfCopies(replay, fitted), displaced }
 })
 
@@ -428,15 +433,20 @@ const findLaterCopy = Effect.fnUntraced(function* (
 })
 
 /**
- * A mirrored run that starts beyond the end of its partition is normally one that the lost log rejected too. But if its
- * segment is committed early to limit memory, the previous run may be in a segment that has not been read yet. This
- * function then reports the missing offsets, and requires `--accept-gaps`.
+ * A mirrored run that starts beyond the end of its partition is normally one that the lost log rejected too, and the
+ * mirror copies its offsets again. Refusing it needs `--accept-gaps` in two cases:
+ * - Its segment is committed early to limit memory, so the previous run may be in a segment that has not been read yet.
+ * - The topic has no mirror, and no later segment has the missing offsets.
  */
-const requireNoCopyAhead = Effect.fnUntraced(function* (replay: Replay, { runs, stored }: FoundSegment): Replaying {
+const requireNoCopyAhead = Effect.fnUntraced(function* (replay: Replay, { runs, stored, createdAtMs }: FoundSegment): Replaying {
   for (const run of runs) {
     const partition = partitionOf(replay, run)
     const { expectedOffset } = run.copied!
     if (partition === undefined || expectedOffset <= partition.highWatermark) continue
+    if (!replay.order.wasTakenEarly) {
+      if (isMirrored(partition.topic) || run.carried !== undefined) continue
+      if (yield* findLaterCopy(replay, partition, createdAtMs)) continue
+    }
     const offsets = offsetsText(partition.highWatermark, expectedOffset)
     yield* reportDoubt(
       replay,

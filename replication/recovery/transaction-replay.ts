@@ -10,6 +10,8 @@
  *   its marker states. All other transactions are aborted, with one exception.
  * - Each record has the durability of its own topic. If only batches are missing that a lost region may have had alone,
  *   the rest of the transaction is committed, as after `region abandon`. That needs the operator's consent.
+ * - Aborting a transaction that has a commit marker needs consent too. Batches without a marker are only listed, because
+ *   every failure leaves some, and no bucket can show whether the lost rows had committed them.
  * - One log entry ends a transaction in all of its partitions, so an interruption cannot tear it.
  * - Afterwards no transaction is open except in mirror topics, and no transactional id exists, so every earlier producer
  *   is fenced.
@@ -18,7 +20,7 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type CommitBatches } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
-import { type EndRecoveredTransaction } from "#core/log/format/transaction.ts"
+import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/format/transaction.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/state/topic-ownership.ts"
@@ -43,6 +45,7 @@ import {
   isRestored,
   isWithin,
   missingSequenceOf,
+  openRangeOf,
   storedPartitionOf
 } from "./transaction-progress.ts"
 import { abortOf, isRival } from "./transactional-batches.ts"
@@ -151,6 +154,9 @@ const decideOutcome = Effect.fnUntraced(function* (
     transaction,
     [...transaction.parts.values()].filter((part) => isBegun(state, producerId, part))
   )
+  // The open batches may include those of an earlier transaction, whose markers are missing.
+  for (const part of live)
+    if (isBegun(state, producerId, part) && !isWithin(state, producerId, part)) yield* listOpenBatches(parts, part, producerId)
   if (outcome === "aborted") {
     ledger.transactionEnded("aborted")
     return abort
@@ -166,13 +172,18 @@ const decideOutcome = Effect.fnUntraced(function* (
     // A missing part hides from `hasEnded` that an earlier invocation has ended and reported the transaction.
     const isPassed = (part: TransactionPart): boolean => missingSequenceOf(state, producerId, part) === undefined
     const wasEnded = recovery.isResumed && begun.length === 0 && live.some(isPassed) && !live.every(isPassed)
-    if (!wasEnded) yield* report(ledger.transactionIncomplete(transaction, incomplete))
+    if (!wasEnded) yield* Effect.andThen(report(ledger.transactionIncomplete(transaction, incomplete)), parts.requireConsent)
     return abort
   }
   ledger.transactionEnded("restored")
   // If a pack is missing, the offsets that the backup has staged may belong to an earlier transaction.
   return { ...abort, outcome, partitions: live, timestampMs: endedAtMs, commitsOffsets: !recovery.hasGaps() }
 })
+
+const listOpenBatches = ({ state, ledger, report }: TransactionParts, place: TopicPartition, producerId: number): Effect.Effect<void> => {
+  const range = openRangeOf(storedPartitionOf(state, place), producerId)
+  return range === undefined ? Effect.void : report(ledger.batchesAborted(place, producerId, range))
+}
 
 /** A `stranded` part lacks batches that only a lost region had. Any other defect makes a part `broken`. */
 const judgePart = Effect.fnUntraced(function* (
@@ -226,17 +237,15 @@ export const abortEmptyTransactions = ({ state, recovery }: TransactionParts): E
 }
 
 /** Aborts the transactions for which no marker was found, and expires all transactional ids. */
-export const fenceProducers = Effect.fnUntraced(function* ({
-  state,
-  recovery,
-  ledger
-}: TransactionParts): Checking<void> {
+export const fenceProducers = Effect.fnUntraced(function* (parts: TransactionParts): Checking<void> {
+  const { state, recovery, ledger } = parts
   if (state.formatLevel < LEVEL_OF_TRANSACTIONS) return
   const aborts = state.transactions.openValues().map((producer) => abortOf(producer, []))
   for (const { topicId, configs, partitions } of state.storedTopics()) {
     for (const { partition, transactions, producers } of isMirrored({ configs }) ? [] : partitions) {
       for (const producerId of transactions?.open.keys() ?? []) {
         const producerEpoch = producers?.get(producerId)?.epoch ?? 0
+        yield* listOpenBatches(parts, { topicId, partition }, producerId)
         aborts.push(abortOf({ producerId, producerEpoch }, [{ topicId, partition }]))
       }
     }

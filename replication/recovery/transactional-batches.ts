@@ -25,10 +25,12 @@ import { type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,
   lastAcceptedSequence,
+  lastSequenceOf,
   nextSequenceOf,
   NUMBERS_PER_BATCH,
   sequenceAfter
 } from "#core/log/state/producer-states.ts"
+import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { type FoundSegment } from "./found-segment.ts"
 import { isSameBatch, type SentBatch } from "./retries.ts"
 import { type Checking, doSequencesOverlap, findRetry, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
@@ -39,6 +41,8 @@ export interface TransactionalPlan {
   readonly before: Array<EndRecoveredTransaction>
   readonly after: Array<EndRecoveredTransaction>
   readonly omitted: Set<BatchSummary>
+  /** The report lines for the transactions that the plan aborts. */
+  readonly lines: Array<string>
 }
 
 /** The state of one producer in a partition while the batches of a run are examined. */
@@ -62,7 +66,7 @@ export const planTransactionalBatches = Effect.fnUntraced(function* (
   parts: SequenceParts,
   segment: FoundSegment
 ): Checking<TransactionalPlan> {
-  const plan: TransactionalPlan = { before: [], after: [], omitted: new Set(segment.replaced) }
+  const plan: TransactionalPlan = { before: [], after: [], omitted: new Set(segment.replaced), lines: [] }
   for (const [number, run] of segment.runs.entries()) {
     const partition = parts.state.topicById(run.topicId)?.partitions[run.partition]
     if (partition === undefined) continue
@@ -73,8 +77,10 @@ export const planTransactionalBatches = Effect.fnUntraced(function* (
       const found = { batch, crc: segment.recordCrcs[number]![index]!, segment, run, partition }
       yield* planBatch(parts, plan, producers.get(batch.producerId)!, found)
     }
-    for (const [producerId, { hasRival, epoch }] of producers) {
-      if (hasRival) plan.after.push(abortOf({ producerId, producerEpoch: epoch }, [run]))
+    for (const [producerId, producer] of producers) {
+      if (!producer.hasRival) continue
+      plan.after.push(abortOf({ producerId, producerEpoch: producer.epoch }, [run]))
+      plan.lines.push(parts.ledger.batchesAborted(run, producerId, pendingRangeOf(partition, producerId, producer)!))
     }
   }
   return plan
@@ -88,6 +94,22 @@ const producerIn = (partition: PartitionState, producerId: number): Producer => 
     continuesOpen: partition.transactions?.open.has(producerId) === true,
     appended: [],
     hasRival: false
+  }
+}
+
+/** Returns the sequences of the producer's current transaction, in the log and in this run. */
+const pendingRangeOf = (
+  partition: PartitionState,
+  producerId: number,
+  { epoch, continuesOpen, appended }: Producer
+): SequenceRange | undefined => {
+  const open = continuesOpen ? openRangeOf(partition, producerId) : undefined
+  if (appended.length === 0) return open
+  const last = appended.at(-1)!.batch
+  return {
+    producerEpoch: epoch,
+    firstSequence: open?.firstSequence ?? appended[0]!.batch.baseSequence,
+    lastSequence: lastSequenceOf(last.baseSequence, last.offsetCount)
   }
 }
 
@@ -111,6 +133,8 @@ const planBatch = Effect.fnUntraced(function* (
   if (skipsSequences && (yield* findRetry(parts, found))) return void plan.omitted.add(batch)
   if (isNewEpoch || skipsSequences) {
     const identity = { producerId: batch.producerId, producerEpoch: Math.max(0, producer.epoch) }
+    const pending = pendingRangeOf(found.partition, batch.producerId, producer)
+    if (pending !== undefined) plan.lines.push(parts.ledger.batchesAborted(run, batch.producerId, pending))
     if (producer.continuesOpen) plan.before.push(abortOf(identity, [run]))
     // No marker can be placed within a run, so the earlier transaction's batches in this run are omitted.
     for (const earlier of producer.appended) plan.omitted.add(earlier.batch)

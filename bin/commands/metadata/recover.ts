@@ -9,6 +9,7 @@
  */
 import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import {
   cutAfter,
@@ -49,7 +50,7 @@ import { type Visibility, visibilityOf } from "#replication/recovery/visibility.
 import { findAbsences, LOST_PINS } from "#replication/recovery/witnesses.ts"
 import { adoptRestoreGuards, readRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
-import { explainLog, type OfflineLog, readOn, SHARD } from "../shared/offline-log.ts"
+import { explainLog, type OfflineLog, openLog, readOn, SHARD } from "../shared/offline-log.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
 
 export interface RecoverFlags {
@@ -100,6 +101,53 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   flags: RecoverFlags,
   report: Report
 ): Recovering {
+  const { replay, surveyed, hasGaps, isLost } = yield* inspect(parts, flags, report)
+  const { acceptsGaps } = replay
+  const isStopped = flags.accept && !acceptsGaps && (hasGaps || (yield* findGapsAhead(parts, flags, replay)))
+  if (flags.accept && !isStopped) return yield* accept(parts, replay, surveyed)
+  const needsConsent = (yield* dryRun(parts, replay, surveyed)) || hasGaps || isStopped
+  yield* report(`nothing was changed: \`${commandText(flags, needsConsent)}\` recovers the log\n`)
+  if (needsConsent && !acceptsGaps) {
+    return yield* failed(
+      "the report above lists records that may be repeated or misplaced, or may not come back: make valid copies available, restore a newer backup, or add --accept-gaps"
+    )
+  }
+  if (isLost)
+    return yield* failed("acknowledged rows are lost. Agents cannot start until you run this command with --accept")
+})
+
+/**
+ * Returns whether a silent dry run finds a gap. The replay notices that a transaction or a promoted topic lacks records
+ * only after it has aborted or refused some of their batches. It would be too late to stop there, and the next invocation
+ * would no longer see the gap. The replay stops in time for all other gaps, which saves reading the segments twice.
+ */
+const findGapsAhead = Effect.fnUntraced(function* (
+  parts: RecoverParts,
+  flags: RecoverFlags,
+  { store, state, hasPacks, report }: Replay
+): Recovering<boolean> {
+  if (!hasPacks && !state.storedTopics().some(isMirrored)) return false
+  yield* requireNoAgents(store)
+  yield* report("reading the segments once to check that transactions and mirror topics are complete\n")
+  const copy = { ...parts, log: yield* openLog(store, "up to a hole") }
+  const { replay, surveyed } = yield* inspect(copy, flags, () => Effect.void)
+  if (!(yield* dryRun(copy, replay, surveyed))) return false
+  // Agents must not start, as after a replay that has stopped at a gap.
+  yield* Effect.andThen(requireNoAgents(store), openLoss(store, SHARD))
+  return true
+})
+
+interface Inspection {
+  readonly replay: Replay
+  readonly surveyed: Losses
+  /** Whether gaps are known before the replay. */
+  readonly hasGaps: boolean
+  /** Whether the database itself shows that rows are lost. */
+  readonly isLost: boolean
+}
+
+/** Compares the log with the listings of the buckets, and changes nothing. */
+const inspect = Effect.fnUntraced(function* (parts: RecoverParts, flags: RecoverFlags, report: Report): Recovering<Inspection> {
   const { store, log, buckets } = parts
   const { state } = log.tail
   const topicNames = parseTopicNames(flags.topicName ?? [], state)
@@ -155,16 +203,7 @@ const inspectAndRecover = Effect.fnUntraced(function* (
     hasPacks: counts.pack > 0,
     report
   }
-  if (flags.accept && (acceptsGaps || !hasGaps)) return yield* accept(parts, replay, surveyed)
-  const needsConsent = (yield* dryRun(parts, replay, surveyed)) || hasGaps
-  yield* report(`nothing was changed: \`${commandText(flags, needsConsent)}\` recovers the log\n`)
-  if (needsConsent && !acceptsGaps) {
-    return yield* failed(
-      "the report above lists records that may be repeated or misplaced, or may not come back: make valid copies available, restore a newer backup, or add --accept-gaps"
-    )
-  }
-  if (isLost)
-    return yield* failed("acknowledged rows are lost. Agents cannot start until you run this command with --accept")
+  return { replay, surveyed, hasGaps, isLost }
 })
 
 /** Rows that allocated producer ids or rolled a topic back leave no trace in the buckets, so the recovery runs anyway. */

@@ -39,7 +39,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "gaps-without-consent",
     doc: "--accept alone gives records up",
-    edits: [{ file: RECOVER, find: "(acceptsGaps || !hasGaps)", replace: "true" }],
+    edits: [{ file: RECOVER, find: "flags.accept && !isStopped", replace: "flags.accept" }],
     ...OF_ACCOUNTING
   },
   {
@@ -107,8 +107,8 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: RECOVER,
-        find: "if (flags.accept && (",
-        replace: "if (counts.unknown === 0) return\n  if (flags.accept && ("
+        find: "const { acceptsGaps } = replay",
+        replace: "if (replay.total === 0) return\n  const { acceptsGaps } = replay"
       }
     ],
     scenario: "swarm",

@@ -103,8 +103,10 @@ const recover = (swarm: Swarm, flags: { readonly away?: string | undefined; read
   if (failure !== undefined) throw new CheckFailed("restored", "the recovery fails", { failure })
   const [promised, back] = [dryRun, printed].map((text) => /^(\d+) records (can come|are) back$/m.exec(text)?.[1])
   if (promised !== back) swarm.model.violate("claimed", "the dry run differs from the recovery", "", { promised, back })
-  swarm.losses.gapsAccepted(printed)
-  swarm.losses.repetitionsAccepted(printed)
+  // The operator has accepted only what the dry run listed.
+  const accepted = [...new Set(printed.split("\n")).intersection(new Set(dryRun.split("\n")))].join("\n")
+  swarm.losses.gapsAccepted(accepted)
+  swarm.losses.repetitionsAccepted(accepted)
   swarm.coverage.used.add("metadata recover")
 }
 

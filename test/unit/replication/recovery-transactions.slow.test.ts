@@ -16,6 +16,13 @@ import { makeTransactionWorld } from "./transaction-world.ts"
 const ACCEPT = { accept: true }
 type World = Effect.Success<ReturnType<typeof makeTransactionWorld>>
 
+/** Checks that every invocation lists the loss, and that only `--accept-gaps` accepts it. */
+const recoverWithConsent = Effect.fnUntraced(function* (w: World, line: string) {
+  for (const flags of [{}, ACCEPT, ACCEPT]) assert.match(yield* w.recover(flags), new RegExp(`${line}[^]*FAILED.*--accept-gaps`))
+  assert.equal((yield* w.state).seq, w.backup.state.seq)
+  assert.match(yield* w.recover({ ...ACCEPT, acceptGaps: true }), new RegExp(`${line}[^]*agents can start now`))
+})
+
 /** Runs a test on a producer that was initialized before the backup. */
 const test = (title: string, protocol: 1 | 2, script: (w: World) => Generator<any, void, any>) =>
   it.live(title, () =>
@@ -101,15 +108,27 @@ describe.each([1, 2] as const)("a recovery of transactions in protocol %i", (pro
     assert.deepEqual([yield* w.readCommitted(), yield* w.committedOffset], [["a0", "b0"], undefined])
   })
 
-  test("aborts and reports a committed transaction whose segment has vanished", protocol, function* (w) {
+  test("needs consent to abort a committed transaction whose segment has vanished", protocol, function* (w) {
     yield* w.takeBackup
     yield* w.remove((yield* transact(w, 0, "committed"))[1]!)
     yield* Effect.andThen(transact(w, 1, "committed"), w.pack())
-    assert.match(
-      yield* w.recover(ACCEPT),
-      /producer 0 committed at .* is aborted: its records in orders\/1 are missing/
-    )
+    yield* recoverWithConsent(w, "producer 0 committed at .* is aborted: its records in orders/1 are missing")
     assert.deepEqual(yield* w.readCommitted(), ["a1", "b1"])
+  })
+
+  test("lists every commit that it aborts for lack of markers", protocol, function* (w) {
+    yield* w.takeBackup
+    yield* transact(w, 0, "committed")
+    yield* w.remove(yield* w.pack())
+    yield* Effect.andThen(transact(w, 1, "aborted"), w.pack())
+    for (const n of [2, 3]) yield* transact(w, n, "committed")
+    const expected =
+      protocol === 1
+        ? ["0 to 1", "2 to 3"].map((sequences) => `${sequences} of producer 0 in epoch 0`)
+        : [0, 2, 3].map((epoch) => `0 to 0 of producer 0 in epoch ${epoch}`)
+    for (const flags of [{}, ACCEPT])
+      assert.deepEqual((yield* w.recover(flags)).match(/(?<=orders\/1: sequences ).*(?= are aborted)/g), expected)
+    assert.deepEqual(yield* w.readCommitted(), ["", ""])
   })
 
   test("does not commit aborted records with the next transaction if their pack has vanished", protocol, function* (w) {
@@ -118,7 +137,7 @@ describe.each([1, 2] as const)("a recovery of transactions in protocol %i", (pro
     yield* w.remove(yield* w.pack())
     for (const n of [1, 2]) yield* transact(w, n, "committed")
     yield* w.pack()
-    yield* w.recover(ACCEPT)
+    yield* protocol === 1 ? recoverWithConsent(w, "is aborted") : w.recover(ACCEPT)
     assert.deepEqual(yield* w.readCommitted(), protocol === 1 ? ["a2", "b2"] : ["a1 a2", "b1 b2"])
   })
 
@@ -273,7 +292,7 @@ describe("a recovery of a producer that reuses the sequence of a failed write", 
       yield* w.end("committed")
       yield* w.write([w.batch("a2", 0, 2)])
       yield* Effect.andThen(w.end("committed"), w.pack())
-      assert.include(yield* w.recover(ACCEPT), "its records in orders/0 are missing or ambiguous")
+      yield* recoverWithConsent(w, "its records in orders/0 are missing or ambiguous")
       assert.deepEqual(yield* w.readCommitted(), ["a2", ""])
     })
   }
@@ -344,7 +363,7 @@ describe("a recovery of transactions", () => {
     }
     w.wait(1)
     yield* w.pack()
-    yield* w.recover(ACCEPT)
+    yield* recoverWithConsent(w, "is aborted")
     assert.deepEqual(yield* w.readCommitted(), ["", ""])
   })
 
