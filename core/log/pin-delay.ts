@@ -35,14 +35,17 @@ export const withPinDelay = (
   })
   // The second wait covers a deletion that was committed while the command was on its way.
   return (command) =>
-    newPinOf(state, command) !== undefined ? Effect.tap(Effect.andThen(awaitLeases, submit(command)), awaitLeases) : submit(command)
+    newPinOf(state, command) !== undefined
+      ? Effect.tap(Effect.andThen(awaitLeases, submit(command)), awaitLeases)
+      : submit(command)
 }
 
 /** Returns the region to which the command pins a topic that is not pinned there yet. */
 export const newPinOf = (state: LogState, command: SubmittableCommand): string | undefined => {
   if (command.kind === "conditional") return newPinOf(state, command.command)
   if (command.kind === "create-topic") return addedPinOf([], command.configs)
-  if (command.kind === "configure" && command.resource.type === "topic") return addedPinOf(command.before, command.after)
+  if (command.kind === "configure" && command.resource.type === "topic")
+    return addedPinOf(command.before, command.after)
   if (command.kind !== "restore-topic") return undefined
   return addedPinOf([], [...(state.storedTopicById(command.topicId)?.configs ?? [])])
 }

@@ -148,7 +148,11 @@ export class RecoveryLedger {
   topicRestored(topicId: Uuid, found: { readonly formerName: string | undefined; readonly key: string }): void {
     const { formerName, key } = found
     this.#restored.add(topicId)
-    this.#topics.set(topicId, (isDryRun) => `${restoredText(this.#state.topicById(topicId)!, formerName, isDryRun)}; its first records are in ${key}`)
+    this.#topics.set(
+      topicId,
+      (isDryRun) =>
+        `${restoredText(this.#state.topicById(topicId)!, formerName, isDryRun)}; its first records are in ${key}`
+    )
   }
 
   partitionsAdded(topicId: Uuid, before: number): void {
@@ -237,7 +241,11 @@ const refusalsIn = (counts: ReadonlyMap<Verdict, number>): ReadonlyArray<string>
   )
 
 /** `formerName` is undefined if the topic was created after the backup. */
-export const restoredText = ({ topicId, name, partitions }: TopicState, formerName: string | undefined, isDryRun: boolean): string => {
+export const restoredText = (
+  { topicId, name, partitions }: TopicState,
+  formerName: string | undefined,
+  isDryRun: boolean
+): string => {
   const change = formerName === undefined ? "created" : `undeleted (it was ${formerName})`
   const fate = `${isDryRun ? "will be" : "is"} restored as ${name} with ${partitions.length} partitions`
   return `topic ${topicId} (${uuidToBase64(topicId)}) was ${change} after the backup, and ${fate}`

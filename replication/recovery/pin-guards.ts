@@ -3,7 +3,7 @@
  * than the region's first pin and the region is down, only the guard shows a recovery that it may miss pinned topics.
  *
  * The key is `meridian-witness/pins/REGION`. Agents of every version leave it alone, because it has the prefix of the
- * restore guards but not their form. It is never deleted.
+ * restore guards but not their form. No agent deletes it.
  *
  * Invariant: a quorum of buckets has the guard before an agent submits the region's first pin. Later pins and all writes
  * are independent of the guard, so they continue while the other regions' buckets are down.
@@ -73,7 +73,13 @@ const writeGuard = Effect.fnUntraced(function* (
   const key = PREFIX + region
   const put = (bucket: Bucket): Effect.Effect<boolean> =>
     Effect.match(
-      within(bucket, key, "put", recoveryLimits.pinGuardPutMs, withRetries(bucket.store.put(key, [Buffer.from("{}\n")]))),
+      within(
+        bucket,
+        key,
+        "put",
+        recoveryLimits.pinGuardPutMs,
+        withRetries(bucket.store.put(key, [Buffer.from("{}\n")]))
+      ),
       { onSuccess: () => true, onFailure: ({ reason }) => reason === "AlreadyExists" }
     )
   const set = bucketSet()

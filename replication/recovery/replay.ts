@@ -331,7 +331,10 @@ const trackCopiesAhead = (replay: Replay, run: RunSummary, verdict: Verdict): vo
   const endBefore = verdict === "ahead" ? partition.highWatermark : run.copied.expectedOffset
   const isOvertaken = known !== undefined && known.baseOffset < Math.min(known.nextOffset, endBefore)
   if (isOvertaken && verdict === "restored") return
-  replay.copiesAhead.set(partition, { baseOffset: isOvertaken ? known.baseOffset : partition.highWatermark, nextOffset })
+  replay.copiesAhead.set(partition, {
+    baseOffset: isOvertaken ? known.baseOffset : partition.highWatermark,
+    nextOffset
+  })
 }
 
 /** A mirror copies the refused offsets again, but not into a topic that is promoted. */
@@ -438,7 +441,10 @@ const findLaterCopy = Effect.fnUntraced(function* (
  * - Its segment is committed early to limit memory, so the previous run may be in a segment that has not been read yet.
  * - The topic has no mirror, and no later segment has the missing offsets.
  */
-const requireNoCopyAhead = Effect.fnUntraced(function* (replay: Replay, { runs, stored, createdAtMs }: FoundSegment): Replaying {
+const requireNoCopyAhead = Effect.fnUntraced(function* (
+  replay: Replay,
+  { runs, stored, createdAtMs }: FoundSegment
+): Replaying {
   for (const run of runs) {
     const partition = partitionOf(replay, run)
     const { expectedOffset } = run.copied!

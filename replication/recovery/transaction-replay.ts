@@ -156,7 +156,8 @@ const decideOutcome = Effect.fnUntraced(function* (
   )
   // The open batches may include those of an earlier transaction, whose markers are missing.
   for (const part of live)
-    if (isBegun(state, producerId, part) && !isWithin(state, producerId, part)) yield* listOpenBatches(parts, part, producerId)
+    if (isBegun(state, producerId, part) && !isWithin(state, producerId, part))
+      yield* listOpenBatches(parts, part, producerId)
   if (outcome === "aborted") {
     ledger.transactionEnded("aborted")
     return abort
@@ -172,7 +173,8 @@ const decideOutcome = Effect.fnUntraced(function* (
     // A missing part hides from `hasEnded` that an earlier invocation has ended and reported the transaction.
     const isPassed = (part: TransactionPart): boolean => missingSequenceOf(state, producerId, part) === undefined
     const wasEnded = recovery.isResumed && begun.length === 0 && live.some(isPassed) && !live.every(isPassed)
-    if (!wasEnded) yield* Effect.andThen(report(ledger.transactionIncomplete(transaction, incomplete)), parts.requireConsent)
+    if (!wasEnded)
+      yield* Effect.andThen(report(ledger.transactionIncomplete(transaction, incomplete)), parts.requireConsent)
     return abort
   }
   ledger.transactionEnded("restored")
@@ -180,7 +182,11 @@ const decideOutcome = Effect.fnUntraced(function* (
   return { ...abort, outcome, partitions: live, timestampMs: endedAtMs, commitsOffsets: !recovery.hasGaps() }
 })
 
-const listOpenBatches = ({ state, ledger, report }: TransactionParts, place: TopicPartition, producerId: number): Effect.Effect<void> => {
+const listOpenBatches = (
+  { state, ledger, report }: TransactionParts,
+  place: TopicPartition,
+  producerId: number
+): Effect.Effect<void> => {
   const range = openRangeOf(storedPartitionOf(state, place), producerId)
   return range === undefined ? Effect.void : report(ledger.batchesAborted(place, producerId, range))
 }

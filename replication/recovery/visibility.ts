@@ -71,7 +71,9 @@ export const visibilityOf = (
   const blindSpots = [
     ...recreatedBlindSpotsOf([...groups, ...(hasAsync ? asyncGroups : [])], absences),
     ...sets.filter(isUsed).map(outageOf),
-    ...removed.filter((region) => usedSets.has(localSetOf(region)) || isNeeded(state, region)).map((region) => removedBlindSpotOf(region, nowMs)),
+    ...removed
+      .filter((region) => usedSets.has(localSetOf(region)) || isNeeded(state, region))
+      .map((region) => removedBlindSpotOf(region, nowMs)),
     hasAsync ? asyncBlindSpotOf(quorum, available, nowMs) : undefined
   ].filter((blindSpot) => blindSpot !== undefined)
   const unusedGroups = sets.flatMap((set) => (isUsed(set) ? [] : groupsOf(set)))
@@ -103,7 +105,11 @@ const hasAsyncTopics = (state: LogState): boolean => {
 const isNeeded = (state: LogState, region: string): boolean => localNeedOf(state, region) !== undefined
 
 /** Returns the regions that were in use at the time of the backup or later, and that have no local set in the topology. */
-const removedRegionsOf = (state: LogState, bucketSets: BucketSets, guardedRegions: ReadonlySet<string>): ReadonlyArray<string> => {
+const removedRegionsOf = (
+  state: LogState,
+  bucketSets: BucketSets,
+  guardedRegions: ReadonlySet<string>
+): ReadonlyArray<string> => {
   const isRemoved = (region: string): boolean => bucketSets.get(localSetOf(region)) === undefined
   const members = [...bucketMembersOf(state).values()].filter((member) => member.state === "counts")
   const used = Array.from(state.usedLocalSets, (set) => regionOfLocalSet(set)!).filter(isRemoved)

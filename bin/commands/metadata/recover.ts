@@ -147,7 +147,11 @@ interface Inspection {
 }
 
 /** Compares the log with the listings of the buckets, and changes nothing. */
-const inspect = Effect.fnUntraced(function* (parts: RecoverParts, flags: RecoverFlags, report: Report): Recovering<Inspection> {
+const inspect = Effect.fnUntraced(function* (
+  parts: RecoverParts,
+  flags: RecoverFlags,
+  report: Report
+): Recovering<Inspection> {
   const { store, log, buckets } = parts
   const { state } = log.tail
   const topicNames = parseTopicNames(flags.topicName ?? [], state)
@@ -156,7 +160,11 @@ const inspect = Effect.fnUntraced(function* (parts: RecoverParts, flags: Recover
   const nowMs = yield* store.now
   const times = { fromMs: committableRange(state).fromMs, nowMs }
   const guardedRegions = yield* readPinGuards(buckets)
-  const visibility = visibilityOf({ ...parts, state, guardedRegions }, yield* findAbsences(buckets, times.fromMs), times)
+  const visibility = visibilityOf(
+    { ...parts, state, guardedRegions },
+    yield* findAbsences(buckets, times.fromMs),
+    times
+  )
   const { problem, visibleSets: bucketSets, lostSets } = visibility
   if (problem !== undefined) return yield* failed(problem)
   const { later } = yield* readRestoreGuards(store, buckets)
@@ -222,7 +230,11 @@ const reportLogEnd = Effect.fnUntraced(function* ({ store, log: { tail, hole } }
 
 /** Describes where acknowledged segments may be missing, because buckets are unavailable or were recreated. */
 const blindSpotsText = ({ blindSpots, warning, lostSets }: Visibility): string =>
-  [...new Set(blindSpots.map(({ text }) => text)), ...(warning === undefined ? [] : [warning]), ...(lostSets.size > 0 ? [LOST_PINS] : [])]
+  [
+    ...new Set(blindSpots.map(({ text }) => text)),
+    ...(warning === undefined ? [] : [warning]),
+    ...(lostSets.size > 0 ? [LOST_PINS] : [])
+  ]
     .map((line) => `${line}\n`)
     .join("")
 

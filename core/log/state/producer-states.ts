@@ -50,7 +50,7 @@ export interface AcceptedBatch {
   readonly appendTimeMs: number
 }
 
-const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>
+export const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>
   (baseSequence + offsetCount - 1) % SEQUENCES
 
 export const nextSequenceOf = (lastSequence: number): number => (lastSequence === SEQUENCE_MAX ? 0 : lastSequence + 1)

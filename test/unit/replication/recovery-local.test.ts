@@ -264,11 +264,13 @@ for (const [second, unavailable, expected] of [
   )
 }
 
-it.live("the released runbook completes at format level 6 while a region is down, and warns of a pin without a guard", () =>
-  Effect.gen(function* () {
-    const world = yield* makeRecoveryWorld()
-    yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
-    yield* world.put(1, [produced("pinned")], IN_B2)
-    assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /loses its pin[^]*agents can start/)
-  })
+it.live(
+  "the released runbook completes at format level 6 while a region is down, and warns of a pin without a guard",
+  () =>
+    Effect.gen(function* () {
+      const world = yield* makeRecoveryWorld()
+      yield* world.backup.settle([{ kind: "raise-format", level: 6 }])
+      yield* world.put(1, [produced("pinned")], IN_B2)
+      assert.match(yield* world.recover({ accept: true, unavailable: ["b2"] }), /loses its pin[^]*agents can start/)
+    })
 )

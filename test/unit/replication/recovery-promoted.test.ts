@@ -267,14 +267,20 @@ for (const [name, batches, line, values] of [
   ["a retry before its carry-over", [RETRY, carried(2)], "offsets 2 to 2 may repeat", ["source 2", "source 2"]],
   ["an overtaken transaction", [OWN, copied(2, 3, IN_TRANSACTION)], "offsets 2 to 3 are missing", ["own"]],
   ["the copies after a vanished one", [copied(3, 4), OWN], "offsets 2 to 4 are missing", ["own"]],
-  ["a vanished copy whose place a producer has", [copied(3, 4), OWN, copied(5, 6)], "offsets 2 to 6 are missing", ["own"]],
+  [
+    "a vanished copy whose place a producer has",
+    [copied(3, 4), OWN, copied(5, 6)],
+    "offsets 2 to 6 are missing",
+    ["own"]
+  ],
   ["a copy whose place a failed write has", [OWN, OWN, copied(3, 3)], "offsets 3 to 3 are missing", ["own", "own"]]
 ] as const) {
   it.live(`a recovery lists ${name}, and needs the operator's consent`, () =>
     Effect.gen(function* () {
       const { put, recover, read } = yield* mirroredWorld
       for (const [index, batch] of [copied(0, 1), ...batches].entries()) yield* put(1 + index, [batch])
-      for (const flags of [{}, ACCEPT, ACCEPT]) assert.match(yield* recover(flags), new RegExp(`orders/0 ${line}[^]*FAILED`))
+      for (const flags of [{}, ACCEPT, ACCEPT])
+        assert.match(yield* recover(flags), new RegExp(`orders/0 ${line}[^]*FAILED`))
       assert.include(yield* recover(CONSENT), "agents can start now")
       assert.deepEqual(
         (yield* read()).slice(2),
@@ -284,7 +290,10 @@ for (const [name, batches, line, values] of [
   )
 }
 
-for (const [name, topicId] of [["orders", TOPIC], [`recovered-${idOf("topic", 7)}`, idOf("topic", 7)]]) {
+for (const [name, topicId] of [
+  ["orders", TOPIC],
+  [`recovered-${idOf("topic", 7)}`, idOf("topic", 7)]
+]) {
   it.live(`a recovery that has stopped at a vanished copy of ${name} restores all records once the copy is back`, () =>
     Effect.gen(function* () {
       const { put, recover, read, areAgentsBlocked } = yield* topicId === TOPIC ? mirroredWorld : makeRecoveryWorld()

@@ -18,7 +18,8 @@ type World = Effect.Success<ReturnType<typeof makeTransactionWorld>>
 
 /** Checks that every invocation lists the loss, and that only `--accept-gaps` accepts it. */
 const recoverWithConsent = Effect.fnUntraced(function* (w: World, line: string) {
-  for (const flags of [{}, ACCEPT, ACCEPT]) assert.match(yield* w.recover(flags), new RegExp(`${line}[^]*FAILED.*--accept-gaps`))
+  for (const flags of [{}, ACCEPT, ACCEPT])
+    assert.match(yield* w.recover(flags), new RegExp(`${line}[^]*FAILED.*--accept-gaps`))
   assert.equal((yield* w.state).seq, w.backup.state.seq)
   assert.match(yield* w.recover({ ...ACCEPT, acceptGaps: true }), new RegExp(`${line}[^]*agents can start now`))
 })
