@@ -8,6 +8,7 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
+import { readPinGuards } from "#replication/recovery/pin-guards.ts"
 import { buildBatch } from "../build-batch.ts"
 import { steppedClock } from "../stepped-clock.ts"
 import { untilStepped } from "../until.ts"
@@ -55,7 +56,7 @@ const clientAt = Effect.fnUntraced(function* (port: number) {
 it.effect("the clients of another region use a pinned topic through the guest listener of its region", () =>
   Effect.gen(function* () {
     yield* steppedClock
-    const { agents } = yield* startCluster({ settings: { "format.upgrade.delay.ms": 1_000 }, hasGuests: true })
+    const { agents, stores } = yield* startCluster({ settings: { "format.upgrade.delay.ms": 1_000 }, hasGuests: true })
     const [east, west] = agents
     yield* untilStepped(
       "format level 5",
@@ -80,6 +81,7 @@ it.effect("the clients of another region use a pinned topic through the guest li
     }))
     yield* home.request(CreateTopics, 7, { topics })
     yield* place("a", `local:${WEST}`)
+    assert.deepStrictEqual([...(yield* readPinGuards(stores))], [WEST])
     // The set of pinned regions does not change here, so only the topic itself can invalidate the cached response.
     assert.strictEqual(yield* home.leaderPortOf("b"), east.port)
     yield* place("b", `local:${WEST}`)
