@@ -16,7 +16,6 @@ import { type CommittedOffset } from "#core/client/groups.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { copiedAtSeqOf, mirrorClientIdOf } from "#core/model/copied-offset.ts"
 import { MIRROR_CLIENT_HOST } from "#core/model/mirror-config.ts"
-import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -270,16 +269,16 @@ const commit = Effect.fnUntraced(function* (
   readAtSeq?: number
 ): Effect.fn.Return<number> {
   if (due.length === 0) return errorCodes.NONE
-  const byTopic = Map.groupBy(due, ({ topic }) => topic.name)
+  const byTopic = Map.groupBy(due, ({ topic }) => topic)
   const request = {
     groupId,
     generationIdOrMemberEpoch: -1,
     memberId: "",
     groupInstanceId: null,
     retentionTimeMs: -1,
-    topics: Array.from(byTopic, ([name, groupOffsets]) => ({
+    topics: Array.from(byTopic, ([{ name, topicId }, groupOffsets]) => ({
       name,
-      topicId: UUID_ZERO,
+      topicId,
       partitions: groupOffsets.map(({ partition, offset, metadata }) => ({
         partitionIndex: partition,
         committedOffset: offset,
@@ -305,4 +304,5 @@ const commit = Effect.fnUntraced(function* (
   return refused?.errorCode ?? errorCodes.NONE
 })
 
-const COMMIT_VERSION = 9
+/** This version refers to topics by id. After a restart, the name belongs to a topic that may not have the records yet. */
+const COMMIT_VERSION = 10

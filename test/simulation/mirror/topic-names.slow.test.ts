@@ -14,6 +14,8 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
+import { syncGroups } from "#replication/mirror/mirror-groups.ts"
+import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { surveyTopics, syncTopics } from "#replication/mirror/topic-sync.ts"
 import { changeOwnership } from "#replication/mirror/topic-changes.ts"
@@ -271,6 +273,22 @@ it.each([true, false])(
     assert.strictEqual(topic.configs.get(PLACEMENT_CONFIG), PINNED)
   }
 )
+
+it("a committed offset that was checked against a deleted mirror topic does not reach its successor", () => {
+  const { m, orders, topic } = setUp()
+  restart(m)
+  m.untilCopied()
+  m.whilePaused(() => {
+    m.commit("billing", orders, 3)
+    const delayedSync = Effect.gen(function* () {
+      const mirror = yield* m.agent.mirrors.open(mirrorsOf(m.state)[0].document, "promote")
+      return yield* syncGroups(mirror, [topic], yield* readSourceGroups(mirror, new Set(["orders"])))
+    })
+    assert.deepEqual([...m.run(Effect.scoped(delayedSync)).outdated], ["billing"])
+    assert.isUndefined(m.committedOffsetOf("billing", "orders"))
+  })
+  m.until("the next sync copies the offset", () => m.committedOffsetOf("billing", "orders") === 3)
+})
 
 describe("the placement of a recreated topic", () => {
   it.each([
