@@ -21,6 +21,7 @@ import { type Comparison, compareBatches, type OffsetRange } from "./compare-bat
 import { separateStaleWrites } from "./forward/stale-writes.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
+import { foreignReadProblem } from "./mirror-placement.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { hasNewId, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
 import { missedOf } from "./mirrors-in-log.ts"
@@ -179,12 +180,14 @@ export const loadCommitted = Effect.fnUntraced(function* (
     )
 })
 
-/** Reads from the mirror partition, and returns at least one batch. */
+/** Reads from the mirror partition, and returns at least one batch. Fails if the topic is pinned to another region. */
 export const readMirrorPartition = Effect.fnUntraced(function* (
-  mirror: Pick<OpenMirror, "log" | "pages" | "runs">,
+  mirror: Pick<OpenMirror, "log" | "pages" | "runs" | "directory">,
   state: PartitionState,
   { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
 ) {
+  const problem = foreignReadProblem(state.topic, mirror.directory.self.region)
+  if (problem !== undefined) return yield* new MirrorError({ message: problem })
   const untilMs = (yield* monotonicMs) + mirrorLimits.mirrorVerifyMs
   const parts: Array<Buffer> = []
   let [nextOffset, bytesLeft] = [offset, bytesMax]

@@ -3,17 +3,19 @@
  * Method: scripts on simulated agents and a simulated source.
  */
 import { assert, describe, it, onTestFinished } from "vitest"
+import { changeConfigs } from "#core/log/change-configs.ts"
 import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeOwnership } from "#replication/mirror/topic-changes.ts"
 import { changeLimits } from "../../limits.ts"
+import { REGIONS } from "../cluster/regions.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 const batchOf = (value: string) => ({ timestampMs: EPOCH_MS, records: [{ key: null, value: Buffer.from(value) }] })
 
 /** Leaves the topic as a recovery does. Each letter is a record that is written before or after the feed's last progress. */
-const setUpHeld = ({ fed = "", later = "" } = {}) => {
+const setUpHeld = ({ fed = "", later = "", pinnedTo = "" } = {}) => {
   const m = new ScriptedMirror()
   const [orders] = m.topic("old-orders")
   m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
@@ -31,6 +33,12 @@ const setUpHeld = ({ fed = "", later = "" } = {}) => {
   m.pass(2_000)
   for (const value of later) m.produce("orders", batchOf(value))
   const topic = m.state.topicByName("orders")
+  if (pinnedTo !== "") {
+    const resource = { type: "topic", name: topic.topicId }
+    m.run(
+      changeConfigs(m.agent, resource, (configs) => new Map(configs).set("meridian.placement", `local:${pinnedTo}`))
+    )
+  }
   m.run(changeOwnership(m.agent.log, [topic], () => ({ kind: "recover", mirror: "old", mayHaveReturned: true })))
   m.pass(1_000)
   return { m, orders, topic }
@@ -125,6 +133,16 @@ describe("with the source as the owner", () => {
 
   it("needs no flag if the source has all records, in any order", () => {
     assert.deepEqual(setUp("cxabay").confirm(), ["orders"])
+  })
+
+  it("compares the records of a pinned topic only in its region", () => {
+    const confirm = (pinnedTo: string) => {
+      const { m, orders } = setUpHeld({ later: "a", pinnedTo })
+      orders.append(batchOf("a"))
+      return m.ask("confirm-owner", { owner: "source" })
+    }
+    assert.throws(() => confirm(REGIONS[2]), `orders is pinned to ${REGIONS[2]}, so only an agent there can read it`)
+    assert.deepEqual(confirm(REGIONS[0]), ["orders"])
   })
 
   it("lists copied and fed records that the source no longer has", () => {
