@@ -39,9 +39,11 @@ export const withPinGuards = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
   options: GuardOptions
 ): Effect.fn.Return<CommitLog["Service"], never, Scope.Scope> {
-  // The commands of a request that creates many pinned topics share one write.
-  const [turn, guarded] = [Semaphore.makeUnsafe(1), new Set<string>()]
+  // The commands of a request that creates many pinned topics share one write for each region.
+  const [turns, guarded] = [new Map<string, Semaphore.Semaphore>(), new Set<string>()]
   const ensureGuard = (region: string): Effect.Effect<void, CommitLogError> => {
+    const turn = turns.get(region) ?? Semaphore.makeUnsafe(1)
+    turns.set(region, turn)
     const refuse = () =>
       Effect.fail(unavailable("definite", new Error(`the first pin to ${region} needs a quorum of buckets`)))
     const write = Effect.gen(function* () {

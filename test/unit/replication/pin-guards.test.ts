@@ -58,6 +58,16 @@ for (const [title, options, isAccepted] of [
   )
 }
 
+it.effect("a first pin does not wait for the guards of other regions while a bucket hangs", () =>
+  Effect.gen(function* () {
+    yield* TestClock.setTime(NOW_MS)
+    const { log } = yield* start({ down: ["b1"], used: ["local=b1", "local=b3"] })
+    const pin = yield* Effect.forkChild(Effect.isSuccess(log.submit(PIN)))
+    yield* TestClock.adjust(recoveryLimits.pinGuardWaitMs)
+    assert.isTrue(yield* Fiber.join(pin))
+  })
+)
+
 it.effect("a starting agent writes the guards of earlier pins, and the scrub leaves them alone", () =>
   Effect.gen(function* () {
     yield* TestClock.setTime(NOW_MS)
