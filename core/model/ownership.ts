@@ -185,10 +185,15 @@ export const afterDeletion = (
 }
 
 /** Only a pin is kept, because another placement would override a pinned default when a later mirror copies the topic. */
-export const asRetired = ({ name, placement }: Pick<Reservation, "name" | "placement">): RetiredName => {
-  const isPinned = placement !== undefined && pinnedRegionOf(new Map([[PLACEMENT_CONFIG, placement]])) !== undefined
-  return { kind: "retired", name, placement: isPinned ? placement : undefined }
-}
+export const asRetired = ({ name, placement }: Pick<Reservation, "name" | "placement">): RetiredName => ({
+  kind: "retired",
+  name,
+  placement: pinIn(placement)
+})
+
+/** Returns the placement if it pins a topic to a region. */
+export const pinIn = (placement = "quorum"): string | undefined =>
+  pinnedRegionOf(new Map([[PLACEMENT_CONFIG, placement]])) === undefined ? undefined : placement
 
 /** Returns whether a topic may be created or undeleted under the name, with `first` as its state. */
 export const admits = (state: Vacancy, first: TopicOwnership): boolean =>

@@ -22,7 +22,7 @@ import { topicIdOf } from "#core/model/topic-id.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { PLACEMENT_CONFIG, placementOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
-import { newLink, type Reservation } from "#core/model/ownership.ts"
+import { newLink, pinIn, type Reservation } from "#core/model/ownership.ts"
 import { followedSettings, isClusterSpecific } from "./followed-settings.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError, requireDone } from "./mirror-error.ts"
@@ -82,8 +82,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   const described = yield* readSourceConfigs(source, names)
   const defaults = state.configsOf(ALL_BROKERS)
   const promoted = promotedOf(state, document.name)
-  // A restart can change the name of a mirror topic, so its predecessor is also found by the source topic.
-  const predecessors = new Map(reservationsOf(state, document.name).map((each) => [each.sourceTopic, each]))
+  const nextPlacementOf = makePlacementLookup(state, document.name)
   const claimed = new Map<string, string>()
   const planned = chosen.map((topic): PlannedTopic => {
     const name =
@@ -95,7 +94,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
     const configs = described?.get(topic.name) ?? []
     const [existing, reservation] = [state.topicByCollisionKey(collisionKey(name)), reservationOf(state, name)]
     const placement = existing ? existing.configs.get(PLACEMENT_CONFIG) : inheritedPlacementOf(state, name)
-    const previous = existing?.configs ?? inheritedConfigs(placement ?? predecessors.get(topic.name)?.placement)
+    const previous = existing?.configs ?? inheritedConfigs(nextPlacementOf(topic.name, name))
     const plan = planTopic(document.name, {
       source: topic,
       name,
@@ -111,6 +110,23 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
   return { all, planned, orphans, skipped: described === undefined ? [NO_SETTINGS] : skippedSettings(planned) }
 })
+
+/**
+ * Returns a lookup of the placement that a new mirror topic inherits. A restart can change the topic's name, and the new
+ * name may have the placement of an older topic. The pin of the source topic's last mirror topic overrides that placement.
+ */
+const makePlacementLookup = (state: LogState, mirror: string) => {
+  const deleted = reservationsOf(state, mirror).filter(({ placement }) => placement !== undefined)
+  const bySource = new Map(deleted.map(({ sourceTopic }, index) => [sourceTopic, index]))
+  // The reservation of an unconfirmed topic has no source topic.
+  const byName = new Map(
+    deleted.flatMap(({ name, sourceTopic }, index) => (sourceTopic === undefined ? [[name, index]] : []))
+  )
+  return (sourceTopic: string, name: string): string | undefined => {
+    const last = deleted[Math.max(bySource.get(sourceTopic) ?? -1, byName.get(name) ?? -1)]?.placement
+    return pinIn(last) ?? inheritedPlacementOf(state, name) ?? last
+  }
+}
 
 /** The placement is the only setting of a mirror topic that comes neither from the document nor from the source. */
 const inheritedConfigs = (placement: string | undefined): Configs | undefined =>

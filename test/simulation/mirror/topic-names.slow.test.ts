@@ -45,10 +45,19 @@ const undelete = (m: ScriptedMirror, topic: string, as: string) =>
     m.request(ClusterCommand, 0, { command: "storage", arguments: JSON.stringify({ action: "undelete", topic, as }) })
   )
 
-const restart = (m: ScriptedMirror) => m.ask("restart", { topicIds: [m.state.topicByName("orders").topicId] })
+const restart = (m: ScriptedMirror, name = "orders") =>
+  m.ask("restart", { topicIds: [m.state.topicByName(name).topicId] })
+
+const restartAs = (m: ScriptedMirror, name: string) => {
+  m.apply({ topics: { include: ["*"], rename: { orders: name } } })
+  restart(m)
+}
 
 const setConfig = (m: ScriptedMirror, resource, name: string, value: string) =>
   m.run(changeConfigs(m.agent, resource, (configs) => new Map(configs).set(name, value)))
+
+const pin = (m: ScriptedMirror, name: string) =>
+  setConfig(m, { type: "topic", name: m.state.topicByName(name).topicId }, PLACEMENT_CONFIG, PINNED)
 
 /** Leaves the topic as a recovery does. */
 const recover = (m: ScriptedMirror) => {
@@ -314,6 +323,30 @@ describe("the placement of a recreated topic", () => {
     assert.strictEqual(autoCreate(m, "orders"), "LEADER_NOT_AVAILABLE")
     deliver()
     assert.strictEqual(awaitPlacement(m, "orders"), PINNED)
+  })
+
+  it.each(["quorum", `local:${REGIONS[1]}`])(
+    "stays pinned if it returns to a name under which it was %s",
+    (earlier) => {
+      const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: earlier } } })
+      restartAs(m, "renamed")
+      assert.strictEqual(awaitPlacement(m, "renamed"), earlier)
+      pin(m, "renamed")
+      m.apply({ topics: { include: ["*"] } })
+      restart(m, "renamed")
+      assert.strictEqual(awaitPlacement(m, "orders"), PINNED)
+    }
+  )
+
+  it("ignores the pin of an earlier name after `confirm-owner`", () => {
+    const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: `local:${REGIONS[1]}` } } })
+    restartAs(m, "renamed")
+    awaitPlacement(m, "renamed")
+    pin(m, "renamed")
+    const event = { kind: "recover", mirror: "old", mayHaveReturned: true } as const
+    m.run(changeOwnership(m.agent.log, [m.state.topicByName("renamed")], () => event))
+    m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
+    assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)
   })
 
   it("is not taken from a creation that was planned before the restart", () => {
