@@ -181,7 +181,8 @@ export class MergingCluster {
         const { buckets, writes } = BUCKET_SETS.get(bucketSet)!
         return buckets.filter((name) => !this.down.has(name)).length >= writes
       },
-      buckets: () => REGIONS.map((name) => ({ name, reads: this.down.has(name) ? "suspended" : "healthy" }))
+      mayGet: (name: string) => !this.down.has(name),
+      buckets: () => REGIONS.map((name) => ({ name }))
     }
     const shared = { log, store: this.store, bucketSets: BUCKET_SETS, quorum }
     const tools = makeTools(shared as never, cache as never)

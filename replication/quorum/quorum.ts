@@ -67,6 +67,11 @@ export class QuorumStatus extends Context.Service<
     /** Returns whether a background PUT may go to the bucket, because it is healthy or is due for another attempt. */
     readonly mayPut: (bucket: string) => boolean
     /**
+     * Returns whether a background GET may go to the bucket. Only a GET ends a suspension of reads, so a suspended bucket
+     * qualifies if it passes its probes and is due for another attempt.
+     */
+    readonly mayGet: (bucket: string) => boolean
+    /**
      * Must be called immediately before a background PUT. Returns undefined if the PUT must not be sent now, and
      * otherwise a callback for its outcome. The outcome affects the bucket's health only if the bucket is suspended. An
      * idle agent can therefore learn that the bucket has recovered, but background PUTs cannot suspend a healthy
@@ -137,6 +142,11 @@ export const make = Effect.fnUntraced(function* (
     mayPut: (bucket) => {
       const state = states.get(bucket)
       return state !== undefined && mayTry(state.putHealth, monotonicMsOf(clock))
+    },
+    mayGet: (bucket) => {
+      const state = states.get(bucket)
+      if (state === undefined || !mayTry(state.getHealth, monotonicMsOf(clock))) return false
+      return state.getHealth.status === "healthy" || state.probeFailures === 0
     },
     tryPut: (bucket) => {
       const state = states.get(bucket)

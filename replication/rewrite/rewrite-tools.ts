@@ -57,8 +57,7 @@ const canBeRead = ({ quorum, bucketSets, log }: InputSource, bucketSet: string):
   // The runs of an abandoned set are read as gaps, which needs no bucket.
   if (log.state.abandoned.throughMsOf(bucketSet) >= 0) return true
   const set = bucketSets.get(bucketSet)
-  const holders = set === undefined ? [] : allBucketsOf(set)
-  return quorum.buckets().some(({ name, reads }) => reads === "healthy" && holders.includes(name))
+  return set !== undefined && allBucketsOf(set).some(quorum.mayGet)
 }
 
 const toFailure = ({ reason, message }: IndexPageUnreadable): RewriteFailed =>

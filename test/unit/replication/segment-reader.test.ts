@@ -384,6 +384,22 @@ describe("a slow bucket", () => {
       assert.strictEqual(world.status.buckets()[0]!.reads, "healthy")
     })
   )
+
+  it.effect("that is suspended accepts background reads again, even if no client reads from it", () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld()
+      const { mayGet, probed } = world.status
+      const read = timed(world.store.read(yield* stored(world), RANGE, isSound), 300)
+      world.buckets[0]!.plan.add({ operation: "get", fault: { kind: "hang", when: "before" } })
+      yield* Effect.repeat(read, { times: limits.bucketStrikesMax })
+      assert.isFalse(mayGet("b1"))
+      yield* TestClock.adjust(limits.bucketProbeDelayMaxMs)
+      probed("b1", { kind: "failed", why: "no response" })
+      assert.isFalse(mayGet("b1"))
+      probed("b1", { kind: "responded" })
+      assert.isTrue(mayGet("b1"))
+    })
+  )
 })
 
 describe("hedges at the pace of a bucket", () => {
