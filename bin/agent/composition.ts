@@ -143,7 +143,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(overrides?.writeCache ?? Layer.empty),
     andThen(WriteCheck.layer(quorum)),
     andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.forwarding))),
-    andThen(PinGuards.layer(quorum)),
+    andThen(PinGuards.layer({ ...quorum, putTimeoutMs: settings.putTimeoutMs })),
     andThen(Packer.layer({ bucketSet: QUORUM_SET })),
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
     andThen(Tiering.layer({ ...copies, topologyDigest: topologyDigest(topology) })),

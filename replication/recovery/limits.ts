@@ -50,9 +50,6 @@ export const recoveryLimits = {
    * group of this many ids.
    */
   recoverySegmentIdsAtOnce: 4_000_000,
-  /** The time within which a bucket must accept a pin guard, and the time for which a command waits for its guard. */
-  pinGuardPutMs: 2_000,
-  pinGuardWaitMs: 5_000,
   /** The interval at which an agent retries the guards of regions that already had pinned topics when it started. */
   pinGuardRetryMs: 60_000
 } as const

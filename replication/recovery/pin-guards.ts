@@ -8,7 +8,7 @@
  * Invariant: a quorum of buckets has the guard before an agent submits the region's first pin. Later pins and all writes
  * are independent of the guard, so they continue while the other regions' buckets are down.
  */
-import { Effect, Layer, Schedule, type Scope, Semaphore } from "effect"
+import { Deferred, Effect, Layer, Schedule, type Scope } from "effect"
 import { CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { newPinOf } from "#core/log/pin-delay.ts"
 import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
@@ -26,6 +26,8 @@ interface GuardOptions {
   readonly buckets: ReadonlyArray<Bucket>
   /** Returns the set `quorum` with its current members. */
   readonly bucketSet: () => TopologyBucketSet
+  /** A guard gets as much time as a segment. */
+  readonly putTimeoutMs: number
 }
 
 /** Replaces the commit log with one that writes the guards. */
@@ -39,19 +41,24 @@ export const withPinGuards = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
   options: GuardOptions
 ): Effect.fn.Return<CommitLog["Service"], never, Scope.Scope> {
-  // The commands of a request that creates many pinned topics share one write for each region.
-  const [turns, guarded] = [new Map<string, Semaphore.Semaphore>(), new Set<string>()]
-  const ensureGuard = (region: string): Effect.Effect<void, CommitLogError> => {
-    const turn = turns.get(region) ?? Semaphore.makeUnsafe(1)
-    turns.set(region, turn)
-    const refuse = () =>
-      Effect.fail(unavailable("definite", new Error(`the first pin to ${region} needs a quorum of buckets`)))
+  const scope = yield* Effect.scope
+  // All pins to a region share one write, which continues if their requests time out. Only a failed write is repeated.
+  const writes = new Map<string, Deferred.Deferred<void, CommitLogError>>()
+  const ensureGuard = Effect.fnUntraced(function* (region: string): Effect.fn.Return<void, CommitLogError> {
+    const known = writes.get(region)
+    if (known !== undefined) return yield* Deferred.await(known)
+    const outcome = Deferred.makeUnsafe<void, CommitLogError>()
     const write = Effect.gen(function* () {
-      if (!guarded.has(region) && !(yield* writeGuard(options, region))) return yield* refuse()
-      guarded.add(region)
+      writes.set(region, outcome)
+      yield* writeGuard(options, region, Deferred.succeed(outcome, undefined))
+      if (yield* Deferred.isDone(outcome)) return
+      writes.delete(region)
+      const cause = new Error(`the first pin to ${region} needs a quorum of buckets`)
+      yield* Deferred.fail(outcome, unavailable("definite", cause))
     })
-    return Effect.timeoutOrElse(turn.withPermit(write), { duration: recoveryLimits.pinGuardWaitMs, orElse: refuse })
-  }
+    yield* Effect.forkIn(write, scope, { startImmediately: true })
+    return yield* Deferred.await(outcome)
+  })
   // Version 0.3.0 pinned topics without a guard, and buckets may have joined since a guard was written.
   for (const set of log.state.usedLocalSets) {
     const schedule = Schedule.spaced(recoveryLimits.pinGuardRetryMs)
@@ -67,28 +74,23 @@ export const withPinGuards = Effect.fnUntraced(function* (
   }
 })
 
-/** Returns whether a quorum has the guard. */
-const writeGuard = Effect.fnUntraced(function* (
-  { buckets, bucketSet }: GuardOptions,
-  region: string
-): Effect.fn.Return<boolean> {
-  const key = PREFIX + region
-  const put = (bucket: Bucket): Effect.Effect<boolean> =>
-    Effect.match(
-      within(
-        bucket,
-        key,
-        "put",
-        recoveryLimits.pinGuardPutMs,
-        withRetries(bucket.store.put(key, [Buffer.from("{}\n")]))
-      ),
-      { onSuccess: () => true, onFailure: ({ reason }) => reason === "AlreadyExists" }
-    )
-  const set = bucketSet()
+/** Writes the guard to all members. `onQuorum` runs as soon as a quorum has it, so a hanging bucket delays no pin. */
+const writeGuard = (
+  { buckets, bucketSet, putTimeoutMs }: GuardOptions,
+  region: string,
+  onQuorum: Effect.Effect<unknown>
+): Effect.Effect<void> => {
+  const [key, set, holders] = [PREFIX + region, bucketSet(), new Array<Bucket>()]
+  const writeTo = Effect.fnUntraced(function* (bucket: Bucket) {
+    const put = withRetries(bucket.store.put(key, [Buffer.from("{}\n")]))
+    const result = yield* Effect.result(within(bucket, key, "put", putTimeoutMs, put))
+    if (result._tag === "Failure" && result.failure.reason !== "AlreadyExists") return
+    holders.push(bucket)
+    if (countFailureDomains(holders, set.failureDomain) >= set.writes) yield* onQuorum
+  })
   const members = buckets.filter(({ name }) => set.buckets.includes(name))
-  const holders = yield* Effect.filter(members, put, { concurrency: "unbounded" })
-  return countFailureDomains(holders, set.failureDomain) >= set.writes
-})
+  return Effect.forEach(members, writeTo, { concurrency: "unbounded", discard: true })
+}
 
 /** Returns the regions whose guard is in any of the buckets. */
 export const readPinGuards = Effect.fnUntraced(function* (

@@ -3,7 +3,6 @@ import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { recoveryLimits } from "#replication/recovery/limits.ts"
 import { readPinGuards, withPinGuards } from "#replication/recovery/pin-guards.ts"
 import { readRestoreGuards } from "#replication/scrub/restore-guard.ts"
 import { isOwnKey } from "#replication/scrub/verdict.ts"
@@ -11,19 +10,23 @@ import { createTopicOf } from "../log/log-builders.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 
 const NOW_MS = Date.UTC(2026, 0)
+const PUT_TIMEOUT_MS = 20_000
 const QUORUM = { name: "quorum", buckets: ["b1", "b2", "b3"], writes: 2, failureDomain: "region" } as const
 const PIN = { ...createTopicOf("clicks", 7), configs: [[PLACEMENT_CONFIG, "local:b2"]] } as const
 
 /** Starts an agent whose commands are lost with the database. Its PUTs to the buckets in `down` hang. */
-const start = Effect.fnUntraced(function* ({ down = Array<string>(), used = Array<string>() } = {}) {
+const start = Effect.fnUntraced(function* ({ down = Array<string>(), used = Array<string>(), putMs = 0 } = {}) {
   const world = yield* makeRecoveryWorld()
-  const buckets = world.buckets.map((bucket) =>
-    down.includes(bucket.name) ? { ...bucket, store: { ...bucket.store, put: () => Effect.never } } : bucket
-  )
+  const buckets = world.buckets.map(({ store, ...bucket }) => {
+    const put: typeof store.put = (...args) =>
+      down.includes(bucket.name) ? Effect.never : Effect.delay(store.put(...args), putMs)
+    return { ...bucket, store: { ...store, put } }
+  })
   const submitted: Array<unknown> = []
   const submit = (command: unknown) => Effect.sync(() => submitted.push(command))
   const inner = { state: { usedLocalSets: new Set(used) }, submit }
-  return { ...world, submitted, log: yield* withPinGuards(inner as never, { buckets, bucketSet: () => QUORUM }) }
+  const options = { buckets, bucketSet: () => QUORUM, putTimeoutMs: PUT_TIMEOUT_MS }
+  return { ...world, submitted, log: yield* withPinGuards(inner as never, options) }
 })
 
 for (const absence of ["unavailable", "removed"]) {
@@ -43,6 +46,7 @@ for (const absence of ["unavailable", "removed"]) {
 
 for (const [title, options, isAccepted] of [
   ["the first pin succeeds while one bucket is down", { down: ["b1"] }, true],
+  ["the first pin waits for slow buckets as long as a segment does", { putMs: PUT_TIMEOUT_MS - 1 }, true],
   ["the first pin is refused without a quorum", { down: ["b1", "b3"] }, false],
   ["a later pin needs no quorum", { down: ["b1", "b3"], used: ["local=b2"] }, true]
 ] as const) {
@@ -51,20 +55,34 @@ for (const [title, options, isAccepted] of [
       yield* TestClock.setTime(NOW_MS)
       const { log, submitted } = yield* start(options as never)
       const pin = yield* Effect.forkChild(Effect.isSuccess(log.submit(PIN)))
-      yield* TestClock.adjust(recoveryLimits.pinGuardPutMs)
+      yield* TestClock.adjust(PUT_TIMEOUT_MS)
       assert.equal(yield* Fiber.join(pin), isAccepted)
       assert.deepEqual(submitted, isAccepted ? [PIN] : [])
     })
   )
 }
 
-it.effect("a first pin does not wait for the guards of other regions while a bucket hangs", () =>
+it.effect("a first pin waits neither for a hanging bucket nor for the guards of other regions", () =>
   Effect.gen(function* () {
     yield* TestClock.setTime(NOW_MS)
     const { log } = yield* start({ down: ["b1"], used: ["local=b1", "local=b3"] })
     const pin = yield* Effect.forkChild(Effect.isSuccess(log.submit(PIN)))
-    yield* TestClock.adjust(recoveryLimits.pinGuardWaitMs)
+    yield* TestClock.adjust(PUT_TIMEOUT_MS / 2)
     assert.isTrue(yield* Fiber.join(pin))
+  })
+)
+
+it.effect("a refused first pin succeeds once the buckets are back", () =>
+  Effect.gen(function* () {
+    yield* TestClock.setTime(NOW_MS)
+    const down = ["b1", "b3"]
+    const { log } = yield* start({ down })
+    for (const isAccepted of [false, true]) {
+      const pin = yield* Effect.forkChild(Effect.isSuccess(log.submit(PIN)))
+      yield* TestClock.adjust(PUT_TIMEOUT_MS)
+      assert.equal(yield* Fiber.join(pin), isAccepted)
+      down.pop()
+    }
   })
 )
 
@@ -72,7 +90,7 @@ it.effect("a starting agent writes the guards of earlier pins, and the scrub lea
   Effect.gen(function* () {
     yield* TestClock.setTime(NOW_MS)
     const { store, buckets, storeOf } = yield* start({ used: ["local=b2"] })
-    yield* TestClock.adjust(recoveryLimits.pinGuardPutMs)
+    yield* TestClock.adjust(PUT_TIMEOUT_MS)
     assert.deepEqual([...(yield* readPinGuards(buckets))], ["b2"])
     const [{ key }] = yield* storeOf("b1").list({ prefix: "", limit: 1 })
     assert.isTrue(isOwnKey(key))
