@@ -106,7 +106,11 @@ const inspectAndRecover = Effect.fnUntraced(function* (
   const isStopped = flags.accept && !acceptsGaps && (hasGaps || (yield* findGapsAhead(parts, flags, replay)))
   if (flags.accept && !isStopped) return yield* accept(parts, replay, surveyed)
   const needsConsent = (yield* dryRun(parts, replay, surveyed)) || hasGaps || isStopped
-  yield* report(`nothing was changed: \`${commandText(flags, needsConsent)}\` recovers the log\n`)
+  const isBlocked = isStopped && isOpen(yield* readLosses(parts.store, SHARD))
+  const outcome = isBlocked
+    ? "the log is unchanged, and agents cannot start until a recovery finishes"
+    : "nothing was changed"
+  yield* report(`${outcome}: \`${commandText(flags, needsConsent)}\` recovers the log\n`)
   if (needsConsent && !acceptsGaps) {
     return yield* failed(
       "the report above lists records that may be repeated or misplaced, or may not come back: make valid copies available, restore a newer backup, or add --accept-gaps"
