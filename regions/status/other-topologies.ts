@@ -18,7 +18,7 @@ export const fetchOtherTopologies = (
   links: PeerLinks["Service"]
 ): Effect.Effect<ReadonlyArray<OtherTopology>> =>
   Effect.forEach(
-    directory.allMembers().filter(({ session }) => session !== directory.self.session),
+    directory.allAgents().filter(({ session }) => session !== directory.self.session),
     (agent) =>
       Effect.map(requestReport(links, agent, statusLimits.statusReportTimeoutMs), (response): OtherTopology => {
         const report = response.kind === "report" ? response.report : undefined

@@ -140,17 +140,18 @@ const acceptsWrites = ({ quorum, incarnationOf }: Upkeep, bucket: string): boole
 
 /**
  * Whether every live agent has this agent's topology. The result is false if an agent does not respond, or runs an
- * older version.
+ * older version. Agents that serve only pinned topics count too, because a new bucket can change their local set.
  *
  * The cached list of agents can lack those that have just restarted with a new topology, so the database must confirm
  * it. This agent must be a member too. Otherwise the others may have agreed on a new topology without it.
  */
 const allAgentsHaveTopology = Effect.fnUntraced(function* ({ directory, links, digest, store }: Upkeep) {
-  const queried = new Set(directory.allMembers().map(({ session }) => session))
+  const queried = new Set(directory.allAgents().map(({ session }) => session))
   const others = yield* fetchOtherTopologies(directory, links)
   if (others.some((other) => other.digest !== digest)) return false
-  const live = splitRows(yield* store.agents).members.map(({ session }) => session)
-  return live.includes(directory.self.session) && live.every((session) => queried.has(session))
+  const live = yield* store.agents
+  const isMember = splitRows(live).members.some(({ session }) => session === directory.self.session)
+  return isMember && live.every(({ session }) => queried.has(session))
 })
 
 /** Changes the members in the log, and returns whether anything changed. */

@@ -105,7 +105,7 @@ const readStorageStatus = (started: Started) => {
   const services = Layer.mergeAll(
     Layer.succeed(CommitLog, started.log),
     Layer.succeed(MetadataStore, started.cluster.metadata),
-    Layer.succeed(PeerDirectory, { members: () => [], allMembers: () => [] } as never)
+    Layer.succeed(PeerDirectory, { members: () => [], allMembers: () => [], allAgents: () => [] } as never)
   )
   const command = Layer.provide(storageLayer({ topology, bucketSets: bucketSetsOf(started) }), services)
   const status = StorageCommand.use(({ run }) => run({ action: "status" }))

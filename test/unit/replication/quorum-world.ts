@@ -107,6 +107,7 @@ export const peersOf = (self: AgentRecord, members: ReadonlyArray<AgentRecord> =
   self,
   members: () => members,
   allMembers: () => members,
+  allAgents: () => members,
   askedAtMs: () => 0,
   memberUntilMs: () => Infinity,
   isFenced: () => false

@@ -10,6 +10,7 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { bucketMembersIn, declaredMembers, withBucketMembers } from "#regions/bucket-members.ts"
+import { pinnedLeaseOf } from "#regions/pinned-lease.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import * as QuorumMembership from "#replication/buckets/quorum-membership.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
@@ -26,6 +27,11 @@ const other = { name: "b", nodeId: 2, region: "r1", session: "2".padEnd(32, "0")
 it.effect.each([
   { name: "a bucket joins if all live agents declare it", live: [self], joins: true },
   { name: "no bucket joins while the cached list lacks a live agent", live: [self, other], joins: false },
+  {
+    name: "no bucket joins without the agreement of a pinned-only agent",
+    live: [self, pinnedLeaseOf(other)],
+    joins: false
+  },
   { name: "an agent that is not a member adds no bucket", live: [], joins: false },
   { name: "no bucket joins if the log changes during the check", live: [self], isOvertaken: true, joins: false }
 ])("$name", ({ live, isOvertaken, joins }) =>
@@ -44,7 +50,7 @@ it.effect.each([
     yield* Layer.build(QuorumMembership.layer(parts as never)).pipe(
       Effect.provideService(CommitLog, { state: { configsOf: () => configs }, nowMs: () => 1_000, submit } as never),
       Effect.provideService(MetadataStore, { agents } as never),
-      Effect.provideService(PeerDirectory, { self, members: () => [self], allMembers: () => [self] } as never),
+      Effect.provideService(PeerDirectory, { self, members: () => [self], allAgents: () => [self] } as never),
       Effect.provideService(PeerLinks, {} as never),
       Effect.provideService(QuorumStatus, { buckets: () => [{ name: "r3", writes: "healthy" }] } as never)
     )
