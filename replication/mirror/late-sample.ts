@@ -9,11 +9,12 @@ import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { offsetAt } from "#core/client/topics.ts"
 import { sequenceAfter } from "#core/log/state/producer-states.ts"
 import { sampleBatches, type SampledBatch } from "./batch-sample.ts"
 import { type LateRange } from "./carry-over/late-ranges.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type IdScope, isFedBatch } from "./source-producer-ids.ts"
+import { feedStartOf, type IdScope, isFedBatch } from "./source-producer-ids.ts"
 
 export interface LateSample {
   readonly fed: ReadonlyArray<LateRange>
@@ -34,10 +35,19 @@ export const sampleLateBatches = Effect.fnUntraced(function* (
   const [fed, batches] = [new Array<LateRange>(), new Array<SampledBatch>()]
   const isFed = ({ producerId, baseOffset }: SampledBatch): boolean => isFedBatch(scope, producerId, baseOffset)
   let { offset } = from
+  let hasUnknown = false
   for (let samples = 0; offset < endOffset && samples < mirrorLimits.mirrorLateSamplesMax; samples++) {
     const sample = (yield* sampleBatches(source, { ...from, offset })).filter((each) => each.baseOffset < endOffset)
     const last = sample.at(-1)
-    if (last === undefined) break
+    if (last === undefined) {
+      const startOffset = yield* offsetAt(source, from, "earliest", mirrorLimits.mirrorQueryMs)
+      if (startOffset <= offset) break
+      const fromOffset = yield* findStartOfFed(source, scope, { ...from, offset: startOffset })
+      if (fromOffset < startOffset) fed.push({ fromOffset, nextOffset: startOffset })
+      hasUnknown ||= fromOffset > offset
+      offset = startOffset
+      continue
+    }
     offset = isFed(last) ? yield* findEndOfFed(source, from, last, endOffset) : last.nextOffset
     for (const each of sample) {
       if (isFed(each)) fed.push({ fromOffset: each.baseOffset, nextOffset: each === last ? offset : each.nextOffset })
@@ -46,7 +56,23 @@ export const sampleLateBatches = Effect.fnUntraced(function* (
     // One sample is enough to identify late writers.
     if (fed.length === 0) break
   }
-  return { fed, batches, isComplete: offset >= endOffset }
+  return { fed, batches, isComplete: offset >= endOffset && !hasUnknown }
+})
+
+/**
+ * Returns the offset from which only the feed has written up to `start`, the source's log start offset. The first remaining
+ * batch proves that for the deleted ones, if its sequence number equals its distance from the start of its feed.
+ */
+export const findStartOfFed = Effect.fnUntraced(function* (
+  source: Cluster,
+  scope: IdScope,
+  start: PartitionOffset
+): Effect.fn.Return<number, ClusterError> {
+  const [first] = yield* sampleBatches(source, start)
+  if (first === undefined || !isFedBatch(scope, first.producerId, first.baseOffset)) return start.offset
+  const baseOffset = feedStartOf(scope, first.producerId)
+  const isProven = baseOffset < start.offset && isUninterrupted({ ...first, baseOffset, baseSequence: 0 }, first)
+  return isProven ? baseOffset : start.offset
 })
 
 /** Returns the offset up to which only the feed has written since `first`. That is usually the end, which is tried first. */

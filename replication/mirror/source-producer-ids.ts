@@ -96,6 +96,10 @@ export const isFedBatch = (scope: IdScope, sourceId: number, baseOffset: number)
 
 const LOST_TERMS_MAX = 8
 
+/** Returns the source offset at which the feed of a fed batch started. */
+export const feedStartOf = (scope: IdScope, sourceId: number): number =>
+  distanceIn(FEED, scope, sourceId)! % IDS_PER_TERM
+
 /**
  * Returns the producer fields with which a batch is forwarded. A batch without a producer id stays without one, and
  * carries a mark of this cluster in its unused epoch and sequence.

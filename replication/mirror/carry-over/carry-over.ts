@@ -20,6 +20,7 @@ import { type BatchOutcome } from "#core/produce/lanes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { findStartOfFed } from "../late-sample.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
@@ -124,8 +125,8 @@ const readStep = Effect.fnUntraced(function* (
   const fetched = (yield* fetchOnce(source, [{ ...place, offset: fromOffset }], options))[0]!
   const unreadable = (why: unknown): MirrorError =>
     new MirrorError({ message: `offset ${fromOffset} of the source cannot be read: ${String(why)}` })
+  const promotion = promotionOf(log.state, state.topic)
   if (fetched.nextOffset > fromOffset) {
-    const promotion = promotionOf(log.state, state.topic)
     // The sequencer recognizes the retries that arrive after this capture, and the comparison finds the earlier ones.
     const known = { mirror: document.name, issuer: log.state, promotion, producers: state.producers?.capture() }
     const compared = yield* compareLateBatches(mirror, { promoted, state }, known, fetched.batches)
@@ -139,9 +140,11 @@ const readStep = Effect.fnUntraced(function* (
   }
   const startOffset = Math.min(yield* offsetAt(source, place, "earliest", timeoutMs), nextOffset)
   if (startOffset > fromOffset) {
+    const scope = { clusterId: log.state.clusterId ?? "", term: promotion?.term ?? 0 }
+    const fedOffset = yield* findStartOfFed(source, scope, { ...place, offset: startOffset })
     return {
       ...NOTHING_CARRIED,
-      lost: startOffset - fromOffset,
+      lost: Math.max(0, fedOffset - fromOffset),
       batch: undefined,
       sequences: [],
       nextOffset: startOffset

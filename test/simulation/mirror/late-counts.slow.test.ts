@@ -50,3 +50,19 @@ it("a late record is found among the batches of a forgotten feed, and unread rec
   m.pass(5_000)
   assert.include(remove(m), "orders/0: up to 11 records written")
 })
+
+it.each([
+  ["a remaining", 15, "1 record", /^(?!.*lost)/s],
+  ["a deleted", 5, "up to 10 records", /10 late offsets lost/]
+])("%s late record is reported after the source has deleted a feed's first batches", (_, lateAfter, count, carried) => {
+  const { m, orders } = setUpPromoted({ fields: { reverse: false } })
+  const producerId = feedIdOf({ clusterId: m.state.clusterId, term: 0 }, 3)
+  for (let baseSequence = 0; baseSequence < 20; baseSequence++) {
+    m.write(orders, 1, { producerId, producerEpoch: 0, baseSequence })
+    if (baseSequence === lateAfter) m.write(orders, 1)
+  }
+  orders.startOffset = 13
+  m.untilStatus(/written to the source/)
+  assert.include(m.statusText(), `orders/0: ${count} written`)
+  assert.match(carryOver(m).output, carried)
+})
