@@ -58,11 +58,12 @@ import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombston
 import { syncedTopicsOf } from "./offsets/two-way-topics.ts"
 import { type Carried, carryOver } from "./carry-over/carry-over.ts"
 import { findLatePartitions, type LatePartitions, promotedTopicsOf } from "./carry-over/late-ranges.ts"
+import { renamedPinProblem } from "./ownership/awaited-pins.ts"
 import { checkSourceCopies, confirmOwner, unconfirmedTopicsOf } from "./ownership/confirm-owner.ts"
 import { prepareForwarding } from "./ownership/forward-mark.ts"
 import { removesForward, withForwardRemoval } from "./ownership/forward-removal.ts"
 import { requireSource } from "./ownership/last-copy.ts"
-import { retireNames } from "./ownership/retired-names.ts"
+import { retiredNamesProblem, retireNames } from "./ownership/retired-names.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
@@ -182,8 +183,11 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   }
   const writing = (["forward", "reverse"] as const).find((field) => document[field] === true)
   if (writing !== undefined) yield* requireSourceWrites(cluster, writing)
-  const placementProblem = documentPlacementProblem(cluster, document)
-  if (placementProblem !== undefined) return yield* invalid(placementProblem)
+  const problem =
+    documentPlacementProblem(cluster, document) ??
+    renamedPinProblem(log.state, document) ??
+    retiredNamesProblem(log.state, document.name)
+  if (problem !== undefined) return yield* invalid(problem)
   // A failure to open a client for the source is reported as `invalid`, so that the command does not try another agent.
   // Success on another agent would not help, because every agent must be able to open the client.
   const mirror = yield* Effect.mapError(cluster.open(document, "preview", brokersOfOneCluster()), asInvalid)

@@ -5,8 +5,8 @@ export const mirrorLimits = {
   mirrorDocumentBytesMax: 16 * KiB,
   /** The maximum number of mirrors in a cluster. */
   mirrorsMax: 32,
-  /** The number of names that stay protected after their mirrors are deleted. Each counts towards `limits.configResourcesMax`. */
-  mirrorRetiredNamesMax: 4_000,
+  /** The number of retired names above which no mirror can be added (ownership/retired-names.ts). */
+  mirrorRetiredNamesMax: 50_000,
   /** The smallest `limits.bytesPerSecond` that a document may specify. */
   mirrorBytesPerSecondMin: 64 * KiB,
   /** How often the source's topics, configs and groups are read. */

@@ -1,5 +1,6 @@
 /** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
 import { Effect } from "effect"
+import { reservationsOf } from "#core/log/state/reserved-names.ts"
 import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
@@ -100,13 +101,17 @@ export const buildPreview = Effect.fnUntraced(function* (
       ...(yield* checkSourceWrites(mirror, copied)),
       ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
       ...unmatched("topics.include", topics.include, names),
-      ...unmatched("topics.exclude", topics.exclude, names),
+      ...unmatched("topics.exclude", topics.exclude, [...names, ...awaitedTopicsOf(mirror)]),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
       ...unmatchedOptional("groups", groups, groupIds),
       ...unmatchedOptional("acls", acls, found?.all.map(({ principal }) => principal) ?? [])
     ]
   }
 })
+
+/** A topic that the mirror waits for can be excluded even if the source no longer has it. */
+const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> =>
+  reservationsOf(log.state, document.name).map(({ name, sourceTopic = name }) => sourceTopic)
 
 const forecastsOf = (
   { log }: OpenMirror,

@@ -31,6 +31,8 @@ export interface TopicFacts {
   readonly wasPromoted: boolean
   /** The other mirror that is about to create a topic with that name. */
   readonly reservedFor?: string | undefined
+  /** Set if the name still holds the pin of another source topic. */
+  readonly pinProblem?: string | undefined
 }
 
 export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
@@ -48,13 +50,17 @@ export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
 
 const OTHER_NAME = "add it to topics.rename or topics.exclude"
 
-const conflictOf = (mirror: string, { source, name, topic, reservedFor }: TopicFacts): string | undefined => {
+const conflictOf = (
+  mirror: string,
+  { source, name, topic, reservedFor, pinProblem }: TopicFacts
+): string | undefined => {
   const problem = isInternalTopic(name) ? `${name} is an internal topic of this cluster` : topicNameProblem(name)
   if (problem !== undefined) return `${problem}: ${OTHER_NAME}`
   if (source.partitions > limits.partitionsPerTopicMax) {
     return `it has ${source.partitions} partitions, but the maximum is ${limits.partitionsPerTopicMax}: add it to topics.exclude`
   }
-  if (topic === undefined) return reservedFor && `mirror ${reservedFor} writes to ${name}: ${OTHER_NAME}`
+  if (topic === undefined)
+    return reservedFor === undefined ? pinProblem : `mirror ${reservedFor} writes to ${name}: ${OTHER_NAME}`
   if (topic.name !== name)
     return `its name collides with ${topic.name}, because they differ only in "." and "_": ${OTHER_NAME}`
   const owner = mirrorNameOf(topic)

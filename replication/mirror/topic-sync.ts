@@ -31,6 +31,7 @@ import { type OpenMirror } from "./mirror-services.ts"
 import { planTopic, sameNameText, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorTopicsBySource } from "./mirrors-in-log.ts"
+import { awaitedPinProblem } from "./ownership/awaited-pins.ts"
 import { claimsOn } from "./ownership/name-claims.ts"
 import { allOf, changeConfigsWhile, isMirrorTopic, isRunning, type Precondition, submitWhile } from "./precondition.ts"
 import { isNotPromoted, promotedOf } from "./promoted-topics.ts"
@@ -101,6 +102,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
       settings: "_tag" in configs ? undescribedText(configs) : followedSettings(document, configs, defaults, previous),
       topic: existing,
       reservedFor: rivalMirrorOf(state, document.name, reservation),
+      pinProblem: awaitedPinProblem(state, name, { document, sourceTopic: topic.name }),
       wasPromoted: promoted.has(topic.name)
     })
     if (plan.kind === "create") claimed.set(name, topic.name)
@@ -281,7 +283,10 @@ const create = Effect.fnUntraced(function* (
   }
   // Another agent may have created the topic since the plan was made, and a restart may have left another placement.
   const isAsPlanned: Precondition = (state) =>
-    inheritedPlacementOf(state, name) === placement ? [reservationResource(name)] : undefined
+    inheritedPlacementOf(state, name) === placement &&
+    awaitedPinProblem(state, name, { document, sourceTopic: source.name }) === undefined
+      ? [reservationResource(name)]
+      : undefined
   const isWanted = allOf(isRunning(document), isNotPromoted(document.name, source.name), isAsPlanned)
   if (reservation !== undefined && reservation.mirror !== document.name) {
     yield* submitWhile(log, isWanted, buildVacancyChange(log.state, name, { ...reservation, mirror: document.name }))

@@ -10,14 +10,13 @@ import { type ConfigResource, type Configs, type Configure } from "#core/log/for
 import { asRetired, FREE, type Reservation, type RetiredName, type Vacancy } from "#core/model/ownership.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type LogState } from "./log-state.ts"
-import { sortedConfigs } from "./resource-configs.ts"
+import { isReservationResource, RESERVATION_PREFIX, sortedConfigs } from "./resource-configs.ts"
 
 /** The log state, or the sequencer's overlay. */
 interface ConfigReader {
   readonly configsOf: (resource: ConfigResource) => Iterable<Configs[number]>
 }
 
-const PREFIX = "reserved/"
 export const MIRROR_PREFIX = "mirror/"
 
 /** Returns the resource that holds a mirror's document (replication/mirror/mirrors-in-log.ts). */
@@ -25,11 +24,8 @@ export const mirrorResource = (name: string): ConfigResource => ({ type: "broker
 
 export const reservationResource = (name: string): ConfigResource => ({
   type: "broker",
-  name: PREFIX + collisionKey(name)
+  name: RESERVATION_PREFIX + collisionKey(name)
 })
-
-export const isReservationResource = ({ type, name }: ConfigResource): boolean =>
-  type === "broker" && name.startsWith(PREFIX)
 
 const vacancyIn = (state: ConfigReader, resource: ConfigResource): Vacancy => {
   const { name, mirror, placement, sourceTopic } = Object.fromEntries(state.configsOf(resource))

@@ -8,6 +8,12 @@ import { type ConfigResource, type Configs } from "#core/log/format/command.ts"
 /** The key is unique, because a type never contains a colon. */
 export const keyOfResource = ({ type, name }: ConfigResource): string => `${type}:${name}`
 
+export const RESERVATION_PREFIX = "reserved/"
+
+/** Such a resource stands in for a topic (reserved-names.ts), so it does not count towards `limits.configResourcesMax`. */
+export const isReservationResource = ({ type, name }: ConfigResource): boolean =>
+  type === "broker" && name.startsWith(RESERVATION_PREFIX)
+
 /** Returns the configs sorted by key. */
 export const sortedConfigs = (configs: ReadonlyMap<string, string>): Configs =>
   [...configs].sort(([a], [b]) => (a < b ? -1 : 1))
@@ -24,9 +30,11 @@ export interface ResourceConfig {
 
 export class ResourceConfigs {
   private readonly byKey = new Map<string, ResourceConfig>()
+  private reservations = 0
 
+  /** The number of resources, other than reservations. */
   get count(): number {
-    return this.byKey.size
+    return this.byKey.size - this.reservations
   }
 
   get(resource: ConfigResource): ReadonlyMap<string, string> | undefined {
@@ -47,11 +55,13 @@ export class ResourceConfigs {
   /** Replaces all configs from a checkpoint. */
   replaceWith(all: Iterable<ResourceConfig>): void {
     this.byKey.clear()
+    this.reservations = 0
     for (const { resource, configs } of all) this.set(resource, configs)
   }
 
   set(resource: ConfigResource, configs: ReadonlyMap<string, string>): void {
     const key = keyOfResource(resource)
+    if (isReservationResource(resource)) this.reservations += Math.sign(configs.size) - Number(this.byKey.has(key))
     if (configs.size === 0) this.byKey.delete(key)
     else this.byKey.set(key, { resource, configs })
   }

@@ -30,7 +30,7 @@ import { isHeldBack, type Snapshots } from "./snapshots.ts"
 import { TransactionTable } from "./transaction-table.ts"
 import { mayBeEvicted } from "./evicted-producers.ts"
 import { REGIONS_RESOURCE } from "./quorum-members.ts"
-import { keyOfResource, sortedConfigs } from "./resource-configs.ts"
+import { isReservationResource, keyOfResource, sortedConfigs } from "./resource-configs.ts"
 import { outputsOf, RewritesOverlay } from "./rewrites.ts"
 import { RisksOverlay } from "./segment-risks.ts"
 import { SecurityTableOverlay } from "./security-tables.ts"
@@ -90,7 +90,7 @@ export class StateOverlay {
   /** The size of the inline runs that have not been packed, and the seq of their oldest entry (or Infinity). */
   unpackedBytes: number
   firstUnpackedSeq: number
-  /** The number of resources, other than topics, that have configs. */
+  /** The number of resources, other than topics and reservations, that have configs. */
   configuredCount: number
   private readonly state: MutableLogState
   /** The size of the deferred packs. It is computed on first use. */
@@ -350,7 +350,7 @@ export class StateOverlay {
   }
 
   configure(resource: ConfigResource, configs: Configs): void {
-    if (resource.type !== "topic") {
+    if (resource.type !== "topic" && !isReservationResource(resource)) {
       this.configuredCount += Math.sign(configs.length) - Math.sign(this.configsOf(resource).length)
     }
     this.configured.set(keyOfResource(resource), configs)

@@ -19,6 +19,7 @@ import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
 import { submitWhile } from "../precondition.ts"
+import { awaitedPinProblem } from "./awaited-pins.ts"
 import { claimsOn, isStillClaimed, type NameClaim } from "./name-claims.ts"
 import { makeSourceLookup, type SourceLookup } from "./source-lookup.ts"
 
@@ -67,6 +68,8 @@ const checkName = Effect.fnUntraced(function* (guard: Guard, name: string, creat
   if (reservation === undefined) return undefined
   // A name that merely collides with the reserved one says nothing about the source's topic.
   if (reservation.name !== name) return reserved(reservation.name, reservation.mirror)
+  const pinProblem = awaitedPinProblem(log.state, name)
+  if (pinProblem !== undefined) return { owner: "source", message: pinProblem }
   if (creation === "explicit") yield* log.submit(release)
   return undefined
 })

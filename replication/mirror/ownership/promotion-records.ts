@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Configure } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { isReservationResource, sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
   encodePromotion,
   lastPromotionOf,
@@ -39,7 +39,8 @@ export const recordRefusals = (
 ): ReadonlyArray<string> => {
   const recorded = topics.filter((topic) => needsRecord(document, topic))
   const added = recorded.filter(({ topicId }) => lastPromotionOf(state, topicId) === undefined).length
-  const used = (["broker", "group", "quota"] as const).reduce((sum, type) => sum + state.configured(type).length, 0)
+  const resources = (["broker", "group", "quota"] as const).flatMap((type) => state.configured(type))
+  const used = resources.filter((resource) => !isReservationResource(resource)).length
   const fix = "promote them after you have removed `forward` and `reverse` from the mirror"
   const tooLarge = recorded.filter((topic) => isTooLarge(state, topic)).map(({ name }) => name)
   const excess = Math.min(added, used + added - limits.configResourcesMax)

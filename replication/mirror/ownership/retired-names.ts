@@ -4,31 +4,28 @@
  */
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { type Configure } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { buildVacancyChange, reservationsOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
-import { asRetired, FREE } from "#core/model/ownership.ts"
+import { buildVacancyChange, mirrorResource, reservationsOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
+import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
+import { namesText } from "../problems.ts"
 
 export const retireNames = (
   log: CommitLog["Service"],
   mirror: string,
   precondition: Precondition
 ): Effect.Effect<void, CommitLogError> =>
-  Effect.forEach(buildRetirements(log.state, mirror), (command) => submitWhile(log, precondition, command), {
-    concurrency: mirrorLimits.mirrorCommandsAtOnce,
-    discard: true
-  })
+  Effect.forEach(
+    reservationsOf(log.state, mirror).map((each) => buildVacancyChange(log.state, each.name, asRetired(each))),
+    (command) => submitWhile(log, precondition, command),
+    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+  )
 
-/** Beyond the limit, the oldest names become free. Pinned names do so last. */
-export const buildRetirements = (state: LogState, mirror: string): ReadonlyArray<Configure> => {
-  const added = reservationsOf(state, mirror).map(asRetired)
-  const ranked = [...retiredNamesOf(state), ...added].toSorted(
-    (left, right) => Number(left.placement !== undefined) - Number(right.placement !== undefined)
-  )
-  const freed = new Set(ranked.slice(0, -mirrorLimits.mirrorRetiredNamesMax))
-  return Array.from(new Set([...freed, ...added]), (each) =>
-    buildVacancyChange(state, each.name, freed.has(each) ? FREE : each)
-  )
+/** No retired name is ever forgotten, so their number is limited by refusing new mirrors. */
+export const retiredNamesProblem = (state: LogState, mirror: string): string | undefined => {
+  const names = retiredNamesOf(state).map(({ name }) => name)
+  const excess = names.length - mirrorLimits.mirrorRetiredNamesMax
+  if (excess <= 0 || state.configsOf(mirrorResource(mirror)).size > 0) return undefined
+  return `the cluster protects ${names.length} topic names of deleted mirrors, which is ${excess} too many for a new mirror: release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names)}`
 }

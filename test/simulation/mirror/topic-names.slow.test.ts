@@ -6,7 +6,8 @@ import { Effect } from "effect"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { isReservationResource, reservationOf } from "#core/log/state/reserved-names.ts"
+import { reservationOf } from "#core/log/state/reserved-names.ts"
+import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -141,6 +142,18 @@ describe("a name that the source owns", () => {
     assert.strictEqual(m.command((send) => deleteMirror(send, "old", { deleteTopics: true })).exitCode, 0)
     assert.deepEqual([autoCreate(m, "orders"), create(m, "orders")], ["LEADER_NOT_AVAILABLE", "NONE"])
     assert.isEmpty(m.state.configured("broker").filter(isReservationResource))
+  })
+
+  it("stays retired beyond the limit, which refuses a new mirror instead", () => {
+    onTestFinished(changeLimits({ mirrorRetiredNamesMax: 1 }))
+    const { m } = setUp({ settings })
+    m.topic("refunds")
+    m.untilCopied()
+    m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
+    for (const name of ["orders", "refunds"]) assert.strictEqual(autoCreate(m, name), "LEADER_NOT_AVAILABLE")
+    assert.throws(() => m.apply(), /2 topic names of deleted mirrors.*orders/)
+    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
+    assert.isDefined(m.apply().applied)
   })
 
   it("is not created automatically if the mirror is deleted while a producer waits for its first copy", () => {
@@ -372,6 +385,56 @@ describe("the placement of a recreated topic", () => {
     m.apply()
     m.ask("confirm-owner", { owner: "source" })
     assert.strictEqual(awaitPlacement(m, "orders"), PINNED)
+  })
+})
+
+describe("the pin of a deleted topic that waits for its next copy", () => {
+  const rename = { orders: "renamed", refunds: "orders" }
+  const start = () => {
+    const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
+    m.ask("pause")
+    m.topic("refunds")
+    m.apply({ topics: { include: ["*"], rename } })
+    restart(m)
+    return m
+  }
+
+  it("keeps the old name from another source topic until then", () => {
+    const m = start()
+    m.source.hidden.add("orders")
+    m.ask("resume")
+    m.pass(3_000)
+    const status = m.statusText()
+    m.source.hidden.clear()
+    assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)
+    assert.include(status, "orders holds the pin")
+    awaitPlacement(m, "orders")
+  })
+
+  it("keeps the old name from an explicit creation until then", () => {
+    const m = start()
+    m.source.topics.delete("refunds")
+    assert.strictEqual(create(m, "orders"), "TOPIC_ALREADY_EXISTS")
+    m.ask("resume")
+    assert.deepEqual([awaitPlacement(m, "renamed"), create(m, "orders")], [PINNED, "NONE"])
+  })
+
+  it("releases the name if the topic is excluded, even after the source has deleted it", () => {
+    const m = start()
+    m.source.topics.delete("orders")
+    const topics = { include: ["*"], exclude: ["orders"], rename: { refunds: "orders" } }
+    assert.isEmpty(m.apply({ topics }).preview.problems)
+    m.ask("resume")
+    awaitPlacement(m, "orders")
+  })
+
+  it("prevents a rename after `confirm-owner`", () => {
+    const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
+    recover(m)
+    m.ask("pause")
+    m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
+    assert.throws(() => m.apply({ topics: { include: ["*"], rename: { orders: "renamed" } } }), /would lose its pin/)
+    assert.isDefined(m.apply().applied)
   })
 })
 

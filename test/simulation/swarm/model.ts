@@ -9,7 +9,7 @@
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isReservationResource } from "#core/log/state/reserved-names.ts"
+import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { endsWithRecovery } from "#core/log/upkeep/log-recovery.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { pinnedRegionOf, placementOf, placementText } from "#core/model/topic-placement.ts"

@@ -4,7 +4,6 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { mirrorResource, reservationOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
-import { buildRetirements } from "#replication/mirror/ownership/retired-names.ts"
 import { namesBeforeRenaming } from "#replication/mirror/topic-patterns.ts"
 import { changeLimits } from "../../limits.ts"
 import { applyEffects, createTopicOf, settle, stateWithTopic } from "./log-builders.ts"
@@ -49,21 +48,14 @@ describe.each([
   })
 })
 
-it("retires the pinned and the newest names of a deleted mirror, until they get a topic", () => {
-  onTestFinished(changeLimits({ mirrorRetiredNamesMax: 2 }))
-  const state = stateWith([MIRRORED, PINNED])
-  settle(state, [DELETION])
-  for (const topic of [creation(3, [MIRRORED], "older"), creation(4, [MIRRORED], "newer")]) {
-    settle(state, [topic, { ...DELETION, topicId: topic.topicId }])
-    settle(state, buildRetirements(state, "old"))
-  }
-  setMirror(state, [])
-  assert.deepEqual(retiredNamesOf(state), [
-    { kind: "retired", name: "a.b", placement: "local:eu" },
-    { kind: "retired", name: "newer", placement: undefined }
-  ])
-  assert.deepEqual(resultsOf(state, creation(5), creation(6, [MIRRORED], "newer")), ["created", "created"])
-  assert.isEmpty(state.configured("broker"))
+it("names without a topic leave room for other configs", () => {
+  onTestFinished(changeLimits({ configResourcesMax: 3 }))
+  const state = stateWith([MIRRORED])
+  const [first, second, third] = ["a", "b", "c"].map((name) => {
+    return { kind: "configure", resource: { type: "group", name }, before: [], after: [["key", "value"]] }
+  })
+  assert.deepEqual(resultsOf(state, DELETION, first), ["deleted", "configured"])
+  assert.deepEqual(resultsOf(state, second, creation(3, [MIRRORED]), third), ["configured", "created", "full"])
 })
 
 it("frees the name of a deleted ordinary topic", () => {

@@ -1,0 +1,64 @@
+/**
+ * Protects the pin of a deleted mirror topic until its next copy exists [pure].
+ *
+ * In that time, only the reservation of the old name records the pin. If the copy gets a new name, and another topic
+ * took the old one first, the reservation would end, and the records would be copied to all regions.
+ */
+import { isDeepStrictEqual } from "node:util"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { reservationOf, reservationsOf } from "#core/log/state/reserved-names.ts"
+import { pinIn } from "#core/model/ownership.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { type MirrorDocument } from "../mirror-document.ts"
+import { mirrorIn, mirrorResource, mirrorTopicsBySource } from "../mirrors-in-log.ts"
+import { promotedOf } from "../promoted-topics.ts"
+import { isIncluded, namesBeforeRenaming, renamed } from "../topic-patterns.ts"
+
+/** A source topic that wants a name. In a preview, its document is newer than the stored one. */
+interface Applicant {
+  readonly document: MirrorDocument
+  readonly sourceTopic: string
+}
+
+/** Returns an error message if the name must stay reserved. Without an applicant, a client wants an ordinary topic. */
+export const awaitedPinProblem = (state: LogState, name: string, applicant?: Applicant): string | undefined => {
+  const reservation = reservationOf(state, name)
+  if (reservation?.sourceTopic === undefined || pinIn(reservation.placement) === undefined) return undefined
+  const { mirror, sourceTopic } = reservation
+  const isSameMirror = applicant?.document.name === mirror
+  const document = isSameMirror ? applicant.document : storedDocumentOf(state, mirror)
+  if (document === undefined || setsPlacement(document) || !isIncluded(document.topics, sourceTopic)) return undefined
+  if (isSameMirror && applicant.sourceTopic === sourceTopic) return undefined
+  // The mirror's claim already keeps clients and other mirrors from an unchanged name (name-claims.ts).
+  if (!isSameMirror && renamed(document.topics.rename, sourceTopic) === name) return undefined
+  if (mirrorTopicsBySource(state, mirror).has(sourceTopic) || promotedOf(state, mirror).has(sourceTopic))
+    return undefined
+  return `the name ${reservation.name} holds the pin of the source's topic ${sourceTopic}: let mirror ${mirror} copy that topic to an unused name first, or add it to topics.exclude, which gives up the pin`
+}
+
+/**
+ * Returns an error message if a new document changes which source topic gets a pinned name. It concerns only reservations
+ * that do not record their source topic, as after `confirm-owner`, because their pins cannot follow a rename.
+ */
+export const renamedPinProblem = (state: LogState, document: MirrorDocument): string | undefined => {
+  const stored = storedDocumentOf(state, document.name)
+  if (stored === undefined || setsPlacement(document)) return undefined
+  const isRenamed = (name: string): boolean =>
+    !isDeepStrictEqual(
+      namesBeforeRenaming(stored.topics.rename, name),
+      namesBeforeRenaming(document.topics.rename, name)
+    )
+  const lost = reservationsOf(state, document.name).find(
+    ({ name, sourceTopic, placement }) => sourceTopic === undefined && pinIn(placement) !== undefined && isRenamed(name)
+  )
+  return (
+    lost &&
+    `topics.rename: ${lost.name} would lose its pin: let the mirror copy it under that name first, or create that topic explicitly if the mirror no longer copies it`
+  )
+}
+
+const storedDocumentOf = (state: LogState, mirror: string): MirrorDocument | undefined =>
+  mirrorIn(state.configsOf(mirrorResource(mirror)))?.document
+
+/** The document's placement overrides an inherited one. */
+const setsPlacement = ({ settings }: MirrorDocument): boolean => settings?.[PLACEMENT_CONFIG] !== undefined
