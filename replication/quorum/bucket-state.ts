@@ -108,6 +108,8 @@ export class BucketState {
   readonly hedgePace: HedgePace
   /** The number of running PUTs, including those that were abandoned but have not finished. */
   unfinishedPuts = 0
+  /** The time at which the last PUT of a segment started. */
+  putStartedAtMs = 0
   /** Bytes held by this bucket's late copies. */
   lateBytes = 0
 

@@ -44,6 +44,8 @@ export interface BucketStatus {
   /** The average PUT latency, or undefined before the first PUT. */
   readonly putMs: number | undefined
   readonly unfinishedPuts: number
+  /** Whether hung PUTs fill the bucket's limit. Writes then skip the bucket, even if it is not suspended. */
+  readonly isStalled: boolean
   readonly lateBytes: number
   /** The time at which the bucket was suspended for writes. */
   readonly suspendedSinceMs: number | undefined
@@ -128,6 +130,8 @@ export const make = Effect.fnUntraced(function* (
         reads: state.getHealth.status,
         putMs: state.putMs,
         unfinishedPuts: state.unfinishedPuts,
+        isStalled:
+          state.unfinishedPuts >= putsPerBucket && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs,
         lateBytes: state.lateBytes,
         suspendedSinceMs: state.suspendedSinceMs,
         failure: state.failure,

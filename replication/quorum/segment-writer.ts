@@ -263,6 +263,7 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     copy.status = "running"
     copy.startedAtMs = monotonicMsOf(clock)
     copy.state.unfinishedPuts++
+    copy.state.putStartedAtMs = copy.startedAtMs
     notePut(copy.state, { event: { kind: "started" } }, copy.startedAtMs)
   }
   for (const copy of starting) {

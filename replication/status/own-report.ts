@@ -186,25 +186,28 @@ const bucketReports = Effect.fnUntraced(function* (nowMs: () => number) {
   const { nowMs: logMs } = yield* CommitLog
   return (rates: Counts): AgentReport["buckets"] => {
     const byBucket = new Map(backlogs().map((backlog) => [backlog.bucket, backlog]))
-    return quorum.buckets().map(({ name, writes, suspendedSinceMs, failure, copiesMissed }) => {
-      const { rows = 0, lost = [], oldestMs } = byBucket.get(name) ?? {}
-      const [bytesWrittenPerSecond = 0, bytesReadPerSecond = 0] = rates.get(name) ?? []
-      const isAway = writes !== "healthy"
-      const why = isAway ? failure?.why : failureOf(name)
-      return {
-        name,
-        takesWrites: !isAway && why === undefined,
-        ...(suspendedSinceMs === undefined ? {} : { awayForMs: nowMs() - suspendedSinceMs }),
-        ...(why === undefined ? {} : { why }),
-        copiesMissed: isAway ? copiesMissed : 0,
-        copiesToRepair: rows,
-        copiesLost: lost.length,
-        ...(oldestMs === undefined || rows === 0 ? {} : { oldestToRepairMs: Math.max(0, logMs() - oldestMs) }),
-        isFilling: isFilling(name),
-        bytesWrittenPerSecond,
-        bytesReadPerSecond
-      }
-    })
+    return quorum
+      .buckets()
+      .map(({ name, writes, isStalled, unfinishedPuts, suspendedSinceMs, failure, copiesMissed }) => {
+        const { rows = 0, lost = [], oldestMs } = byBucket.get(name) ?? {}
+        const [bytesWrittenPerSecond = 0, bytesReadPerSecond = 0] = rates.get(name) ?? []
+        const isAway = writes !== "healthy"
+        const stall = isStalled ? `${unfinishedPuts} PUTs are still unfinished` : undefined
+        const why = isAway ? failure?.why : (failureOf(name) ?? stall)
+        return {
+          name,
+          takesWrites: !isAway && why === undefined,
+          ...(suspendedSinceMs === undefined ? {} : { awayForMs: nowMs() - suspendedSinceMs }),
+          ...(why === undefined ? {} : { why }),
+          copiesMissed: isAway ? copiesMissed : 0,
+          copiesToRepair: rows,
+          copiesLost: lost.length,
+          ...(oldestMs === undefined || rows === 0 ? {} : { oldestToRepairMs: Math.max(0, logMs() - oldestMs) }),
+          isFilling: isFilling(name),
+          bytesWrittenPerSecond,
+          bytesReadPerSecond
+        }
+      })
   }
 })
 

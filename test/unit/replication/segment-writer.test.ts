@@ -255,6 +255,21 @@ describe("an object that is there already", () => {
 })
 
 describe("a bucket that hangs", () => {
+  it.effect("is reported as stalled before it is suspended, and until its PUTs end", () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld()
+      const status = () => world.status.buckets()[2]!
+      world.buckets[2]!.plan.add({ operation: "put", fault: { kind: "hang", when: "before" } })
+      yield* startWrites(world, limits.putsInFlightPerBucket, CHUNKS)
+      yield* TestClock.adjust(limits.bucketSlowMs)
+      assert.isFalse(status().isStalled)
+      yield* TestClock.adjust(1)
+      assert.include(status(), { writes: "healthy", isStalled: true })
+      yield* TestClock.adjust(limits.putStuckMs)
+      assert.isFalse(status().isStalled)
+    })
+  )
+
   it.effect("costs no latency, fills its slots once, and comes back by itself", () =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
