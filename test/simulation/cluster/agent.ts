@@ -16,6 +16,7 @@ import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Network } from "#core/ports/network.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
+import { PeerLinks } from "#core/peer/peer-links.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { Workers } from "#core/ports/workers.ts"
 import { Membership } from "#regions/membership.ts"
@@ -73,6 +74,7 @@ export interface RunningAgent {
   readonly moves: MoveStatus["Service"]
   readonly runs: RunReader["Service"]
   readonly status: AgentStatus["Service"]
+  readonly links: PeerLinks["Service"]
   readonly gauges: Gauges
   /** As `meridian region` asks for it. */
   readonly changeRegion: (action: RegionRequest, region: string) => Effect.Effect<unknown, CommandRefused>
@@ -178,6 +180,7 @@ export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => vo
         mirrors: Context.get(context, Mirrors),
         changeMirror: (args) => commands["mirror"]!(args, OPERATOR),
         status: Context.get(context, AgentStatus),
+        links: Context.get(context, PeerLinks),
         gauges
       })
       const { superseded } = Context.get(context, Membership)
