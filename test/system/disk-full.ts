@@ -1,6 +1,6 @@
 /**
- * Where a disk is full every agent says so in /ready, with or without traffic, and is ready again by itself once there is room: the
- * disk of an SQLite file and of directories, and that of a PostgreSQL server, which answers questions and takes small changes.
+ * Agents report a full disk in /ready, and are ready again when it has space. For SQLite and directories, they need no traffic.
+ * PostgreSQL reuses its pages for the writes of an idle cluster, so it returns an error only when producers make a table grow.
  */
 import { strict as assert } from "node:assert"
 import { execFileSync } from "node:child_process"
@@ -11,6 +11,7 @@ import { startPostgres } from "../peers/postgres/postgres.ts"
 import { until } from "../until.ts"
 import { type Agent, agentAt, allReady } from "./cluster-agent.ts"
 import { startPlayground, type Cluster } from "./harness.ts"
+import { decide, flowing, startStreams } from "./numbered-streams.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
 const toldDeadlineMs = 90_000
@@ -38,7 +39,7 @@ export const fullDisk: SystemTest = {
 
 export const fullServer: SystemTest = {
   name: "disk-full: agents say that the disk of their PostgreSQL is full",
-  needs: ["small-disk", "postgresql", "meridian"],
+  needs: ["small-disk", "postgresql", "confluent-kafka", "kcat", "meridian"],
   deadlineMs: 300_000,
   run: async (context) => {
     const disk = mountSmallDisk(context, 130)
@@ -48,11 +49,15 @@ export const fullServer: SystemTest = {
     const cluster = await context.startCluster({ metadata: server.url() })
     const agents = agentsOf(cluster)
     await allReady(agents)
+    const load = { plans: [{ kind: "confluent-kafka" }], recordsPerSecond: 100, enough: 100 } as const
+    const streams = await startStreams(context, cluster, load)
     const free = fill(disk)
     for (const agent of agents)
       await says(agent, /disk full: the database server 127\.0\.0\.1:\d+ is out of disk space/)
     free()
     await allReady(agents)
+    await flowing(streams, load.enough)
+    await decide(context, cluster, streams, [0])
   }
 }
 
