@@ -147,8 +147,7 @@ export const verifyLeftovers = Effect.fnUntraced(function* (
   const staying = doubtful.filter(({ address }) => referred.has(address.segmentId))
   const lost = staying.flatMap(({ head }) => rows.get(head.key) ?? [])
   yield* record(tiering, lost)
-  const isAllKnown =
-    staying.length === doubtful.length || (yield* isNewestLog(tiering.engine.store, withoutEvacuated(tiering)))
+  const isAllKnown = staying.length === doubtful.length || (yield* hasNewestLog(tiering))
   const remaining = new Set(isAllKnown ? staying : doubtful)
   const gaps =
     remaining.size === doubtful.length ? [] : yield* readGaps(tiering.engine.store, tiering.shard, ALL_GAP_KINDS)
@@ -167,6 +166,13 @@ export const verifyLeftovers = Effect.fnUntraced(function* (
   }
   return leftovers.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.head.key]))
 })
+
+/** A lost bucket must not use up `zoneCheckValidMs`, because the other leftovers would then be verified again and again. */
+const hasNewestLog = (tiering: Tiering): Effect.Effect<boolean> =>
+  Effect.timeoutOrElse(isNewestLog(tiering.engine.store, withoutEvacuated(tiering)), {
+    duration: tieringLimits.zoneCallMs,
+    orElse: () => Effect.succeed(false)
+  })
 
 const hasObject = (target: Bucket, { key, objectBytes }: ObjectHead): Effect.Effect<boolean, ObjectStoreError> =>
   within(target, key, "head", tieringLimits.zoneCallMs, target.store.head(key)).pipe(
