@@ -121,22 +121,7 @@ export const make = Effect.fnUntraced(function* (
   })
   const status = QuorumStatus.of({
     counters,
-    buckets: () =>
-      [...states.values()].map((state) => ({
-        name: state.bucket.name,
-        region: state.bucket.region,
-        zone: state.bucket.zone,
-        writes: state.putHealth.status,
-        reads: state.getHealth.status,
-        putMs: state.putMs,
-        unfinishedPuts: state.unfinishedPuts,
-        isStalled:
-          state.unfinishedPuts >= putsPerBucket && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs,
-        lateBytes: state.lateBytes,
-        suspendedSinceMs: state.suspendedSinceMs,
-        failure: state.failure,
-        copiesMissed: state.copiesMissed
-      })),
+    buckets: () => Array.from(states.values(), (state) => statusOf(state, putsPerBucket, monotonicMsOf(clock))),
     isWritable: (bucketSet) => {
       const set = sets.get(bucketSet)
       if (set === undefined) return false
@@ -163,6 +148,21 @@ export const make = Effect.fnUntraced(function* (
   })
   const store = traced({ write, read }, yield* Tracing)
   return Context.make(SegmentStore, store).pipe(Context.add(QuorumStatus, status))
+})
+
+const statusOf = (state: BucketState, putsPerBucket: number, nowMs: number): BucketStatus => ({
+  name: state.bucket.name,
+  region: state.bucket.region,
+  zone: state.bucket.zone,
+  writes: state.putHealth.status,
+  reads: state.getHealth.status,
+  putMs: state.putMs,
+  unfinishedPuts: state.unfinishedPuts,
+  isStalled: state.unfinishedPuts >= putsPerBucket && nowMs - state.putStartedAtMs > limits.bucketSlowMs,
+  lateBytes: state.lateBytes,
+  suspendedSinceMs: state.suspendedSinceMs,
+  failure: state.failure,
+  copiesMissed: state.copiesMissed
 })
 
 const traced = ({ write, read }: SegmentStore["Service"], { span }: Tracing): SegmentStore["Service"] => ({
