@@ -8,11 +8,12 @@ import { isDeepStrictEqual } from "node:util"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { reservationOf, reservationsOf } from "#core/log/state/reserved-names.ts"
 import { pinIn } from "#core/model/ownership.ts"
-import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
 import { mirrorIn, mirrorResource, mirrorTopicsBySource } from "../mirrors-in-log.ts"
 import { promotedOf } from "../promoted-topics.ts"
 import { isIncluded, namesBeforeRenaming, renamed } from "../topic-patterns.ts"
+import { sourceNamesOf, unconfirmedTopicsOf } from "./confirm-owner.ts"
 
 /** A source topic that wants a name. In a preview, its document is newer than the stored one. */
 interface Applicant {
@@ -38,7 +39,8 @@ export const awaitedPinProblem = (state: LogState, name: string, applicant?: App
 
 /**
  * Returns an error message if a new document changes which source topic gets a pinned name. It concerns only reservations
- * that do not record their source topic, as after `confirm-owner`, because their pins cannot follow a rename.
+ * that do not record their source topic, as after `confirm-owner`, because their pins cannot follow a rename. An unconfirmed
+ * topic counts too, because a concurrent `confirm-owner` can replace it with such a reservation.
  */
 export const renamedPinProblem = (state: LogState, document: MirrorDocument): string | undefined => {
   const stored = storedDocumentOf(state, document.name)
@@ -48,6 +50,13 @@ export const renamedPinProblem = (state: LogState, document: MirrorDocument): st
       namesBeforeRenaming(stored.topics.rename, name),
       namesBeforeRenaming(document.topics.rename, name)
     )
+  const sourceNames = sourceNamesOf(state, document.name)
+  const getsNameBack = (name: string): boolean =>
+    sourceNames.has(name) && renamed(document.topics.rename, sourceNames.get(name)!) === name
+  const held = unconfirmedTopicsOf(state, document.name).find(
+    ({ name, configs }) => pinnedRegionOf(configs) !== undefined && isRenamed(name) && !getsNameBack(name)
+  )
+  if (held !== undefined) return `topics.rename: ${held.name} could lose its pin: confirm its owner first`
   const lost = reservationsOf(state, document.name).find(
     ({ name, sourceTopic, placement }) => sourceTopic === undefined && pinIn(placement) !== undefined && isRenamed(name)
   )

@@ -38,7 +38,7 @@ const isUnconfirmed = (topic: TopicState | undefined): boolean =>
 export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: string): ReadonlyArray<TopicState> =>
   state.topics().filter((topic) => unconfirmedMirrorOf(topic) === mirror)
 
-const sourceNamesOf = (state: LogState, mirror: string): ReadonlyMap<string, string> =>
+export const sourceNamesOf = (state: LogState, mirror: string): ReadonlyMap<string, string> =>
   new Map(Array.from(promotedOf(state, mirror).values(), ({ topic, sourceTopic }) => [topic, sourceTopic]))
 
 /** Fails unless the source has each selected topic, with the id that it had at the promotion, and with all its records. */

@@ -428,12 +428,14 @@ describe("the pin of a deleted topic that waits for its next copy", () => {
     awaitPlacement(m, "orders")
   })
 
-  it("prevents a rename after `confirm-owner`", () => {
+  it("prevents a rename before and after `confirm-owner`", () => {
     const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
     recover(m)
     m.ask("pause")
+    const rename = () => m.apply({ topics: { include: ["*"], rename: { orders: "renamed" } } })
+    assert.throws(rename, /could lose its pin/)
     m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
-    assert.throws(() => m.apply({ topics: { include: ["*"], rename: { orders: "renamed" } } }), /would lose its pin/)
+    assert.throws(rename, /would lose its pin/)
     assert.isDefined(m.apply().applied)
   })
 })
