@@ -5,14 +5,18 @@ import { servedBytesMaxOf } from "#core/peer/block-server.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { RESIDENT_RUNS_REFUSE, type RunningAgent } from "../cluster/agent.ts"
+import { REGIONS } from "../cluster/regions.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 
 /** Of the workload. */
 const REQUEST_BYTES_MAX = 200_000
 /** Of the workload: runs of one entry. */
 const ENTRY_RUNS_MAX = 60
-/** An agent writes segments for `quorum`, for `async` and for the local set of its region. */
-const LANES = 3
+/**
+ * An agent has a lane for `quorum`, for `async` and for each local set. It uses another region's set if the topic of a
+ * declined inline batch has just been pinned there.
+ */
+const LANES = 2 + REGIONS.length
 
 export const checkBounds = (
   name: string,
