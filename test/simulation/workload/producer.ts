@@ -67,6 +67,8 @@ const BEGIN_ANEW_CHANCE = 0.15
 /** A partition that does not know a producer lets it begin anywhere: as often it begins elsewhere than at 0. */
 const BEGIN_ELSEWHERE_CHANCE = 0.3
 const SEQUENCES = 2 ** 31
+/** Lower producer ids were issued before the log reached format level 6. */
+const UNSHARED_IDS_FROM = 2 ** 37
 /** Beside each new batch, as often. */
 const OLD_BATCH_CHANCE = 0.08
 /** Stands for an answer that was not asked for. */
@@ -416,13 +418,17 @@ const take = (state: State, sent: Sendable & Sent, answer: Answered): boolean =>
   return false
 }
 
-/** The retry of a batch that was given up fails. checkers/batch-results.ts checks that it is such a batch. */
+/**
+ * Returns whether the manual allows this refusal of a retry. Either its original was abandoned, which
+ * checkers/batch-results.ts verifies, or the agent must compare it with an original that has been deleted.
+ */
 const reportsLoss = ({ actor, options }: State, batch: Batch, errorCode: number): boolean => {
   const partition = actor.truth.partition(options.topic, batch.partition)
-  if (errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER || !partition?.lostOffsets.size) return false
-  return (
-    partition.producers.get(batch.producerId)?.some(({ baseSequence }) => baseSequence === batch.baseSequence) === true
-  )
+  const original = partition?.producers.get(batch.producerId)?.find((each) => each.baseSequence === batch.baseSequence)
+  if (partition === undefined || original === undefined) return false
+  if (errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER) return partition.lostOffsets.size > 0
+  const isCompared = options.mayShareId === true && batch.producerId < UNSHARED_IDS_FROM
+  return errorCode === errorCodes.POLICY_VIOLATION && isCompared && original.baseOffset < partition.logStartOffset
 }
 
 const fenced = ({ options }: State, batch: Batch, { agent, errorCode }: Answered): CheckFailed =>
