@@ -122,7 +122,9 @@ export class Restore {
       gone,
       backupSeq: this.#backupSeq,
       wereAgentsRunning: this.#plan.kind === "standby",
-      wasBucketAway: transcript.away !== undefined
+      wasBucketAway: transcript.away !== undefined,
+      unavailable: new Set(holders.keys().filter((key) => holders.get(key)!.every((name) => name === transcript.away))),
+      printed: transcript.all
     }
     this.#checkTransactions(recovery)
     if (world.failure === undefined) countRecovered(recovery)

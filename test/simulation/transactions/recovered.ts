@@ -2,7 +2,8 @@
  * Checks the transactions in a log that has been recovered after the database was rolled back.
  *
  * - Only transactions that had committed are visible. A transaction with an unknown outcome is aborted.
- * - A transaction is visible whole or not at all, and no batch is visible twice.
+ * - A transaction is visible whole or not at all, and no batch is visible twice. The only exception is a part that no
+ *   available bucket had, if the recovery has listed its loss.
  * - A committed transaction survives if its markers had been packed and the buckets still have what proves it.
  * - A group's offset is not ahead of the visible output. It may be behind, and then input is processed again.
  */
@@ -24,6 +25,10 @@ export interface Recovery {
   readonly backupSeq: number
   /** True if the recovery first ran without one of the buckets. */
   readonly wasBucketAway: boolean
+  /** The keys of the lost log's segments of which no available bucket had a valid copy during that first run. */
+  readonly unavailable: ReadonlySet<string>
+  /** The output of all runs of the recovery. */
+  readonly printed: string
 }
 
 export const checkRecoveredTransactions = (recovery: Recovery): void => {
@@ -36,7 +41,9 @@ export const checkRecoveredTransactions = (recovery: Recovery): void => {
     if (isVisible && !mayBeVisible) {
       throw new CheckFailed("aborted-read", "a recovery makes a transaction visible that did not commit", facts)
     }
-    const missing = transaction.batches.find((batch) => !visible.has(batch.name) && wasLive(recovery, batch))
+    const missing = transaction.batches.find(
+      (batch) => !visible.has(batch.name) && wasLive(recovery, batch) && !(isVisible && isListedLoss(recovery, batch))
+    )
     if (missing !== undefined && (isVisible || mustSurvive(recovery, transaction))) {
       const details = { ...facts, batch: missing.name, partition: missing.partition.name, offset: missing.baseOffset }
       if (isVisible) throw new CheckFailed("torn", "only a part of a transaction is visible after a recovery", details)
@@ -77,6 +84,15 @@ const mayHaveCommittedUnseen = (recovery: Recovery, { requested, endedSeq, isAft
 /** Returns false if the lost log had deleted the batch, or its topic. */
 const wasLive = ({ lost }: Recovery, { partition, baseOffset }: SentBatch): boolean =>
   lost.state.topicById(partition.topic.topicId) !== undefined && (baseOffset ?? Infinity) >= partition.logStartOffset
+
+const isListedLoss = (
+  { lost, unavailable, printed }: Recovery,
+  { name, transaction, partition }: SentBatch
+): boolean => {
+  const stored = lost.batches.find(({ result, records }) => result === "accepted" && records[0]?.value === name)
+  const line = `producer ${transaction.identity.producerId} .* stays committed, but loses .* ${partition.name} `
+  return stored !== undefined && unavailable.has(stored.segmentKey) && new RegExp(line).test(printed)
+}
 
 const mustSurvive = ({ history, gone, backupSeq, wasBucketAway }: Recovery, transaction: Transaction): boolean => {
   if (transaction.outcome !== "committed") return false
