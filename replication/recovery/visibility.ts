@@ -55,10 +55,9 @@ export const visibilityOf = (
   times: { readonly fromMs: number; readonly nowMs: number }
 ): Visibility => {
   const [{ available }, { fromMs, nowMs }] = [absences, times]
-  const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
   const usedSets = new Set([...state.usedLocalSets, ...Array.from(guardedRegions, localSetOf)])
   const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || usedSets.has(set.name)
-  const groupsOf = (set: TopologyBucketSet) => witnessGroupsOf(set, nowMs - fromMs)
+  const groupsOf = (set: TopologyBucketSet) => (holdsSegments(set) ? witnessGroupsOf(set, nowMs - fromMs) : [])
   const outageOf = (set: TopologyBucketSet) => (isLocal(set) ? localBlindSpotOf(set, available, times) : undefined)
   const recreatedOf = (set: TopologyBucketSet) => recreatedBlindSpotsOf(groupsOf(set), absences)
   const sets = [...bucketSets.values()]
@@ -94,6 +93,11 @@ export const visibilityOf = (
     seesAllQuorums: [...sets, ...grownSets].every((set) => isLocal(set) || recreatedOf(set).length === 0)
   }
 }
+
+const isLocal = ({ name }: TopologyBucketSet): boolean => regionOfLocalSet(name) !== undefined
+
+/** Any other declared set only provides buckets for the local sets (regions/local-sets.ts). */
+const holdsSegments = (set: TopologyBucketSet): boolean => set.name === QUORUM_SET || isLocal(set)
 
 const hasAsyncTopics = (state: LogState): boolean => {
   const ofNewTopics = withDefaultPlacement(new Map(), state.configsOf(ALL_BROKERS))

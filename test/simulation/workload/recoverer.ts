@@ -2,8 +2,9 @@
 import { Effect, Exit, Result } from "effect"
 import { type RecoverFlags, recoverOpened } from "../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../bin/commands/shared/offline-log.ts"
-import { deriveLocalSets } from "#regions/local-sets.ts"
+import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { INDEX_PAGE_RUNS } from "../cluster/agent.ts"
+import { topologyOf } from "../cluster/bucket-plan.ts"
 import { Process } from "../engine/process.ts"
 import { streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
@@ -82,11 +83,8 @@ export const runRecovery = (
   const { region } = cluster.agents[0]!
   const process = new Process(world, { name: `recover-${Math.round(world.nowMs)}`, region, generation: 1 })
   const store = cluster.database.storeOf(process)
-  const { bucketSet, settings } = cluster
-  const sets = [bucketSet, ...deriveLocalSets(cluster.agents[0]!.plan.buckets, [bucketSet]).values()]
   const parts = {
     store,
-    bucketSets: new Map(sets.map((set) => [set.name, set])),
     buckets: cluster.buckets
       .map((bucket) => ({
         name: bucket.truth.bucket,
@@ -97,7 +95,7 @@ export const runRecovery = (
       .filter((bucket) => bucket.name !== command.away && bucket.region !== cluster.lostRegion),
     entropy: process.entropy,
     region,
-    freeDelayMs: settings.freeDelayMs,
+    freeDelayMs: cluster.settings.freeDelayMs,
     pageRuns: INDEX_PAGE_RUNS
   }
   const say = (text: string) =>
@@ -106,9 +104,12 @@ export const runRecovery = (
       hear(text)
     })
   world.trace.add(process.name, () => JSON.stringify(command))
-  const recovered = Effect.flatMap(openLog(store, "up to a hole"), (log) =>
-    recoverOpened({ ...parts, log }, { ...command, config: undefined }, say)
-  )
+  const recovered = Effect.flatMap(openLog(store, "up to a hole"), (log) => {
+    const active = new ActiveBucketSets(topologyOf(cluster.agents[0]!.plan))
+    active.follow(log.tail.state)
+    const bucketSets = new Map(active.all().map((set) => [set.name, set]))
+    return recoverOpened({ ...parts, bucketSets, log }, { ...command, config: undefined }, say)
+  })
   const fiber = process.fork(Effect.result(recovered))
   world.runUntil(world.nowMs + (command.killAfterMs ?? COMMAND_MS_MAX), () => fiber.pollUnsafe() !== undefined)
   const exit = fiber.pollUnsafe()

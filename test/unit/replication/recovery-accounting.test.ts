@@ -44,6 +44,17 @@ describe("a recovery and the places of segments", () => {
     })
   )
 
+  it.live("does not need the buckets of a set that only provides zones for pinned topics", () =>
+    Effect.gen(function* () {
+      const unavailable = [...ZONES.buckets, "regional"]
+      const { put, recover, read } = yield* makeRecoveryWorld(undefined, ["b1", "b2", "b3", ...unavailable])
+      yield* put(1, [produced("a")])
+      const printed = yield* recover({ ...ACCEPT, unavailable, otherSets: [{ name: "express", ...ZONES }] })
+      assert.include(printed, "agents can start now")
+      assert.deepEqual(yield* read(), ["0 a"])
+    })
+  )
+
   it.live("refuses to start while no bucket of movesTo is available", () =>
     Effect.gen(function* () {
       const { put, recover } = yield* makeRecoveryWorld(ZONES)

@@ -302,7 +302,10 @@ for (const [name, topicId] of [
       yield* put(5_000, [produced("own", { topicId })])
       for (const flags of [{}, ACCEPT, ACCEPT]) assert.match(yield* recover(flags), /offsets 2 to [^]*FAILED/)
       assert.isTrue(yield* areAgentsBlocked)
-      assert.notInclude(yield* recover(ACCEPT), "nothing was changed")
+      assert.match(
+        yield* recover(ACCEPT),
+        topicId === TOPIC ? /agents cannot start until/ : /has stopped before the gap/
+      )
       yield* put(2, [copied(2, 2, { topicId })])
       assert.include(yield* recover(ACCEPT), "agents can start now")
       assert.deepEqual(yield* read(name), [...sourceRecords(0, 1, 2, 3, 4), "5 own"])

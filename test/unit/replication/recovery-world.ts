@@ -31,6 +31,8 @@ interface RecoverOptions extends Partial<RecoverFlags> {
   readonly unavailable?: ReadonlyArray<string>
   /** The buckets that the topology file lacks. */
   readonly removed?: ReadonlyArray<string>
+  /** The sets that the topology file declares beside `quorum`. */
+  readonly otherSets?: ReadonlyArray<TopologyBucketSet>
   readonly freeDelayMs?: number
   readonly heapBytes?: number
   /** The recovery stops when it has appended this many entries. */
@@ -113,19 +115,20 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
   const recover = Effect.fnUntraced(function* ({
     unavailable = [],
     removed = [],
+    otherSets = [],
     freeDelayMs = 1e9,
     heapBytes = Infinity,
     appendsMax = Infinity,
     ...flags
   }: RecoverOptions) {
-    const quorum = { name: QUORUM_SET, ...set }
+    const sets = [{ name: QUORUM_SET, ...set }, ...otherSets]
     const declared = buckets.filter(({ name }) => !removed.includes(name))
     let appends = 0
     const append: typeof store.append = (row) => (++appends > appendsMax ? Effect.succeed("taken") : store.append(row))
     const parts = {
       store: { ...store, append },
       log: yield* open,
-      bucketSets: new Map([[QUORUM_SET, quorum], ...deriveLocalSets(declared, [quorum])]),
+      bucketSets: new Map([...sets.map((each) => [each.name, each] as const), ...deriveLocalSets(declared, sets)]),
       buckets: declared.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",
