@@ -105,7 +105,7 @@ export const make = Effect.fnUntraced(function* (
   const reportMissing = yield* makeMissingCopies(counters)
   const putsPerBucket = Math.max(limits.putsInFlightPerBucket, 2 * segmentsInFlight)
   const limitsOfWrites = { putTimeoutMs, putsPerBucket, lateCopyBytes }
-  const write = makeWriter({ sets, counters, reportMissing, region: options.region, scope, ...limitsOfWrites })
+  const writer = makeWriter({ sets, counters, reportMissing, region: options.region, scope, ...limitsOfWrites })
   yield* trackLimit("late_copies", () => counters.lateBytes / lateCopyBytes)
   const read = makeReader({
     states,
@@ -121,7 +121,8 @@ export const make = Effect.fnUntraced(function* (
   })
   const status = QuorumStatus.of({
     counters,
-    buckets: () => Array.from(states.values(), (state) => statusOf(state, putsPerBucket, monotonicMsOf(clock))),
+    buckets: () =>
+      Array.from(states.values(), (state) => statusOf(state, writer.isSaturated(state), monotonicMsOf(clock))),
     isWritable: (bucketSet) => {
       const set = sets.get(bucketSet)
       if (set === undefined) return false
@@ -146,11 +147,11 @@ export const make = Effect.fnUntraced(function* (
       if (state !== undefined) noteProbe(state, result, monotonicMsOf(clock))
     }
   })
-  const store = traced({ write, read }, yield* Tracing)
+  const store = traced({ write: writer.write, read }, yield* Tracing)
   return Context.make(SegmentStore, store).pipe(Context.add(QuorumStatus, status))
 })
 
-const statusOf = (state: BucketState, putsPerBucket: number, nowMs: number): BucketStatus => ({
+const statusOf = (state: BucketState, isSaturated: boolean, nowMs: number): BucketStatus => ({
   name: state.bucket.name,
   region: state.bucket.region,
   zone: state.bucket.zone,
@@ -158,7 +159,7 @@ const statusOf = (state: BucketState, putsPerBucket: number, nowMs: number): Buc
   reads: state.getHealth.status,
   putMs: state.putMs,
   unfinishedPuts: state.unfinishedPuts,
-  isStalled: state.unfinishedPuts >= putsPerBucket && nowMs - state.putStartedAtMs > limits.bucketSlowMs,
+  isStalled: isSaturated && nowMs - state.putStartedAtMs > limits.bucketSlowMs,
   lateBytes: state.lateBytes,
   suspendedSinceMs: state.suspendedSinceMs,
   failure: state.failure,

@@ -65,9 +65,17 @@ interface WriterOptions {
   readonly scope: Scope.Scope
 }
 
-export const makeWriter = (options: WriterOptions): SegmentStore["Service"]["write"] => {
+interface SegmentWriter extends Pick<SegmentStore["Service"], "write"> {
+  /** Returns whether writes skip the bucket because of its unfinished PUTs. */
+  readonly isSaturated: (state: BucketState) => boolean
+}
+
+export const makeWriter = (options: WriterOptions): SegmentWriter => {
   const writer: Writer = { ...options, late: new Set(), early: new Set() }
-  return (address, chunks, writeOptions = {}) => write(writer, address, chunks, writeOptions)
+  return {
+    write: (address, chunks, writeOptions = {}) => write(writer, address, chunks, writeOptions),
+    isSaturated: (state) => isSaturated(writer, state)
+  }
 }
 
 interface Writer extends WriterOptions {
@@ -217,10 +225,11 @@ const planCopies = (writer: Writer, work: Write, set: BucketSet, nowMs: number):
 
 const SUSPENDED = "skipped: the bucket is suspended after earlier failures"
 
+const isSaturated = ({ putsPerBucket, early }: Writer, state: BucketState): boolean =>
+  state.unfinishedPuts >= putsPerBucket + early.size
+
 const overloadReason = (writer: Writer, state: BucketState, byteLength: number): string | undefined => {
-  if (state.unfinishedPuts >= writer.putsPerBucket + writer.early.size) {
-    return `skipped: ${state.unfinishedPuts} PUTs are still unfinished`
-  }
+  if (isSaturated(writer, state)) return `skipped: ${state.unfinishedPuts} PUTs are still unfinished`
   const late = lateReason(writer, state, byteLength)
   if (late === undefined) return undefined
   // Only the late copies of failed writes can block this copy. Late copies of acknowledged segments would be evicted to
