@@ -107,3 +107,6 @@ export const topicsOfMirror = (state: Pick<LogState, "topics">, name: string): R
 /** Returns the topics of the mirror, keyed by their names at the source. */
 export const mirrorTopicsBySource = (state: Pick<LogState, "topics">, name: string): ReadonlyMap<string, TopicState> =>
   new Map(topicsOfMirror(state, name).map((topic) => [sourceNameOf(topic), topic]))
+
+export const storedDocumentOf = (state: LogState, mirror: string): MirrorDocument | undefined =>
+  mirrorIn(state.configsOf(mirrorResource(mirror)))?.document

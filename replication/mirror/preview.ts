@@ -13,7 +13,7 @@ import { type Failure } from "./mirror-error.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { type TopicPlan } from "./topic-plan.ts"
 import { isTransactional, placesOf } from "./mirrored-topic.ts"
-import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { storedDocumentOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { checkGroupPermissions } from "./offsets/group-permissions.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
@@ -101,13 +101,19 @@ export const buildPreview = Effect.fnUntraced(function* (
       ...(yield* checkSourceWrites(mirror, copied)),
       ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
       ...unmatched("topics.include", topics.include, names),
-      ...unmatched("topics.exclude", topics.exclude, [...names, ...awaitedTopicsOf(mirror)]),
+      ...unmatched("topics.exclude", newExclusionsOf(mirror), [...names, ...awaitedTopicsOf(mirror)]),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
       ...unmatchedOptional("groups", groups, groupIds),
       ...unmatchedOptional("acls", acls, found?.all.map(({ principal }) => principal) ?? [])
     ]
   }
 })
+
+/** A stored pattern stays valid after the source has deleted the topics that it matched. */
+const newExclusionsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> => {
+  const stored = storedDocumentOf(log.state, document.name)?.topics.exclude ?? []
+  return document.topics.exclude?.filter((pattern) => !stored.includes(pattern)) ?? []
+}
 
 /** A topic that the mirror waits for can be excluded even if the source no longer has it. */
 const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> =>

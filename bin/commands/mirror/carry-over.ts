@@ -88,5 +88,5 @@ const summaryLines = (
       `${plural(retried, "forwarded record")} left out, because the producer has retried the write here${isFedBack ? "; the source has each of them twice" : ""}`,
     unacknowledged > 0 &&
       `${plural(unacknowledged, "forwarded record")} left out, because the producer got no acknowledgement${isFedBack ? "; if it has retried the write here, the source has each of them twice" : ""}`,
-    lost > 0 && `${plural(lost, "late offset")} lost, because the source has deleted the records`
+    lost > 0 && `up to ${plural(lost, "late offset")} lost, because the source has deleted the records`
   ].filter((line) => line !== false)

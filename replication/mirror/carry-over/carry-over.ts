@@ -41,7 +41,7 @@ export interface CarryRequest {
 }
 
 export interface CarriedCounts extends LateCounts {
-  /** The late offsets that the source has deleted. */
+  /** The late offsets that the source has deleted. They may include those of an ended feed. */
   readonly lost: number
 }
 

@@ -10,7 +10,7 @@ import { reservationOf, reservationsOf } from "#core/log/state/reserved-names.ts
 import { pinIn } from "#core/model/ownership.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
-import { mirrorIn, mirrorResource, mirrorTopicsBySource } from "../mirrors-in-log.ts"
+import { mirrorTopicsBySource, storedDocumentOf } from "../mirrors-in-log.ts"
 import { promotedOf } from "../promoted-topics.ts"
 import { isIncluded, namesBeforeRenaming, renamed } from "../topic-patterns.ts"
 import { sourceNamesOf, unconfirmedTopicsOf } from "./confirm-owner.ts"
@@ -28,7 +28,7 @@ export const awaitedPinProblem = (state: LogState, name: string, applicant?: App
   const { mirror, sourceTopic } = reservation
   const isSameMirror = applicant?.document.name === mirror
   const document = isSameMirror ? applicant.document : storedDocumentOf(state, mirror)
-  if (document === undefined || setsPlacement(document) || !isIncluded(document.topics, sourceTopic)) return undefined
+  if (document === undefined || unpins(document) || !isIncluded(document.topics, sourceTopic)) return undefined
   if (isSameMirror && applicant.sourceTopic === sourceTopic) return undefined
   // The mirror's claim already keeps clients and other mirrors from an unchanged name (name-claims.ts).
   if (!isSameMirror && renamed(document.topics.rename, sourceTopic) === name) return undefined
@@ -44,7 +44,7 @@ export const awaitedPinProblem = (state: LogState, name: string, applicant?: App
  */
 export const renamedPinProblem = (state: LogState, document: MirrorDocument): string | undefined => {
   const stored = storedDocumentOf(state, document.name)
-  if (stored === undefined || setsPlacement(document)) return undefined
+  if (stored === undefined || unpins(document)) return undefined
   const isRenamed = (name: string): boolean =>
     !isDeepStrictEqual(
       namesBeforeRenaming(stored.topics.rename, name),
@@ -52,7 +52,12 @@ export const renamedPinProblem = (state: LogState, document: MirrorDocument): st
     )
   const sourceNames = sourceNamesOf(state, document.name)
   const getsNameBack = (name: string): boolean =>
-    sourceNames.has(name) && renamed(document.topics.rename, sourceNames.get(name)!) === name
+    isDeepStrictEqual(
+      namesBeforeRenaming(document.topics.rename, name).filter(
+        (each) => each !== name || each === sourceNames.get(name)
+      ),
+      [sourceNames.get(name)]
+    )
   const held = unconfirmedTopicsOf(state, document.name).find(
     ({ name, configs }) => pinnedRegionOf(configs) !== undefined && isRenamed(name) && !getsNameBack(name)
   )
@@ -66,8 +71,6 @@ export const renamedPinProblem = (state: LogState, document: MirrorDocument): st
   )
 }
 
-const storedDocumentOf = (state: LogState, mirror: string): MirrorDocument | undefined =>
-  mirrorIn(state.configsOf(mirrorResource(mirror)))?.document
-
-/** The document's placement overrides an inherited one. */
-const setsPlacement = ({ settings }: MirrorDocument): boolean => settings?.[PLACEMENT_CONFIG] !== undefined
+/** A document that repeats the pin does not count, because the next one may omit it before the copy exists. */
+const unpins = ({ settings }: MirrorDocument): boolean =>
+  settings?.[PLACEMENT_CONFIG] !== undefined && pinIn(settings[PLACEMENT_CONFIG]) === undefined

@@ -52,8 +52,8 @@ it("a late record is found among the batches of a forgotten feed, and unread rec
 })
 
 it.each([
-  ["a remaining", 15, "1 record", /^(?!.*lost)/s],
-  ["a deleted", 5, "up to 10 records", /10 late offsets lost/]
+  ["a remaining", 15, "1 record", /^(?!.*lost).*\b1 record/s],
+  ["a deleted", 5, "up to 10 records", /up to 10 late offsets lost/]
 ])("%s late record is reported after the source has deleted a feed's first batches", (_, lateAfter, count, carried) => {
   const { m, orders } = setUpPromoted({ fields: { reverse: false } })
   const producerId = feedIdOf({ clusterId: m.state.clusterId, term: 0 }, 3)

@@ -426,13 +426,19 @@ describe("the pin of a deleted topic that waits for its next copy", () => {
     assert.isEmpty(m.apply({ topics }).preview.problems)
     m.ask("resume")
     awaitPlacement(m, "orders")
+    assert.isEmpty(m.apply({ topics }).preview.problems)
   })
 
-  it("prevents a rename before and after `confirm-owner`", () => {
+  it.for([
+    ["a rename", { orders: "renamed" }, {}],
+    ["a rename in a file that repeats the pin", { orders: "renamed" }, { [PLACEMENT_CONFIG]: PINNED }],
+    ["a rename of another topic to its name", { refunds: "orders" }, {}]
+  ] as const)("prevents %s before and after `confirm-owner`", ([, rules, settings]) => {
     const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
     recover(m)
     m.ask("pause")
-    const rename = () => m.apply({ topics: { include: ["*"], rename: { orders: "renamed" } } })
+    m.topic("refunds")
+    const rename = () => m.apply({ topics: { include: ["*"], rename: rules }, settings })
     assert.throws(rename, /could lose its pin/)
     m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
     assert.throws(rename, /would lose its pin/)
