@@ -73,4 +73,4 @@ export const renamedPinProblem = (state: LogState, document: MirrorDocument): st
 
 /** A document that repeats the pin does not count, because the next one may omit it before the copy exists. */
 const unpins = ({ settings }: MirrorDocument): boolean =>
-  settings?.[PLACEMENT_CONFIG] !== undefined && pinIn(settings[PLACEMENT_CONFIG]) === undefined
+  settings?.[PLACEMENT_CONFIG] !== undefined && pinIn(String(settings[PLACEMENT_CONFIG])) === undefined
