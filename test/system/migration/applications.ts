@@ -146,6 +146,8 @@ export class StreamsApplication {
       `processing.guarantee=${this.name}`,
       "consumer.isolation.level=read_committed",
       "commit.interval.ms=1000",
+      // A purge at the source can overtake the mirror, which then reports lost records (docs/mirror.md).
+      ...(side.name === "Kafka" ? [`repartition.purge.interval.ms=${Number.MAX_SAFE_INTEGER}`] : []),
       ...javaSettingsOf(side)
     ]
     const args = ["numbers", side.bootstrap, this.name, mkdtempSync(join(this.#dir, "state-")), ORDERS, ...settings]
