@@ -62,8 +62,8 @@ const plans: readonly StreamPlan[] = [
   })
 ]
 
-export const placements: SystemTest = {
-  name: "placements: each region is lost in turn, and one for good",
+const placementsThrough = (name: string, outages: readonly number[]): SystemTest => ({
+  name: `placements: ${name}`,
   needs: ["kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 400_000,
   run: async (context) => {
@@ -82,7 +82,7 @@ export const placements: SystemTest = {
 
     for (const region of regions) {
       await writeKeys(cluster)
-      await loseForAWhile(cluster, streams, region)
+      if (outages.includes(region)) await loseForAWhile(cluster, streams, region)
       checkResidency(cluster, streams)
     }
     for (const stream of streams) if (stream.pinnedTo !== undefined) await checkWhole(context, cluster, stream)
@@ -96,7 +96,10 @@ export const placements: SystemTest = {
 
     await loseForGood(context, cluster, streams)
   }
-}
+})
+
+export const placements = placementsThrough("each region is lost in turn, and one for good", regions)
+export const briefPlacements = placementsThrough("the home region is lost for a while, and another for good", [0])
 
 async function startStream({ dir }: Context, cluster: Cluster, plan: StreamPlan, index: number): Promise<Stream> {
   const { topic, kind, startsIn } = plan

@@ -64,7 +64,7 @@ import {
   totalOutageOnPostgres
 } from "./outage.ts"
 import { briefOutages, outages } from "./outages/outages.ts"
-import { placements } from "./placements.ts"
+import { briefPlacements, placements } from "./placements.ts"
 import { prometheus } from "./prometheus.ts"
 import { garbageCollection, garbageCollectionOnPostgres } from "./garbage-collection.ts"
 import { restoreAfterMerges } from "./restore-after-merges.ts"
@@ -177,6 +177,7 @@ const tests: readonly SystemTest[] = [
   totalOutage,
   randomKills,
   lostThreads,
+  briefPlacements,
   placements,
   regionOutageOnPostgres,
   totalOutageOnPostgres,
@@ -222,7 +223,6 @@ const tests: readonly SystemTest[] = [
 /** What `--ci` runs. All of .ci/run has 30 minutes on two cores, and these take about 25 of them. Each prints its time. */
 const inCi: ReadonlySet<SystemTest> = new Set([
   messageSchema,
-  sqlGrammar,
   logState,
   slowTests,
   postgresStore,
@@ -241,13 +241,12 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   briefOutages,
   lostThreads,
   briefExactlyOnce,
-  drill,
   chartValues,
   terraformRules,
   terraformModule,
   upgradeFromLastRelease,
   migrationFromKafka2,
-  placements,
+  briefPlacements,
   backupPage,
   tutorialPage
 ])

@@ -1,5 +1,7 @@
 /** Everything that `meridian metadata sql` prints goes through CockroachDB's own parser; each for one kind of server. */
 import { strict as assert } from "node:assert"
+import { writeFileSync } from "node:fs"
+import { DIALECTS, digestFileOf, digestOf } from "../goldens/metadata/parsed-sql.ts"
 import { run } from "../peers/child-process.ts"
 import { parseByCockroachdb } from "../peers/cockroachdb-parser/cockroachdb-parser.ts"
 import { build, bundle } from "./harness.ts"
@@ -15,12 +17,13 @@ export const sqlGrammar: SystemTest = {
   run: async ({ say }) => {
     await build()
     // Those for PostgreSQL too: nearly all are the same, and whatever is not must at least be told apart knowingly.
-    for (const dialect of ["cockroachdb", "postgres"]) {
+    for (const dialect of DIALECTS) {
       const args = [bundle, "metadata", "sql", "--dialect", dialect]
       const { stdout } = await run(process.execPath, args, { deadlineMs: 30_000 })
       const { parsed, complaints } = await parseByCockroachdb(stdout.toString())
       assert.deepEqual(complaints, [], `${dialect}: ${complaints.join("\n")}`)
       assert(parsed >= statementsMin, `${dialect}: only ${parsed} statements`)
+      writeFileSync(digestFileOf(dialect), digestOf(stdout.toString()))
       say(`${dialect}: ${parsed} statements parse`)
     }
     const wrong = await parseByCockroachdb("SELECT 1;\nLISTEN news;\n")

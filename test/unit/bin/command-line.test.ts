@@ -2,13 +2,14 @@
  * Goal: whoever mistypes a command, flag or file gets one line that names the mistake, and exit code 2; nothing is
  * started. Method: the program's own entry, loaded anew for each command line; a process of its own where that is the point.
  */
-import { writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { createServer, type Server } from "node:net"
 import { join } from "node:path"
 import { afterAll, afterEach, assert, describe, it, vi } from "vitest"
 import { settingsTable } from "#core/config/settings.ts"
 import { freePort } from "../../free-ports.ts"
 import { type Ended, repository, runMeridian, startMeridianWith } from "./meridian-process.ts"
+import { DIALECTS, digestFileOf, digestOf } from "../../goldens/metadata/parsed-sql.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const program = vi.hoisted(() => ({ end: (_exitCode: number): void => {} }))
@@ -319,6 +320,12 @@ describe("metadata commands", () => {
     assert.isTrue(statements.some((statement) => statement.startsWith("INSERT INTO commit_log")))
     const postgres = await run("metadata", "sql", "--dialect", "postgres")
     assert.notInclude(postgres.stdout, "REGION")
+  })
+
+  it.each(DIALECTS)("print only statements for %s that CockroachDB's parser has accepted", async (dialect) => {
+    const { stdout } = await run("metadata", "sql", "--dialect", dialect)
+    const fix = "the statements have changed: run `npm run test:system -- sql-grammar`, and commit the digests"
+    assert.strictEqual(digestOf(stdout), readFileSync(digestFileOf(dialect), "utf8"), fix)
   })
 })
 
