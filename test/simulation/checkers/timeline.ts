@@ -9,6 +9,7 @@ import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { Spans } from "../transactions/spans.ts"
@@ -61,6 +62,8 @@ export class Timeline {
   readonly records = new Map<string, Map<number, Written>>()
   /** In the order of their commits, including those that the log has rejected. */
   readonly batches: Array<CommittedBatch> = []
+  /** The keys of the segments that were committed with copies in one region only, because of their placement. */
+  readonly singleRegionKeys = new Set<string>()
   readonly #packs: Array<Pack> = []
   readonly #spans = new Map<string, Spans>()
   readonly #bodyOf: (key: string) => Buffer
@@ -93,6 +96,9 @@ export class Timeline {
       this.references.applied(effect, row.seq)
       if (effect.kind === "segment-committed") this.#commit(effect, segmentKey(effect))
       if (effect.kind === "inline-committed") this.#commit(effect, `${INLINE}${row.seq}`)
+      if (effect.kind === "segment-committed" && effect.bucketSet !== QUORUM_SET)
+        this.singleRegionKeys.add(segmentKey(effect))
+      if (effect.kind === "segment-at-risk") this.singleRegionKeys.add(segmentKey(effect.segment))
       if (effect.kind === "runs-packed") this.#packs.push(effect.pack)
       if (effect.kind === "runs-inlined") this.#addMarkers(effect)
     }

@@ -2,8 +2,8 @@
  * Checks the transactions in a log that has been recovered after the database was rolled back.
  *
  * - Only transactions that had committed are visible. A transaction with an unknown outcome is aborted.
- * - A transaction is visible whole or not at all, and no batch is visible twice. The only exception is a part that no
- *   available bucket had, if the recovery has listed its loss.
+ * - A transaction is visible whole or not at all, and no batch is visible twice. The only exception is a pinned or async
+ *   part that no available bucket had, if the recovery has listed its loss.
  * - A committed transaction survives if its markers had been packed and the buckets still have what proves it.
  * - A group's offset is not ahead of the visible output. It may be behind, and then input is processed again.
  */
@@ -91,7 +91,12 @@ const isListedLoss = (
 ): boolean => {
   const stored = lost.batches.find(({ result, records }) => result === "accepted" && records[0]?.value === name)
   const line = `producer ${transaction.identity.producerId} .* stays committed, but loses .* ${partition.name} `
-  return stored !== undefined && unavailable.has(stored.segmentKey) && new RegExp(line).test(printed)
+  return (
+    stored !== undefined &&
+    lost.singleRegionKeys.has(stored.segmentKey) &&
+    unavailable.has(stored.segmentKey) &&
+    new RegExp(line).test(printed)
+  )
 }
 
 const mustSurvive = ({ history, gone, backupSeq, wasBucketAway }: Recovery, transaction: Transaction): boolean => {
