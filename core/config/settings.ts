@@ -77,7 +77,7 @@ const WRITE_SETTINGS = {
     defaultValue: configLimits.segmentsInFlight,
     min: 1,
     max: limits.putsInFlightPerBucketMax / 2,
-    doc: "The maximum number of segments that one agent is writing or committing at a time. At this limit, producers wait."
+    doc: "The maximum number of segments that one agent is writing or committing at a time for each placement. At this limit, producers wait."
   }),
   requestBytesInFlight: integer({
     name: "request.bytes.in.flight",
