@@ -6,6 +6,7 @@ import { localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/mod
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { localNeedOf } from "../buckets/local-needs.ts"
+import { type RecoverySets } from "./recovery-sets.ts"
 import { type TimeRange } from "./unknown-segments.ts"
 import {
   type Absences,
@@ -41,28 +42,30 @@ export interface Visibility {
   readonly seesAllQuorums: boolean
 }
 
-interface VisibilityParts {
+interface VisibilityParts extends RecoverySets {
   readonly state: LogState
-  readonly bucketSets: BucketSets
-  readonly grownSets?: ReadonlyArray<TopologyBucketSet>
   /** The regions that have a pin guard (pin-guards.ts). */
   readonly guardedRegions: ReadonlySet<string>
 }
 
 export const visibilityOf = (
-  { state, bucketSets, grownSets = [], guardedRegions }: VisibilityParts,
+  { state, bucketSets, grownSets, guardedRegions }: VisibilityParts,
   absences: Absences,
   times: { readonly fromMs: number; readonly nowMs: number }
 ): Visibility => {
   const [{ available }, { fromMs, nowMs }] = [absences, times]
   const usedSets = new Set([...state.usedLocalSets, ...Array.from(guardedRegions, localSetOf)])
   const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || usedSets.has(set.name)
-  const groupsOf = (set: TopologyBucketSet) => (holdsSegments(set) ? witnessGroupsOf(set, nowMs - fromMs) : [])
-  const outageOf = (set: TopologyBucketSet) => (isLocal(set) ? localBlindSpotOf(set, available, times) : undefined)
+  const groupsOf = (set: TopologyBucketSet) =>
+    [set, ...grownSets.filter(({ name }) => name === set.name)]
+      .filter(holdsSegments)
+      .flatMap((version) => witnessGroupsOf(version, nowMs - fromMs))
+  const outageOf = (set: TopologyBucketSet) =>
+    isLocal(set) ? localBlindSpotOf(groupsOf(set), available, nowMs) : undefined
   const recreatedOf = (set: TopologyBucketSet) => recreatedBlindSpotsOf(groupsOf(set), absences)
   const sets = [...bucketSets.values()]
   const visible = sets.filter((set) => outageOf(set) === undefined)
-  const groups = [...visible.filter(isUsed), ...grownSets].flatMap(groupsOf)
+  const groups = visible.filter(isUsed).flatMap(groupsOf)
   const quorum = bucketSets.get(QUORUM_SET)!
   const hasAsync = hasAsyncTopics(state)
   const asyncGroups = quorum.failureDomain === "region" ? [asyncGroupOf(quorum)] : []
@@ -90,7 +93,7 @@ export const visibilityOf = (
     visibleSets: new Map(visible.map((set) => [set.name, set])),
     lostSets,
     lacksBucket: lostSets.size + blindSpots.length > 0 || warning !== undefined,
-    seesAllQuorums: [...sets, ...grownSets].every((set) => isLocal(set) || recreatedOf(set).length === 0)
+    seesAllQuorums: sets.every((set) => isLocal(set) || recreatedOf(set).length === 0)
   }
 }
 

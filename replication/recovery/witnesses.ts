@@ -60,11 +60,10 @@ export interface BlindSpot {
 
 /** Returns the blind spot of a local set that has too few available buckets, or undefined if it has enough. */
 export const localBlindSpotOf = (
-  set: TopologyBucketSet,
+  groups: ReadonlyArray<WitnessGroup>,
   available: ReadonlyArray<Bucket>,
-  { fromMs, nowMs }: { readonly fromMs: number; readonly nowMs: number }
-): BlindSpot | undefined =>
-  blindSpotOf("pinned", unavailableText(witnessGroupsOf(set, nowMs - fromMs), available), nowMs)
+  nowMs: number
+): BlindSpot | undefined => blindSpotOf("pinned", unavailableText(groups, available), nowMs)
 
 /** Returns the blind spot of a region that may have pinned topics, and that the topology lacks. */
 export const removedBlindSpotOf = (region: string, untilMs: number): BlindSpot => ({

@@ -78,7 +78,16 @@ const mergedSinceBackup = Effect.gen(function* () {
     }
     const wrapped = buckets.map((bucket) => ({ ...bucket, store: { ...bucket.store, ...wrap?.(bucket.store) } }))
     const entropy = yield* Effect.provide(EntropyPort, Entropy.layer)
-    const parts = { store, log, bucketSets: BUCKET_SETS, buckets: wrapped, entropy, region: REGIONS[0], freeDelayMs }
+    const parts = {
+      store,
+      log,
+      bucketSets: BUCKET_SETS,
+      grownSets: [],
+      buckets: wrapped,
+      entropy,
+      region: REGIONS[0],
+      freeDelayMs
+    }
     let said = ""
     const say = (text: string) => Effect.sync(() => void (said += text))
     const ended = yield* Effect.result(recoverOpened(parts, { config: undefined, accept: true, acceptGaps }, say))

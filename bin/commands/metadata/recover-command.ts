@@ -3,8 +3,7 @@ import { getHeapStatistics } from "node:v8"
 import { Effect, type Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
-import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
-import { bucketMembersOf } from "#regions/bucket-members.ts"
+import { deriveRecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { type CommandFailed, explainMetadata, failed } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openAll } from "../shared/offline-buckets.ts"
@@ -25,19 +24,15 @@ export const recover = Effect.fnUntraced(function* (
   const secondPrimary = flags.accept ? yield* Effect.mapError(store.verifyPrimary, explainMetadata) : undefined
   if (secondPrimary !== undefined) return yield* failed(secondPrimary)
   const log = yield* openLog(store, "up to a hole")
-  const active = new ActiveBucketSets(declared)
-  active.follow(log.tail.state)
-  // The lost log may have used local sets that the restored log does not know.
-  const topology = { ...declared, bucketSets: new Map(active.all().map((set) => [set.name, set])) }
+  const { bucketSets, grownSets } = deriveRecoverySets(declared, log.tail.state)
+  const topology = { ...declared, bucketSets }
   const found = yield* openAll(topology, log, false)
   for (const { name, problem } of found)
     if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)
   const buckets = found.flatMap(({ bucket }) => bucket ?? [])
   const entropy = yield* Effect.provide(EntropyPort, Entropy.layer)
-  const { bucketSets, home: region, settings } = topology
+  const { home: region, settings } = topology
   const { freeDelayMs } = settings
-  const members = bucketMembersOf(log.tail.state)
-  const grownSets = [...declared.bucketSets.values()].filter((set) => set.buckets.some((name) => !members.has(name)))
   const parts = { store, log, bucketSets, grownSets, buckets, entropy, region, freeDelayMs }
   yield* recoverOpened({ ...parts, heapBytes: getHeapStatistics().heap_size_limit }, flags, report)
 })

@@ -23,7 +23,6 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { isoTime } from "#regions/status/words.ts"
-import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { ALL_GAP_KINDS, readGaps } from "#replication/recovery/gap-notes.ts"
 import { countInlineCommits } from "#replication/recovery/inline-commits.ts"
 import { relistLiveGarbage } from "#replication/recovery/live-garbage.ts"
@@ -36,6 +35,7 @@ import { refillAll } from "#replication/recovery/refill.ts"
 import { restorePins } from "#replication/recovery/restored-pins.ts"
 import { readReplaced } from "#replication/recovery/replaced-originals.ts"
 import { type ReplayError, type ReplayParts, replaySegments } from "#replication/recovery/replay.ts"
+import { type RecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { findStandIns, type StandIn, writeStandIns } from "#replication/recovery/stand-ins.ts"
 import { isLossy, type Losses, survey, type SurveyParts } from "#replication/recovery/survey.ts"
@@ -67,16 +67,9 @@ type Store = MetadataStore["Service"]
 
 export type Report = (text: string) => Effect.Effect<void>
 
-export interface RecoverParts {
+export interface RecoverParts extends RecoverySets {
   readonly store: Store
   readonly log: Pick<OfflineLog, "tail" | "hole">
-  /** The bucket sets, with the members that they have in the restored log. They include the unused local sets. */
-  readonly bucketSets: BucketSets
-  /**
-   * The bucket sets in the topology file that contain buckets which the restored log does not list. Those buckets may
-   * have joined the quorum after the backup.
-   */
-  readonly grownSets?: ReadonlyArray<TopologyBucketSet>
   /** All available buckets, whether or not they are members of a set. */
   readonly buckets: ReadonlyArray<Bucket>
   readonly entropy: Entropy["Service"]

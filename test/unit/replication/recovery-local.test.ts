@@ -4,8 +4,10 @@ import { Effect } from "effect"
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { outputIdOf } from "#core/log/format/rewrite.ts"
+import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { withBucketMembers } from "#regions/bucket-members.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"
 import { mirrorConfigs, mirrorResource, mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
@@ -13,8 +15,8 @@ import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world
 
 const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
 
-const worldWithPlacement = (placement: string) =>
-  Effect.tap(makeRecoveryWorld(), ({ backup }) =>
+const worldWithPlacement = (placement: string, names?: ReadonlyArray<string>) =>
+  Effect.tap(makeRecoveryWorld(undefined, names), ({ backup }) =>
     Effect.andThen(
       backup.settle([{ kind: "raise-format", level: 5 }]),
       backup.append([
@@ -64,6 +66,25 @@ it.live("the other topics are recovered while the region of a pinned topic is do
     )
     assert.isEmpty(yield* world.read())
     yield* world.recover({ accept: true })
+    assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
+  })
+)
+
+it.live("unavailable zones that joined after the backup are reported, and their pinned records follow later", () =>
+  Effect.gen(function* () {
+    const regions = ["b1", "b2", "b3"]
+    const zones = ["b2-a", "b2-b", "b2-c"]
+    const world = yield* worldWithPlacement("local:b2", [...regions, ...zones])
+    const member = { state: "counts", sinceMs: 0, sets: ["quorum"] } as const
+    const members = new Map(regions.map((region) => [region, { ...member, region, zone: region }]))
+    const configs = [...withBucketMembers(new Map(), members)]
+    yield* world.backup.append([{ kind: "configured", resource: REGIONS_RESOURCE, configs }])
+    yield* world.put(1, [produced("pinned")], { ...IN_B2, holders: zones })
+    const otherSets = [{ name: "express", buckets: zones, writes: 2, failureDomain: "zone" as const }]
+    const without = { accept: true, otherSets, unavailable: zones }
+    assert.match(yield* world.recover(without), /may be missing: 0 of 3 buckets of set local=b2[^]*FAILED/)
+    assert.include(yield* world.recover({ ...without, acceptGaps: true }), "agents can start now")
+    yield* world.recover({ accept: true, otherSets })
     assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
   })
 )

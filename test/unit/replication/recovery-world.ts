@@ -12,7 +12,7 @@ import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { deriveLocalSets } from "#regions/local-sets.ts"
+import { deriveRecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { buildCopy } from "#replication/mirror/copied-batches.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
@@ -69,7 +69,7 @@ export const copied = (first: number, last: number, options: BatchOptions = {}):
   return buildCopy(place, Buffer.concat(batches)).batch
 }
 
-/** The backup has the topic `orders` with two partitions. `names`: all buckets of the topology file. */
+/** The backup has the topic `orders` with two partitions. `names` lists all buckets, and "b2-a" is a zone of b2. */
 export const makeRecoveryWorld = Effect.fnUntraced(function* (
   set: Omit<TopologyBucketSet, "name"> = THREE_REGIONS,
   names: ReadonlyArray<string> = [...set.buckets, ...(set.moves?.to ?? [])]
@@ -77,7 +77,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
   const { store } = yield* makeDatabase
   const buckets = names.map((name): Bucket => ({
     name,
-    region: name,
+    region: name.split("-")[0]!,
     zone: name,
     store: makeMemoryBucket({ bucket: name })
   }))
@@ -125,10 +125,14 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
     const declared = buckets.filter(({ name }) => !removed.includes(name))
     let appends = 0
     const append: typeof store.append = (row) => (++appends > appendsMax ? Effect.succeed("taken") : store.append(row))
+    const log = yield* open
     const parts = {
       store: { ...store, append },
-      log: yield* open,
-      bucketSets: new Map([...sets.map((each) => [each.name, each] as const), ...deriveLocalSets(declared, sets)]),
+      log,
+      ...deriveRecoverySets(
+        { buckets: declared, bucketSets: new Map(sets.map((each) => [each.name, each])) },
+        log.tail.state
+      ),
       buckets: declared.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",
