@@ -19,6 +19,7 @@ import {
   REGIONS_RESOURCE
 } from "#core/log/state/quorum-members.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"
 
 export { type BucketMember, type BucketMembers, bucketMembersIn }
@@ -73,6 +74,11 @@ export const activeBucketSets = (
     [...bucketSets].map(([name, set]) => {
       const ofSet = [...members].filter(([, { sets }]) => sets.includes(name))
       const counting = ofSet.filter(([bucket, { state }]) => state === "counts" && !isArchive(set, bucket))
+      const leaving = ofSet.filter(([, { state }]) => state !== "counts").map(([bucket]) => bucket)
+      const evacuated = leaving.filter((bucket) => members.get(bucket)!.state === "left" && !isArchive(set, bucket))
+      if (hasLeftWithRegion(set, members)) {
+        return [name, { name, buckets: [], writes: set.writes, failureDomain: set.failureDomain, leaving, evacuated }]
+      }
       // The set is new in the topology file, so the log lists no members for it yet.
       if (counting.length === 0) return [name, set]
       const declared = new Set(
@@ -83,12 +89,17 @@ export const activeBucketSets = (
       const domains = new Set(counting.map(([, member]) => failureDomainOf(member, set.failureDomain)))
       // If the topology file requires more acknowledgements than a majority, keep that surplus for the current members.
       const writes = Math.min(domains.size, majorityOf(domains.size) + set.writes - majorityOf(declared.size))
-      const leaving = ofSet.filter(([, { state }]) => state !== "counts").map(([bucket]) => bucket)
-      const evacuated = leaving.filter((bucket) => members.get(bucket)!.state === "left" && !isArchive(set, bucket))
       return [name, { ...set, buckets: counting.map(([bucket]) => bucket), writes, leaving, evacuated }]
     })
   )
 }
+
+/**
+ * A declared set other than `quorum` has no segments, and only provides buckets for local sets (local-sets.ts). It may
+ * therefore lose all its members. replication/buckets/local-needs.ts protects the pinned records in those buckets.
+ */
+const hasLeftWithRegion = ({ name, buckets }: TopologyBucketSet, members: BucketMembers): boolean =>
+  name !== QUORUM_SET && buckets.every((bucket) => (members.get(bucket)?.state ?? "counts") !== "counts")
 
 const isArchive = ({ moves }: TopologyBucketSet, bucket: string): boolean => moves?.to.includes(bucket) === true
 
@@ -166,13 +177,14 @@ export const evacuatedMembers = (before: BucketMembers, evacuation: Evacuation):
   for (const [name, bucket] of declaredMembers(topology)) {
     if (bucket.region === region && !members.has(name)) after.set(name, { ...bucket, state: "left", sinceMs: nowMs })
   }
-  const movesThere = [...topology.bucketSets.values()].find((set) =>
+  const remainingSets = [...topology.bucketSets.values()].filter((set) => !hasLeftWithRegion(set, after))
+  const movesThere = remainingSets.find((set) =>
     topology.buckets.some((bucket) => bucket.region === region && set.moves?.to.includes(bucket.name) === true)
   )
   if (movesThere !== undefined) {
     return `tiering moves the segments of bucket set ${movesThere.name} to a bucket in that region: change its \`movesTo\` in the topology first`
   }
-  for (const set of topology.bucketSets.values()) {
+  for (const set of remainingSets) {
     if (!leaving.some(([, { sets }]) => sets.includes(set.name))) continue
     const { writes } = activeBucketSets(topology, after).get(set.name)!
     const refused = shortage(set, { before: members, after, takesWrites, writes })

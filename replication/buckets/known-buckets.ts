@@ -9,6 +9,7 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { localSetOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import {
+  activeBucketSets,
   type BucketMembers,
   bucketMembersIn,
   bucketMembersOf,
@@ -85,7 +86,8 @@ export class KnownBuckets {
       const loss = localLossOf(local, declared)
       if (loss !== undefined) return `${loss}, but ${local.why}`
     }
-    const refusal = movesRefusal(needed.topology, declared, (set) => needed.complete.get(set) ?? [])
+    const inUse = { ...needed.topology, bucketSets: activeBucketSets(needed.topology, needed.members) }
+    const refusal = movesRefusal(inUse, declared, (set) => needed.complete.get(set) ?? [])
     if (refusal !== undefined) return refusal
     const lacked = [...needed.members].find(([name, { state }]) => state !== "left" && isMissing(name))
     if (lacked === undefined) return takenProblem(needed.members, declared)

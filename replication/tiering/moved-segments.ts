@@ -33,6 +33,7 @@ export const checkMovedSegments = Effect.fnUntraced(function* (
   // The progress of the deletions is read before the progress of the targets. Both only grow, so in this order a target
   // that has all moved segments cannot appear to be behind.
   const emptiedMs = Math.max(
+    0,
     ...(yield* Effect.forEach(set.buckets, (bucket) => readProgress(store, emptiedName(set.name, bucket))))
   )
   const members = membersOf(set)

@@ -134,6 +134,9 @@ interface Tasks {
   readonly moved: Map<string, MovedSegments>
 }
 
+/** A set loses its tiering when its region is evacuated. */
+const isActive = ({ bucketSets }: Tiering, { set }: Copier): boolean => bucketSets.get(set.name)?.moves !== undefined
+
 const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSet, { copiers, copied }: Tasks) {
   const { engine, buckets, bucketSets, removed } = tiering
   assert(set.moves.to.length > 0, "a set with tiering has at least one target")
@@ -143,7 +146,7 @@ const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSe
     copiers.push(copier)
     copied[target.name] = engine.counters[target.name]!
     yield* startBackgroundTask({
-      work: copyClosed(tiering, copier),
+      work: Effect.suspend(() => (isActive(tiering, copier) ? copyClosed(tiering, copier) : Effect.void)),
       pauseMs: () => limits.tieringCheckMs,
       failureEvent: "tiering.copy_failed"
     })
@@ -190,13 +193,15 @@ const statusOf = (tiering: Tiering, { copiers, copied, moved }: Tasks): MoveStat
     problems: () => [...moved.values()].flatMap(({ problem }) => problem ?? []),
     counters: { copied, removed: tiering.removed },
     progress: () =>
-      copiers.map((copier) => ({
-        bucketSet: copier.set.name,
-        bucket: copier.target.name,
-        movedMs: copier.movedMs,
-        lagMs: copier.lagMs,
-        stuck: copier.stuck.size
-      })),
+      copiers
+        .filter((copier) => isActive(tiering, copier))
+        .map((copier) => ({
+          bucketSet: copier.set.name,
+          bucket: copier.target.name,
+          movedMs: copier.movedMs,
+          lagMs: copier.lagMs,
+          stuck: copier.stuck.size
+        })),
     stayIn: (bucket, { bucketSet, createdAtMs }) => {
       const set = tiering.bucketSets.get(bucketSet)
       if (set?.leaving?.includes(bucket) === true) return "left"

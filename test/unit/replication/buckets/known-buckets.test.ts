@@ -5,6 +5,7 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { bucketMembersIn, declaredMembers, evacuatedMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { LogCollector } from "../../../log-collector.ts"
+import * as simulated from "../../../simulation/cluster/bucket-plan.ts"
 import { RIGHT, topologyOf, withChange } from "../../regions/topology-document.ts"
 
 const topology = topologyOf(JSON.stringify(RIGHT))
@@ -45,6 +46,29 @@ describe("buckets that a changed topology lacks", () => {
       const left = new Map(members).set(gone.name, { ...members.get(gone.name), state: "left" })
       log.configs = withBucketMembers(new Map(), left)
       assert.isUndefined(known.lackedBy(without))
+    })
+  )
+
+  it.effect("can be removed with the zonal set of an evacuated region", () =>
+    Effect.gen(function* () {
+      const zoned = simulated.topologyOf(simulated.LOCAL_ZONES)
+      const isLost = ({ region }) => region === zoned.buckets[0].region
+      const buckets = zoned.buckets.filter((bucket) => !isLost(bucket))
+      const set = { ...simulated.REGIONAL.set, buckets: buckets.map(({ name }) => name) }
+      const next = { ...simulated.topologyOf({ buckets, set }), regions: [] }
+      const [known, log] = [new KnownBuckets(), { configs: new Map() }]
+      yield* known.attach({ ...zoned, regions: [] }).pipe(withLog(log))
+      const problemIn = (state) => {
+        const members = [...declaredMembers(zoned)].map(([name, each]) => [
+          name,
+          isLost(each) ? { ...each, state } : each
+        ])
+        log.configs = withBucketMembers(new Map(), new Map(members))
+        return known.lackedBy(next)
+      }
+      assert.match(problemIn("counts"), /segments have moved there/)
+      assert.match(problemIn("leaving"), /is missing, and may have records/)
+      assert.isUndefined(problemIn("left"))
     })
   )
 
