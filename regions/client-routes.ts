@@ -14,7 +14,7 @@ import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
 import { assignmentOf } from "#core/log/state/declared-replicas.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { hostOfPeer } from "#core/model/host.ts"
-import { epochKindOf, HIGH_EPOCH, LOG_EPOCH } from "#core/model/leader-epoch.ts"
+import { epochKindOf, HIGH_EPOCH, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -37,7 +37,7 @@ export const makeRoutes = (
   const { listener, client, apiVersion } = routed
   const mayHaveOldAgents = state.formatLevel < LEVEL_OF_LEADER_EPOCHS
   const epochKind = epochKindOf(client, apiVersion, mayHaveOldAgents)
-  const epoch = { log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
+  const epoch = { none: NO_EPOCH, log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
   // An old agent would refuse the client's fetches. If all candidates are old, the client gets their epoch instead.
   const avoidsOldAgents = mayHaveOldAgents && epoch !== LOG_EPOCH
   const seed = client.traits.has("needsSingleLeader") ? seedOfClient(routed) : undefined

@@ -15,6 +15,11 @@ export type ClientTrait =
   | "needsRisingEpoch"
   /** The client may be a renamed library with that trait, if it also uses `RISING_EPOCH_METADATA_VERSION`. */
   | "mayNeedRisingEpoch"
+  /**
+   * The consumer forgets the leader epoch when its leader leaves Metadata, so any epoch makes it validate its offsets with
+   * the next leader. It can deadlock if that leader leaves Metadata too.
+   */
+  | "deadlocksInValidation"
   /** The consumer does not fetch until Metadata has at least the leader epoch that came with its offset. */
   | "waitsForEpochOfOffset"
   /**
@@ -67,6 +72,11 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
     library: "librdkafka",
     software: librdkafka(/2\.[4-7]\./),
     traits: ["needsRisingEpoch", "waitsForDeadCoordinator"]
+  },
+  {
+    library: "librdkafka",
+    software: librdkafka(/2\.\d\d\./),
+    traits: ["deadlocksInValidation", "waitsForDeadCoordinator"]
   },
   {
     library: "librdkafka",

@@ -5,6 +5,7 @@
  * Meridian's log has one branch, so batches and offsets always have `LOG_EPOCH`. The epoch in Metadata only has to make
  * the client accept the response, and therefore depends on the client's library:
  *
+ *     none    -1           for clients that must not validate their offsets after a change of leader
  *     log     0            for clients that accept a new leader with the same epoch
  *     high    2^24         for such clients that also wait until Metadata reaches the epoch of their offset
  *     rising  above 2^24   for clients that accept a new leader only with a higher epoch
@@ -13,7 +14,7 @@
  */
 import { type Client, RISING_EPOCH_METADATA_VERSION } from "./client-libraries.ts"
 
-export type EpochKind = "log" | "high" | "rising"
+export type EpochKind = "none" | "log" | "high" | "rising"
 
 export const NO_EPOCH = -1
 
@@ -31,6 +32,7 @@ export const isRisingEpoch = (epoch: number): boolean => epoch > HIGH_EPOCH
 export const epochKindOf = ({ traits }: Client, metadataVersion: number, mayHaveOldAgents: boolean): EpochKind => {
   if (traits.has("needsRisingEpoch")) return "rising"
   if (mayHaveOldAgents) return "log"
+  if (traits.has("deadlocksInValidation")) return "none"
   if (traits.has("mayNeedRisingEpoch") && metadataVersion === RISING_EPOCH_METADATA_VERSION) return "rising"
   return traits.has("waitsForEpochOfOffset") ? "high" : "log"
 }

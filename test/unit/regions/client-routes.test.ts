@@ -149,7 +149,10 @@ it.effect("a client that works with the epoch 0 keeps it for as long as a rollba
     for (const [name, version, ...expected] of [
       ["librdkafka", "2.3.0", 0, 0],
       ["librdkafka", "2.4.0", rising, rising],
-      ["librdkafka", "2.14.0", 0, 0],
+      ["librdkafka", "2.1.1", 0, 0],
+      ["librdkafka", "2.8.0", 0, 0],
+      ["librdkafka", "2.10.0", 0, -1],
+      ["confluent-kafka-python", "2.15.1-rdkafka-2.15.1", 0, -1],
       ["confluent-kafka-python", "2.6.2-rdkafka-2.6.1", rising, rising],
       ["confluent-kafka-python", "2.6.1-rdkafka-2.8.0", 0, 0],
       ["confluent-kafka-go", "2.5.3", rising, rising],
