@@ -97,9 +97,12 @@ export const activeBucketSets = (
 /**
  * A declared set other than `quorum` has no segments, and only provides buckets for local sets (local-sets.ts). It may
  * therefore lose all its members. replication/buckets/local-needs.ts protects the pinned records in those buckets.
+ * Its tiering targets must be members of other sets, because they would otherwise drop out of their local sets.
  */
-const hasLeftWithRegion = ({ name, buckets }: TopologyBucketSet, members: BucketMembers): boolean =>
-  name !== QUORUM_SET && buckets.every((bucket) => (members.get(bucket)?.state ?? "counts") !== "counts")
+const hasLeftWithRegion = ({ name, buckets, moves }: TopologyBucketSet, members: BucketMembers): boolean =>
+  name !== QUORUM_SET &&
+  buckets.every((bucket) => (members.get(bucket)?.state ?? "counts") !== "counts") &&
+  (moves?.to ?? []).every((bucket) => members.has(bucket))
 
 const isArchive = ({ moves }: TopologyBucketSet, bucket: string): boolean => moves?.to.includes(bucket) === true
 

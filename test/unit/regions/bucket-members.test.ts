@@ -14,6 +14,7 @@ import {
   withBucketMembers
 } from "#regions/bucket-members.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
+import * as simulated from "../../simulation/cluster/bucket-plan.ts"
 
 const topologyOf = (regions, options = {}) => {
   const buckets = regions.map((region) => ({ name: `b-${region}`, region, zone: region }))
@@ -222,4 +223,15 @@ describe("an evacuation", () => {
     )
     assert.isNotString(evacuate(declaredMembers(topology), "a", { topology }))
   })
+})
+
+it("a zonal set leaves with its region, unless it is the only set that lists a tiering target", () => {
+  const { localZones, ...plan } = simulated.LOCAL_ZONES
+  const buckets = [...plan.buckets, { name: "archive", region: "far", zone: "far" }]
+  const evacuateWith = (to) => {
+    const topology = simulated.topologyOf({ ...plan, buckets, localZones: { ...localZones, moves: { to, holdMs: 1 } } })
+    return evacuatedMembers(new Map(), { region: "us-east-1", topology, nowMs: 1, takesWrites: () => true })
+  }
+  assert.strictEqual(evacuateWith(["us-east-1"]).get("us-east-1a").state, "leaving")
+  assert.include(evacuateWith(["us-east-1", "archive"]), "change its `movesTo`")
 })
