@@ -2,7 +2,7 @@
  * Goal: the product keeps its promises where features, mistakes and disasters meet.
  * Method: fixed seeds. Most of them draw the features with which `swarm` has found a fault.
  */
-import { assert, it } from "vitest"
+import { assert, expect, it } from "vitest"
 import { commitText } from "../runner/commit.ts"
 import { runPool } from "../runner/pool.ts"
 import { failureText, type SeedReport } from "../runner/report.ts"
@@ -13,20 +13,20 @@ const RUNS = [1005, 1020, 1033, 2011, 2058, 2100, 3005, 4126, 4149, 5086, 480131
 }))
 const PAIRS = ["forward + promote", "mirror + region-loss", "local + transactions", "transactions + move"]
 /**
- * This seed shows an open fault (docs/backup.md). Its backup dates from an evacuation, and another region is then lost.
+ * These seeds show an open fault (docs/backup.md). The backup dates from an evacuation, and another region is then lost.
  * The test fails once the recovery succeeds, so that this exception is removed with the fault.
  */
-const OPEN_FAULT = { seed: 2100, failure: /cannot be made durable: 2 of the buckets eu-west-1, us-east-1 must/ }
+const OPEN_FAULT = { seeds: [2100, 5086], failure: /cannot be made durable: 2 of the buckets \S+, \S+ must/ }
 
 it("seeds of swarm combine features and find no new fault", { timeout: 900_000 }, async () => {
   const reports: Array<SeedReport> = []
   await runPool({ runs: RUNS, jobs: 1, onReport: (report) => reports.push(report) > 0 })
   for (const report of reports) {
-    if (report.seed === OPEN_FAULT.seed) {
+    if (OPEN_FAULT.seeds.includes(report.seed)) {
       assert.match(failureText(report, commitText()), OPEN_FAULT.failure)
       continue
     }
-    assert.isUndefined(report.failure, failureText(report, commitText()))
+    expect.soft(report.failure, failureText(report, commitText())).toBeUndefined()
     assert.isAbove(report.counts.recordsRead, 0)
   }
   const exercised = reports.flatMap(({ swarm }) => swarm!.pairs)
