@@ -22,6 +22,7 @@ interface Selection {
   readonly isTimed: boolean
   /** Each library also runs in `eu`, which has neither the primary nor the sequencer. */
   readonly isAlsoInEu?: true
+  readonly batchClientsMax?: number
 }
 
 /** What two cores can carry while a whole region restarts. With more clients, the test measures the lack of CPU time. */
@@ -44,7 +45,13 @@ export const briefOutages = outageTest("the selection for CI", 12, {
 
 export const outages: readonly SystemTest[] = [
   // The upgrade has its own clients, so that its settings cannot help them through the other faults.
-  outageTest("the upgrade, with every client", 20, { clients: /./, faults: ["upgrade", "scale-in"], isTimed: true }),
+  outageTest("the upgrade, with every client", 40, {
+    clients: /./,
+    faults: ["upgrade", "scale-in"],
+    isTimed: true,
+    // librdkafka 2.4 to 2.7 waits for the first agent's restart, which takes 6 s if the clients saturate both cores.
+    batchClientsMax: 5
+  }),
   outageTest("every client", 60, {
     clients: /./,
     faults: ["scale-in", "hang", "kill", "cut", "freeze", "drain"],
@@ -77,12 +84,12 @@ function readOverrides(): Partial<Selection> {
 }
 
 async function runSelection(context: Context, selection: Selection): Promise<void> {
-  const { faults, isTimed } = selection
+  const { faults, isTimed, batchClientsMax = BATCH_CLIENTS_MAX } = selection
   // The batches cannot download anything in their own network.
   context.say("installing the servers and clients")
   const [system, all] = await Promise.all([installSystem(context, selection), installClients(selection)])
   const patienceMs = isTimed ? PATIENCE_MS.timed : PATIENCE_MS.untimed
-  const count = Math.ceil(all.length / BATCH_CLIENTS_MAX)
+  const count = Math.ceil(all.length / batchClientsMax)
   const results: BatchResult[] = []
   for (let index = 0; index < count; index++) {
     context.say(`batch ${index + 1} of ${count}: ${faults.join(", ")}`)
