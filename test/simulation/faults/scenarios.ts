@@ -451,7 +451,9 @@ export const SCENARIOS = {
     clocks: "slightly-wrong",
     pace: 6,
     placements: "loss",
-    knobs: STORAGE_KNOBS
+    // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region instead. With
+    // a tiny queue, their agent commits under three segments a second, while the clients' retries fill four (seed 530005).
+    knobs: { ...STORAGE_KNOBS, commandsQueued: logLimits.commandsQueued }
   },
   "placements-restore": {
     ...STORAGE,
