@@ -25,7 +25,7 @@ export class ActiveBucketSets implements BucketSets {
 
   constructor(declared: Declared) {
     this.#declared = declared
-    this.#sets = this.#derive(new Map())
+    this.#sets = deriveAllSets(declared, new Map())
   }
 
   follow(state: State): void {
@@ -45,15 +45,16 @@ export class ActiveBucketSets implements BucketSets {
     const configs = this.#state?.configsOf(REGIONS_RESOURCE)
     if (configs === undefined || configs === this.#configs) return this.#sets
     this.#configs = configs
-    this.#sets = this.#derive(bucketMembersIn(configs))
+    this.#sets = deriveAllSets(this.#declared, bucketMembersIn(configs))
     return this.#sets
   }
+}
 
-  #derive(members: BucketMembers): Sets {
-    const sets = activeBucketSets(this.#declared, members)
-    const isAgreed = (bucket: string): boolean => members.size === 0 || members.get(bucket)?.state === "counts"
-    return new Map([...sets, ...deriveLocalSets(this.#declared.buckets, [...sets.values()], isAgreed)])
-  }
+/** Returns the declared sets with these members, and their local sets. */
+export const deriveAllSets = (declared: Declared, members: BucketMembers): Sets => {
+  const sets = activeBucketSets(declared, members)
+  const isAgreed = (bucket: string): boolean => members.size === 0 || members.get(bucket)?.state === "counts"
+  return new Map([...sets, ...deriveLocalSets(declared.buckets, [...sets.values()], isAgreed)])
 }
 
 /** Returns the topology with the bucket sets that are in use in this log state, for commands that read the log once. */

@@ -1,31 +1,134 @@
-/** Derives the bucket sets to which the lost log may have written [pure]. */
+/**
+ * Finds the bucket sets to which the lost log may have written, and those to which the recovery writes.
+ *
+ * The topology file can have regions that are outside the backup's quorum. They have joined later, or were evacuated at
+ * the time of the backup and may have been restored since. Only agents normally admit such a region, and they cannot start
+ * before the recovery has finished. The recovery therefore admits a region itself in two cases:
+ * - Its buckets have newer segments of pinned topics, which proves that the lost log had admitted it.
+ * - Too few of the other buckets are available for a write quorum.
+ */
+import { Effect } from "effect"
+import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
-import { bucketMembersOf } from "#regions/bucket-members.ts"
-import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
+import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
+import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { deriveAllSets } from "#regions/active-bucket-sets.ts"
+import { admittedMembers, type BucketMembers, bucketMembersOf, withBucketMembers } from "#regions/bucket-members.ts"
+import { countFailureDomains, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { noteProgress } from "../copies/progress.ts"
+import { WALK_REQUESTED } from "../scrub/background-scrub.ts"
+import { committableRange, listSegments } from "./unknown-segments.ts"
+
+export interface SetSources {
+  /** The buckets and sets of the topology file. */
+  readonly declared: Pick<Topology, "buckets" | "bucketSets">
+  /** All available buckets, whether or not they are members of a set. */
+  readonly buckets: ReadonlyArray<Bucket>
+}
 
 export interface RecoverySets {
-  /** The bucket sets, with the members that they have in the restored log. They include the unused local sets. */
+  /** The bucket sets, with the members that they have in the recovered log. They include the unused local sets. */
   readonly bucketSets: Topology["bucketSets"]
   /**
-   * The sets, as the topology file defines them, that contain buckets which the restored log does not list. Those
-   * buckets may have joined after the backup.
+   * Other members that these sets may have had in the lost log: those of the backup if the recovery admits a region, and
+   * those of the topology file if it has buckets that the backup does not list.
    */
-  readonly grownSets: ReadonlyArray<TopologyBucketSet>
+  readonly otherVersions: ReadonlyArray<TopologyBucketSet>
+  /** The regions that the recovery admits, each with the reason. */
+  readonly admitted: ReadonlyMap<string, string>
 }
 
-export const deriveRecoverySets = (
-  declared: Pick<Topology, "buckets" | "bucketSets">,
+export const findRecoverySets = Effect.fnUntraced(function* (
+  sources: SetSources,
   state: LogState
-): RecoverySets => {
+): Effect.fn.Return<RecoverySets, ObjectStoreError> {
+  const { declared } = sources
   const members = bucketMembersOf(state)
-  const inFile = new ActiveBucketSets(declared)
-  const inLog = new ActiveBucketSets(declared)
-  inLog.follow(state)
+  const inBackup = deriveAllSets(declared, members)
+  const grown = [...deriveAllSets(declared, new Map()).values()].filter((set) =>
+    set.buckets.some((name) => !inBackup.get(set.name)?.buckets.includes(name) && !members.has(name))
+  )
+  const admitted = yield* findRegionsToAdmit(sources, state)
   return {
-    bucketSets: new Map(inLog.all().map((set) => [set.name, set])),
-    grownSets: inFile
-      .all()
-      .filter((set) => set.buckets.some((name) => !inLog.get(set.name)?.buckets.includes(name) && !members.has(name)))
+    bucketSets: deriveAllSets(declared, membersWith(declared, state, admitted)),
+    otherVersions: admitted.size === 0 ? grown : [...inBackup.values(), ...grown],
+    admitted
   }
+})
+
+type Admitted = RecoverySets["admitted"]
+
+const membersWith = (declared: SetSources["declared"], state: LogState, admitted: Admitted): BucketMembers =>
+  admittedMembers(bucketMembersOf(state), declared, [...admitted.keys()], state.timeMs)
+
+const findRegionsToAdmit = Effect.fnUntraced(function* (
+  { declared, buckets }: SetSources,
+  state: LogState
+): Effect.fn.Return<Admitted, ObjectStoreError> {
+  const sets = deriveAllSets(declared, bucketMembersOf(state))
+  const admitted = new Map<string, string>()
+  for (const [region, ofRegion] of Map.groupBy(buckets, (bucket) => bucket.region)) {
+    if (!sets.has(localSetOf(region)) && (yield* findLaterPin(state, region, ofRegion)))
+      admitted.set(region, "topics were pinned to it later")
+  }
+  const quorumWith = (regions: Admitted): TopologyBucketSet =>
+    deriveAllSets(declared, membersWith(declared, state, regions)).get(QUORUM_SET)!
+  const availableOf = (set: TopologyBucketSet) => buckets.filter(({ name }) => set.buckets.includes(name))
+  const isWritable = (set: TopologyBucketSet) => countFailureDomains(availableOf(set), set.failureDomain) >= set.writes
+  const extended = new Map(admitted)
+  for (const { name, region } of availableOf(declared.bucketSets.get(QUORUM_SET)!)) {
+    const quorum = quorumWith(extended)
+    if (!isWritable(quorum) && !quorum.buckets.includes(name))
+      extended.set(region, `fewer than ${quorum.writes} of the buckets ${quorum.buckets.join(", ")} are available`)
+  }
+  return isWritable(quorumWith(extended)) ? extended : admitted
+})
+
+/** Returns whether the region's buckets have a segment of a pinned topic that is too new to precede its evacuation. */
+const findLaterPin = Effect.fnUntraced(function* (
+  state: LogState,
+  region: string,
+  buckets: ReadonlyArray<Bucket>
+): Effect.fn.Return<boolean, ObjectStoreError> {
+  const members = [...bucketMembersOf(state).values()].filter((member) => member.region === region)
+  const noticedAtMs = members.map(({ sinceMs }) => sinceMs + logLimits.evacuationNoticeMs)
+  const range = { fromMs: Math.max(committableRange(state).fromMs, ...noticedAtMs), untilMs: Infinity }
+  let isFound = false
+  yield* listSegments(buckets, range, (some) =>
+    Effect.sync(() => void (isFound ||= some.some(({ address }) => address.bucketSet === localSetOf(region))))
+  )
+  return isFound
+})
+
+export const admissionText = (admitted: Admitted): string =>
+  Array.from(
+    admitted,
+    ([region, why]) => `${region} is outside the backup's write quorum, and the recovery adds it, because ${why}\n`
+  ).join("")
+
+interface AdmissionParts extends Pick<SetSources, "declared">, Pick<RecoverySets, "admitted"> {
+  readonly store: MetadataStore["Service"]
+  readonly state: LogState
+  readonly recovery: LogRecovery
+  readonly isDryRun: boolean
 }
+
+/** Records the new members in the log, which must happen before the first segment is committed. A drained region stays drained. */
+export const admitRegions = Effect.fnUntraced(function* (
+  parts: AdmissionParts
+): Effect.fn.Return<void, MetadataError | RecoveryFailed> {
+  const { declared, admitted, store, state, recovery, isDryRun } = parts
+  if (admitted.size === 0) return
+  // A full scrub copies the older segments to the new members.
+  if (!isDryRun) yield* noteProgress(store, WALK_REQUESTED, yield* store.now)
+  const configs = state.configsOf(REGIONS_RESOURCE)
+  const before = sortedConfigs(configs)
+  const after = sortedConfigs(withBucketMembers(configs, membersWith(declared, state, admitted)))
+  const { result } = yield* recovery.submit({ kind: "configure", resource: REGIONS_RESOURCE, before, after })
+  if (result === "configured") return
+  return yield* Effect.fail(new RecoveryFailed({ message: `the log rejects the new write quorum: ${result}` }))
+})

@@ -6,15 +6,15 @@ import { localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/mod
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { localNeedOf } from "../buckets/local-needs.ts"
-import { type RecoverySets } from "./recovery-sets.ts"
+import { type RecoverySets, type SetSources } from "./recovery-sets.ts"
 import { type TimeRange } from "./unknown-segments.ts"
 import {
   type Absences,
   asyncBlindSpotOf,
   asyncGroupOf,
   type BlindSpot,
+  laterChangeWarningOf,
   localBlindSpotOf,
-  newPlacementWarningOf,
   recreatedBlindSpotsOf,
   removedBlindSpotOf,
   unavailableText,
@@ -25,9 +25,9 @@ export interface Visibility {
   /** The reason why the recovery cannot start. */
   readonly problem: string | undefined
   readonly blindSpots: ReadonlyArray<BlindSpot>
-  /** Describes what is missing only if a topic got a placement after the backup that no topic had before. */
-  readonly warning: string | undefined
-  /** The time range that a later recovery can search again because of the warning (gap-notes.ts). */
+  /** Describes what is missing only if a placement or a region came into use after the backup. */
+  readonly warnings: ReadonlyArray<string>
+  /** The time range that a later recovery can search again because of a warning (gap-notes.ts). */
   readonly unsearched: TimeRange | undefined
   /** The sets of which enough buckets are available. */
   readonly visibleSets: BucketSets
@@ -42,14 +42,17 @@ export interface Visibility {
   readonly seesAllQuorums: boolean
 }
 
-interface VisibilityParts extends RecoverySets {
+interface VisibilityParts extends RecoverySets, Pick<SetSources, "declared"> {
   readonly state: LogState
   /** The regions that have a pin guard (pin-guards.ts). */
   readonly guardedRegions: ReadonlySet<string>
 }
 
+const NEW_PLACEMENT = "a topic became async or pinned"
+const NEW_MEMBER = "a region joined the write quorum or was restored"
+
 export const visibilityOf = (
-  { state, bucketSets, grownSets, guardedRegions }: VisibilityParts,
+  { state, declared, bucketSets, otherVersions, guardedRegions }: VisibilityParts,
   absences: Absences,
   times: { readonly fromMs: number; readonly nowMs: number }
 ): Visibility => {
@@ -57,7 +60,7 @@ export const visibilityOf = (
   const usedSets = new Set([...state.usedLocalSets, ...Array.from(guardedRegions, localSetOf)])
   const isUsed = (set: TopologyBucketSet): boolean => !isLocal(set) || usedSets.has(set.name)
   const groupsOf = (set: TopologyBucketSet) =>
-    [set, ...grownSets.filter(({ name }) => name === set.name)]
+    [set, ...otherVersions.filter(({ name }) => name === set.name)]
       .filter(holdsSegments)
       .flatMap((version) => witnessGroupsOf(version, nowMs - fromMs))
   const outageOf = (set: TopologyBucketSet) =>
@@ -79,7 +82,11 @@ export const visibilityOf = (
     hasAsync ? asyncBlindSpotOf(quorum, available, nowMs) : undefined
   ].filter((blindSpot) => blindSpot !== undefined)
   const unusedGroups = sets.flatMap((set) => (isUsed(set) ? [] : groupsOf(set)))
-  const warning = newPlacementWarningOf([...(hasAsync ? [] : asyncGroups), ...unusedGroups], absences)
+  const outside = declared.bucketSets.get(QUORUM_SET)!.buckets.filter((name) => !quorum.buckets.includes(name))
+  const warnings = [
+    laterChangeWarningOf(NEW_PLACEMENT, [...(hasAsync ? [] : asyncGroups), ...unusedGroups], absences),
+    laterChangeWarningOf(NEW_MEMBER, [asyncGroupOf({ ...quorum, buckets: outside })], absences)
+  ].filter((warning) => warning !== undefined)
   const lostSets = new Map(removed.map((region) => [localSetOf(region), Infinity]))
   for (const set of sets.filter(isLocal)) {
     const ends = visible.includes(set) ? recreatedOf(set).map(({ untilMs }) => untilMs) : [Infinity]
@@ -88,11 +95,11 @@ export const visibilityOf = (
   return {
     problem: unavailableText(groups, available),
     blindSpots,
-    warning: warning?.text,
-    unsearched: warning?.canReturn === true ? { fromMs, untilMs: nowMs } : undefined,
+    warnings: warnings.map(({ text }) => text),
+    unsearched: warnings.some(({ canReturn }) => canReturn) ? { fromMs, untilMs: nowMs } : undefined,
     visibleSets: new Map(visible.map((set) => [set.name, set])),
     lostSets,
-    lacksBucket: lostSets.size + blindSpots.length > 0 || warning !== undefined,
+    lacksBucket: lostSets.size + blindSpots.length + warnings.length > 0,
     seesAllQuorums: sets.every((set) => isLocal(set) || recreatedOf(set).length === 0)
   }
 }

@@ -143,10 +143,11 @@ export const recreatedBlindSpotsOf = (
   })
 
 /**
- * Returns a warning if a group lacks buckets that only a placement needs which the backup does not have. `canReturn`
+ * Returns a warning if a group lacks buckets that are needed only if `change` happened after the backup. `canReturn`
  * means that a later recovery may be able to search those buckets.
  */
-export const newPlacementWarningOf = (
+export const laterChangeWarningOf = (
+  change: string,
   groups: ReadonlyArray<WitnessGroup>,
   absences: Absences
 ): { readonly text: string; readonly canReturn: boolean } | undefined => {
@@ -158,7 +159,7 @@ export const newPlacementWarningOf = (
     ? ". In that case, run the recovery again with --search-again when all buckets are available"
     : ""
   return {
-    text: `warning: if a topic became async or pinned after the backup, some of its records may be missing: ${why}${fix}`,
+    text: `warning: if ${change} after the backup, some of its records may be missing: ${why}${fix}`,
     canReturn
   }
 }

@@ -81,8 +81,7 @@ const mergedSinceBackup = Effect.gen(function* () {
     const parts = {
       store,
       log,
-      bucketSets: BUCKET_SETS,
-      grownSets: [],
+      declared: { buckets, bucketSets: BUCKET_SETS },
       buckets: wrapped,
       entropy,
       region: REGIONS[0],

@@ -3,7 +3,6 @@ import { getHeapStatistics } from "node:v8"
 import { Effect, type Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
-import { deriveRecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { type CommandFailed, explainMetadata, failed } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openAll } from "../shared/offline-buckets.ts"
@@ -24,15 +23,13 @@ export const recover = Effect.fnUntraced(function* (
   const secondPrimary = flags.accept ? yield* Effect.mapError(store.verifyPrimary, explainMetadata) : undefined
   if (secondPrimary !== undefined) return yield* failed(secondPrimary)
   const log = yield* openLog(store, "up to a hole")
-  const { bucketSets, grownSets } = deriveRecoverySets(declared, log.tail.state)
-  const topology = { ...declared, bucketSets }
-  const found = yield* openAll(topology, log, false)
+  const found = yield* openAll(declared, log, false)
   for (const { name, problem } of found)
     if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)
   const buckets = found.flatMap(({ bucket }) => bucket ?? [])
   const entropy = yield* Effect.provide(EntropyPort, Entropy.layer)
-  const { home: region, settings } = topology
+  const { home: region, settings } = declared
   const { freeDelayMs } = settings
-  const parts = { store, log, bucketSets, grownSets, buckets, entropy, region, freeDelayMs }
+  const parts = { store, log, declared, buckets, entropy, region, freeDelayMs }
   yield* recoverOpened({ ...parts, heapBytes: getHeapStatistics().heap_size_limit }, flags, report)
 })

@@ -35,7 +35,13 @@ import { refillAll } from "#replication/recovery/refill.ts"
 import { restorePins } from "#replication/recovery/restored-pins.ts"
 import { readReplaced } from "#replication/recovery/replaced-originals.ts"
 import { type ReplayError, type ReplayParts, replaySegments } from "#replication/recovery/replay.ts"
-import { type RecoverySets } from "#replication/recovery/recovery-sets.ts"
+import {
+  admissionText,
+  admitRegions,
+  findRecoverySets,
+  type RecoverySets,
+  type SetSources
+} from "#replication/recovery/recovery-sets.ts"
 import { makeDurable } from "#replication/recovery/segment-loader.ts"
 import { findStandIns, type StandIn, writeStandIns } from "#replication/recovery/stand-ins.ts"
 import { isLossy, type Losses, survey, type SurveyParts } from "#replication/recovery/survey.ts"
@@ -67,11 +73,9 @@ type Store = MetadataStore["Service"]
 
 export type Report = (text: string) => Effect.Effect<void>
 
-export interface RecoverParts extends RecoverySets {
+export interface OpenedCluster extends SetSources {
   readonly store: Store
   readonly log: Pick<OfflineLog, "tail" | "hole">
-  /** All available buckets, whether or not they are members of a set. */
-  readonly buckets: ReadonlyArray<Bucket>
   readonly entropy: Entropy["Service"]
   readonly region: string
   readonly freeDelayMs: number
@@ -81,19 +85,22 @@ export interface RecoverParts extends RecoverySets {
   readonly pageRuns?: number
 }
 
+type RecoverParts = OpenedCluster & RecoverySets
+
 export const recoverOpened = (
-  parts: RecoverParts,
+  cluster: OpenedCluster,
   flags: RecoverFlags,
   report: Report
-): Effect.Effect<void, CommandFailed> => Effect.mapError(inspectAndRecover(parts, flags, report), explain)
+): Effect.Effect<void, CommandFailed> => Effect.mapError(inspectAndRecover(cluster, flags, report), explain)
 
 type Recovering<A = void> = Effect.fn.Return<A, CommandFailed | ReplayError>
 
 const inspectAndRecover = Effect.fnUntraced(function* (
-  parts: RecoverParts,
+  cluster: OpenedCluster,
   flags: RecoverFlags,
   report: Report
 ): Recovering {
+  const parts = { ...cluster, ...(yield* findRecoverySets(cluster, cluster.log.tail.state)) }
   const { replay, surveyed, hasGaps, isLost } = yield* inspect(parts, flags, report)
   const { acceptsGaps } = replay
   const isStopped = flags.accept && !acceptsGaps && (hasGaps || (yield* findGapsAhead(parts, flags, replay)))
@@ -164,6 +171,7 @@ const inspect = Effect.fnUntraced(function* (
   )
   const { problem, visibleSets: bucketSets, lostSets } = visibility
   if (problem !== undefined) return yield* failed(problem)
+  yield* report(admissionText(parts.admitted))
   const { later } = yield* readRestoreGuards(store, buckets)
   if (later !== undefined) {
     const until = isoTime(later.atMs)
@@ -226,12 +234,8 @@ const reportLogEnd = Effect.fnUntraced(function* ({ store, log: { tail, hole } }
 })
 
 /** Describes where acknowledged segments may be missing, because buckets are unavailable or were recreated. */
-const blindSpotsText = ({ blindSpots, warning, lostSets }: Visibility): string =>
-  [
-    ...new Set(blindSpots.map(({ text }) => text)),
-    ...(warning === undefined ? [] : [warning]),
-    ...(lostSets.size > 0 ? [LOST_PINS] : [])
-  ]
+const blindSpotsText = ({ blindSpots, warnings, lostSets }: Visibility): string =>
+  [...new Set(blindSpots.map(({ text }) => text)), ...warnings, ...(lostSets.size > 0 ? [LOST_PINS] : [])]
     .map((line) => `${line}\n`)
     .join("")
 
@@ -280,6 +284,7 @@ const dryRun = Effect.fnUntraced(function* (
 ): Recovering<boolean> {
   const recovery = makeRecovery(parts, true)
   const facts = yield* findBackupFacts(replay, true)
+  yield* admitRegions({ ...parts, state: replay.state, recovery, isDryRun: true })
   yield* restorePins({ ...replay, recovery }, surveyed.known, true)
   if (replay.state.timeMs <= replay.collectedUntilMs) yield* recovery.noteGaps
   const ledger = yield* replaySegments({ ...replay, ...facts, recovery, isDryRun: true })
@@ -309,6 +314,7 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, replay: Replay,
   const facts = yield* findBackupFacts(replay, false)
   yield* writeStandIns(replay, replay.standIns)
   yield* recovery.begin
+  yield* admitRegions({ ...parts, state, recovery, isDryRun: false })
   if (isOld) yield* recovery.noteGaps
   yield* refillAll({ ...replay, recovery }, { losses: surveyed.known, isOld })
   const ledger = yield* replaySegments({ ...replay, ...facts, recovery, standIns: [], isDryRun: false })

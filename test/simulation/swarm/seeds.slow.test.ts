@@ -12,20 +12,11 @@ const RUNS = [1005, 1020, 1033, 2011, 2058, 2100, 3005, 4126, 4149, 5086, 480131
   scenario: "swarm" as const
 }))
 const PAIRS = ["forward + promote", "mirror + region-loss", "local + transactions", "transactions + move"]
-/**
- * These seeds show an open fault (docs/backup.md). The backup dates from an evacuation, and another region is then lost.
- * The test fails once the recovery succeeds, so that this exception is removed with the fault.
- */
-const OPEN_FAULT = { seeds: [2100, 5086], failure: /cannot be made durable: 2 of the buckets \S+, \S+ must/ }
 
-it("seeds of swarm combine features and find no new fault", { timeout: 900_000 }, async () => {
+it("seeds of swarm combine features and keep every promise", { timeout: 900_000 }, async () => {
   const reports: Array<SeedReport> = []
   await runPool({ runs: RUNS, jobs: 1, onReport: (report) => reports.push(report) > 0 })
   for (const report of reports) {
-    if (OPEN_FAULT.seeds.includes(report.seed)) {
-      assert.match(failureText(report, commitText()), OPEN_FAULT.failure)
-      continue
-    }
     expect.soft(report.failure, failureText(report, commitText())).toBeUndefined()
     assert.isAbove(report.counts.recordsRead, 0)
   }

@@ -2,7 +2,6 @@
 import { Effect, Exit, Result } from "effect"
 import { type RecoverFlags, recoverOpened } from "../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../bin/commands/shared/offline-log.ts"
-import { deriveRecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { INDEX_PAGE_RUNS } from "../cluster/agent.ts"
 import { topologyOf } from "../cluster/bucket-plan.ts"
 import { Process } from "../engine/process.ts"
@@ -105,8 +104,8 @@ export const runRecovery = (
     })
   world.trace.add(process.name, () => JSON.stringify(command))
   const recovered = Effect.flatMap(openLog(store, "up to a hole"), (log) => {
-    const sets = deriveRecoverySets(topologyOf(cluster.agents[0]!.plan), log.tail.state)
-    return recoverOpened({ ...parts, ...sets, log }, { ...command, config: undefined }, say)
+    const declared = topologyOf(cluster.agents[0]!.plan)
+    return recoverOpened({ ...parts, declared, log }, { ...command, config: undefined }, say)
   })
   const fiber = process.fork(Effect.result(recovered))
   world.runUntil(world.nowMs + (command.killAfterMs ?? COMMAND_MS_MAX), () => fiber.pollUnsafe() !== undefined)

@@ -12,7 +12,6 @@ import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { deriveRecoverySets } from "#replication/recovery/recovery-sets.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { buildCopy } from "#replication/mirror/copied-batches.ts"
 import { makeIndexWalker } from "#replication/recovery/index-walk.ts"
@@ -129,10 +128,7 @@ export const makeRecoveryWorld = Effect.fnUntraced(function* (
     const parts = {
       store: { ...store, append },
       log,
-      ...deriveRecoverySets(
-        { buckets: declared, bucketSets: new Map(sets.map((each) => [each.name, each])) },
-        log.tail.state
-      ),
+      declared: { buckets: declared, bucketSets: new Map(sets.map((each) => [each.name, each])) },
       buckets: declared.filter(({ name }) => !unavailable.includes(name)),
       entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
       region: "b1",

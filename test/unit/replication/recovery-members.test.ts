@@ -1,0 +1,73 @@
+/** Goal: a backup can be recovered although a region has joined or rejoined the write quorum since it was taken. */
+import { assert, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { logLimits } from "#core/log/limits.ts"
+import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { bucketMembersOf, withBucketMembers } from "#regions/bucket-members.ts"
+import { makeRecoveryWorld, produced } from "./recovery-world.ts"
+
+const IN_B3 = { bucketSet: "local=b3", holders: ["b3"] }
+
+/** In the backup, b1 and b2 are members. All agents have noticed the state of b3 two seconds after the backup. */
+const worldWithB3 = Effect.fnUntraced(function* (stateOfB3) {
+  const world = yield* makeRecoveryWorld()
+  const sinceMs = world.backupMs + 2_000 - logLimits.evacuationNoticeMs
+  const members = Object.entries({ b1: "counts", b2: "counts", b3: stateOfB3 })
+    .filter(([, state]) => state !== "absent")
+    .map(([region, state]) => [region, { state, sinceMs, region, zone: region, sets: ["quorum"] }])
+  const configs = [...withBucketMembers(new Map(), new Map(members))]
+  yield* world.backup.append([{ kind: "configured", resource: REGIONS_RESOURCE, configs }])
+  return { ...world, b3: Effect.map(world.state, (state) => bucketMembersOf(state).get("b3")?.state ?? "absent") }
+})
+
+for (const state of ["leaving", "left", "absent"]) {
+  it.live(`a region that is ${state} in the backup replaces a lost one in the write quorum`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithB3(state)
+      yield* world.put(1, [produced("old quorum")], { holders: ["b1", "b2"] })
+      const key = yield* world.put(3, [produced("new quorum")], { holders: ["b2", "b3"] })
+      const unavailable = ["b2"]
+      assert.include(yield* world.recover({ unavailable }), "adds it, because fewer than 2 of the buckets b1, b2")
+      assert.strictEqual(yield* world.b3, state)
+      assert.include(yield* world.recover({ accept: true, unavailable, appendsMax: 1 }), "FAILED")
+      assert.include(yield* world.recover({ accept: true, unavailable }), "agents can start now")
+      assert.deepStrictEqual(yield* world.read(), ["0 old quorum", "1 new quorum"])
+      assert.strictEqual(yield* world.b3, "counts")
+      assert.isAbove((yield* world.storeOf("b1").get(key)).bytes.length, 0)
+    })
+  )
+
+  it.live(`a region that is ${state} in the backup keeps the topics that were pinned to it later`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithB3(state)
+      yield* world.put(3, [produced("pinned")], IN_B3)
+      assert.notInclude(yield* world.recover({}), "FAILED")
+      assert.include(yield* world.recover({ accept: true }), "agents can start now")
+      assert.deepStrictEqual(yield* world.read(), ["0 pinned"])
+      assert.strictEqual((yield* world.state).topicByName("orders").configs.get(PLACEMENT_CONFIG), "local:b3")
+    })
+  )
+
+  it.live(`an unavailable region that is ${state} in the backup is reported, and can be searched later`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithB3(state)
+      yield* world.put(3, [produced("async")], { holders: ["b3"] })
+      yield* world.put(4, [produced("quorum")])
+      assert.match(yield* world.recover({ accept: true, unavailable: ["b3"] }), /warning: .*b3 is not available/)
+      yield* world.recover({ accept: true, searchAgain: true })
+      assert.sameMembers(yield* world.read(), ["0 quorum", "1 async"])
+    })
+  )
+}
+
+it.live("an evacuated region that the recovery does not need stays evacuated, and gets no segment", () =>
+  Effect.gen(function* () {
+    const world = yield* worldWithB3("leaving")
+    yield* world.put(1, [produced("late write of a formerly pinned topic")], IN_B3)
+    yield* world.put(3, [produced("a")], { holders: ["b1"] })
+    assert.include(yield* world.recover({ accept: true, acceptGaps: true }), "agents can start now")
+    assert.strictEqual(yield* world.b3, "leaving")
+    assert.lengthOf(yield* world.storeOf("b3").list({ prefix: "segments/", limit: 9 }), 1)
+  })
+)
