@@ -16,11 +16,13 @@ import { isOutputId } from "#core/log/format/rewrite.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { readLosses } from "#core/log/tail/log-history.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
+import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
+import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { noteProgress, readProgress } from "../copies/progress.ts"
 import { isMemberOf } from "../quorum/placement.ts"
@@ -107,6 +109,8 @@ export interface LeftOutParts {
   readonly buckets: ReadonlyArray<Bucket>
   /** The recorded time ranges that this invocation searches again. */
   readonly notedGaps: ReadonlyArray<TimeRange>
+  /** Garbage collection may have deleted segments that were created at or before this time. */
+  readonly collectedUntilMs: number
 }
 
 /**
@@ -121,16 +125,27 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
   const untilMs = Math.min(Math.max(...gaps.map((gap) => gap.untilMs)), state.segments.forgottenMs)
   if (fromMs > untilMs) return
   const isReferenced = yield* makeReferenceCheck(parts, untilMs)
-  const isLeftOut = Effect.fnUntraced(function* ({ address, copies }: StoredSegment) {
-    const set = parts.bucketSets.get(address.bucketSet)
-    // An evacuated bucket keeps segments that garbage collection has deleted everywhere else.
-    const isStale = set !== undefined && !copies.some(({ bucket }) => isMemberOf(set, bucket.name))
-    if (isStale || !isInGap(gaps, address) || isOutputId(address.segmentId) || isPackId(address.segmentId)) return false
-    if (state.abandoned.has(address)) return false
+  const isLeftOut = Effect.fnUntraced(function* (stored: StoredSegment) {
+    const { address } = stored
+    if (!isInGap(gaps, address) || isOutputId(address.segmentId) || isPackId(address.segmentId)) return false
+    if (state.abandoned.has(address) || mayBeCollected(parts, stored)) return false
     return !(yield* isReferenced(address)) && (yield* readProgress(store, settledName(address.segmentId))) === 0
   })
   yield* listSegments(buckets, { fromMs, untilMs }, (some) => Effect.flatMap(Effect.filter(some, isLeftOut), take))
 })
+
+/**
+ * A bucket that is evacuated, or was at some time after the segment's creation, keeps segments that garbage collection
+ * has deleted everywhere else. Restoring such a segment would repeat its records.
+ */
+const mayBeCollected = (parts: LeftOutParts, { address, copies }: StoredSegment): boolean => {
+  const set = parts.bucketSets.get(address.bucketSet)
+  if (set === undefined || address.createdAtMs > parts.collectedUntilMs) return false
+  const members = bucketMembersOf(parts.state)
+  const joinedLater = (name: string): boolean =>
+    set.name === QUORUM_SET && (members.get(name)?.sinceMs ?? 0) > address.createdAtMs
+  return copies.every(({ bucket: { name } }) => !isMemberOf(set, name) || joinedLater(name))
+}
 
 /**
  * Returns a function that checks whether the log refers to a segment. That function must be called with the segments in

@@ -9,7 +9,7 @@
  */
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -21,9 +21,12 @@ import { admittedMembers, type BucketMembers, bucketMembersOf, withBucketMembers
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { noteProgress } from "../copies/progress.ts"
 import { WALK_REQUESTED } from "../scrub/background-scrub.ts"
+import { ALL_GAP_KINDS, noteGap, readGaps } from "./gap-notes.ts"
 import { committableRange, listSegments } from "./unknown-segments.ts"
+import { type BlindSpot } from "./witnesses.ts"
 
 export interface SetSources {
+  readonly store: MetadataStore["Service"]
   /** The buckets and sets of the topology file. */
   readonly declared: Pick<Topology, "buckets" | "bucketSets">
   /** All available buckets, whether or not they are members of a set. */
@@ -44,8 +47,8 @@ export interface RecoverySets {
 
 export const findRecoverySets = Effect.fnUntraced(function* (
   sources: SetSources,
-  state: LogState
-): Effect.fn.Return<RecoverySets, ObjectStoreError> {
+  state: MutableLogState
+): Effect.fn.Return<RecoverySets, ObjectStoreError | MetadataError> {
   const { declared } = sources
   const members = bucketMembersOf(state)
   const inBackup = deriveAllSets(declared, members)
@@ -62,17 +65,17 @@ export const findRecoverySets = Effect.fnUntraced(function* (
 
 type Admitted = RecoverySets["admitted"]
 
-const membersWith = (declared: SetSources["declared"], state: LogState, admitted: Admitted): BucketMembers =>
+const membersWith = (declared: SetSources["declared"], state: MutableLogState, admitted: Admitted): BucketMembers =>
   admittedMembers(bucketMembersOf(state), declared, [...admitted.keys()], state.timeMs)
 
 const findRegionsToAdmit = Effect.fnUntraced(function* (
-  { declared, buckets }: SetSources,
-  state: LogState
-): Effect.fn.Return<Admitted, ObjectStoreError> {
+  { store, declared, buckets }: SetSources,
+  state: MutableLogState
+): Effect.fn.Return<Admitted, ObjectStoreError | MetadataError> {
   const sets = deriveAllSets(declared, bucketMembersOf(state))
   const admitted = new Map<string, string>()
   for (const [region, ofRegion] of Map.groupBy(buckets, (bucket) => bucket.region)) {
-    if (!sets.has(localSetOf(region)) && (yield* findLaterPin(state, region, ofRegion)))
+    if (!sets.has(localSetOf(region)) && (yield* findLaterPin({ store, buckets: ofRegion }, state, region)))
       admitted.set(region, "topics were pinned to it later")
   }
   const quorumWith = (regions: Admitted): TopologyBucketSet =>
@@ -90,13 +93,15 @@ const findRegionsToAdmit = Effect.fnUntraced(function* (
 
 /** Returns whether the region's buckets have a segment of a pinned topic that is too new to precede its evacuation. */
 const findLaterPin = Effect.fnUntraced(function* (
-  state: LogState,
-  region: string,
-  buckets: ReadonlyArray<Bucket>
-): Effect.fn.Return<boolean, ObjectStoreError> {
+  { store, buckets }: Omit<SetSources, "declared">,
+  state: MutableLogState,
+  region: string
+): Effect.fn.Return<boolean, ObjectStoreError | MetadataError> {
   const members = [...bucketMembersOf(state).values()].filter((member) => member.region === region)
   const noticedAtMs = members.map(({ sinceMs }) => sinceMs + logLimits.evacuationNoticeMs)
-  const range = { fromMs: Math.max(committableRange(state).fromMs, ...noticedAtMs), untilMs: Infinity }
+  const searched = [committableRange(state), ...(yield* readGaps(store, state.shard, ALL_GAP_KINDS))]
+  const searchedFromMs = Math.min(...searched.map(({ fromMs }) => fromMs))
+  const range = { fromMs: Math.max(searchedFromMs, ...noticedAtMs), untilMs: Infinity }
   let isFound = false
   yield* listSegments(buckets, range, (some) =>
     Effect.sync(() => void (isFound ||= some.some(({ address }) => address.bucketSet === localSetOf(region))))
@@ -110,9 +115,9 @@ export const admissionText = (admitted: Admitted): string =>
     ([region, why]) => `${region} is outside the backup's write quorum, and the recovery adds it, because ${why}\n`
   ).join("")
 
-interface AdmissionParts extends Pick<SetSources, "declared">, Pick<RecoverySets, "admitted"> {
-  readonly store: MetadataStore["Service"]
-  readonly state: LogState
+interface AdmissionParts extends SetSources, Pick<RecoverySets, "admitted"> {
+  readonly blindSpots: ReadonlyArray<BlindSpot>
+  readonly state: MutableLogState
   readonly recovery: LogRecovery
   readonly isDryRun: boolean
 }
@@ -121,10 +126,15 @@ interface AdmissionParts extends Pick<SetSources, "declared">, Pick<RecoverySets
 export const admitRegions = Effect.fnUntraced(function* (
   parts: AdmissionParts
 ): Effect.fn.Return<void, MetadataError | RecoveryFailed> {
-  const { declared, admitted, store, state, recovery, isDryRun } = parts
+  const { declared, admitted, blindSpots, store, state, recovery, isDryRun } = parts
   if (admitted.size === 0) return
-  // A full scrub copies the older segments to the new members.
-  if (!isDryRun) yield* noteProgress(store, WALK_REQUESTED, yield* store.now)
+  if (!isDryRun) {
+    // A full scrub copies the older segments to the new members.
+    yield* noteProgress(store, WALK_REQUESTED, yield* store.now)
+    // A resumed recovery sees only the new quorum, and would miss the blind spots of the old one.
+    for (const { untilMs } of blindSpots) yield* noteGap(store, state.shard, { ...committableRange(state), untilMs })
+  }
+  if (blindSpots.length > 0) yield* recovery.noteGaps
   const configs = state.configsOf(REGIONS_RESOURCE)
   const before = sortedConfigs(configs)
   const after = sortedConfigs(withBucketMembers(configs, membersWith(declared, state, admitted)))

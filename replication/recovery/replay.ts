@@ -77,7 +77,7 @@ export interface ReplayParts
     Omit<CopyParts, "firstCrcs" | "copiedTopics" | "order" | "partsAt">,
     Omit<TopicParts, "ledger">,
     Pick<TransactionParts, "lostSets" | "lacksBucket" | "listsAllDurable">,
-    Pick<LeftOutParts, "notedGaps"> {
+    Pick<LeftOutParts, "notedGaps" | "collectedUntilMs"> {
   readonly store: MetadataStore["Service"]
   readonly acceptsGaps: boolean
   readonly blindSpots: ReadonlyArray<BlindSpot>
@@ -302,8 +302,12 @@ const commitPlanned = Effect.fnUntraced(function* (
   const amend = (first: CommitSegmentResult) => amendSequences(replay, segment, first)
   const committed = yield* recovery.commit(segment, { amend, omitted, after })
   const verdicts = segment.runs.map((run, index) => {
-    const isPassed = run.carried === undefined ? isLate || displaced.has(run) : segment.refusedRuns?.has(index) === true
-    return committed.runs[index]!.map(({ result }) => verdictOf(replay, { run, result, isPassed }))
+    const facts = {
+      run,
+      isOvertaken: isLate || displaced.has(run),
+      isRefusedStep: segment.refusedRuns?.has(index) === true
+    }
+    return committed.runs[index]!.map(({ result }) => verdictOf(replay, facts, result))
   })
   segment.runs.forEach((run, index) => trackCopiesAhead(replay, run, verdicts[index]![0]!))
   noteUnwritten(replay, segment)
@@ -485,10 +489,15 @@ const findDisplaced = Effect.fnUntraced(function* (
 const partitionOf = ({ state }: Replay, { topicId, partition }: RunSummary): PartitionState | undefined =>
   state.topicById(topicId)?.partitions[partition]
 
-const verdictOf = (
-  replay: Replay,
-  { run, result, isPassed }: { readonly run: RunSummary; readonly result: BatchResult; readonly isPassed: boolean }
-): Verdict => {
+interface RunFacts {
+  readonly run: RunSummary
+  /** Whether other records may have taken the offsets of this copied run. */
+  readonly isOvertaken: boolean
+  /** Whether the run is a step of a carry-over that the recovery has refused. */
+  readonly isRefusedStep: boolean
+}
+
+const verdictOf = (replay: Replay, { run, isOvertaken, isRefusedStep }: RunFacts, result: BatchResult): Verdict => {
   switch (result) {
     case "accepted":
       return "restored"
@@ -504,9 +513,9 @@ const verdictOf = (
     case "unknownTopic":
       return "deletedTopic"
     case "notNext":
-      if (run.carried !== undefined) return isPassed ? "passed" : "duplicate"
+      if (run.carried !== undefined) return isRefusedStep ? "passed" : "duplicate"
       if (run.copied!.expectedOffset > partitionOf(replay, run)!.highWatermark) return "ahead"
-      return isPassed || nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark ? "passed" : "duplicate"
+      return isOvertaken || nextOffsetOf(run) > partitionOf(replay, run)!.highWatermark ? "passed" : "duplicate"
     case "unknownPartition":
     case "mirrored":
     case "tooLate":

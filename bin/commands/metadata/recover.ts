@@ -74,7 +74,6 @@ type Store = MetadataStore["Service"]
 export type Report = (text: string) => Effect.Effect<void>
 
 export interface OpenedCluster extends SetSources {
-  readonly store: Store
   readonly log: Pick<OfflineLog, "tail" | "hole">
   readonly entropy: Entropy["Service"]
   readonly region: string
@@ -268,8 +267,6 @@ const countLacking = Effect.fnUntraced(function* (buckets: ReadonlyArray<Bucket>
 })
 
 interface Replay extends Omit<ReplayParts, "recovery" | "isDryRun" | keyof BackupFacts> {
-  /** Garbage collection may have deleted segments that were created at or before this time. */
-  readonly collectedUntilMs: number
   readonly standIns: ReadonlyArray<StandIn>
 }
 
@@ -284,7 +281,7 @@ const dryRun = Effect.fnUntraced(function* (
 ): Recovering<boolean> {
   const recovery = makeRecovery(parts, true)
   const facts = yield* findBackupFacts(replay, true)
-  yield* admitRegions({ ...parts, state: replay.state, recovery, isDryRun: true })
+  yield* admitRegions({ ...parts, ...replay, recovery, isDryRun: true })
   yield* restorePins({ ...replay, recovery }, surveyed.known, true)
   if (replay.state.timeMs <= replay.collectedUntilMs) yield* recovery.noteGaps
   const ledger = yield* replaySegments({ ...replay, ...facts, recovery, isDryRun: true })
@@ -314,7 +311,7 @@ const accept = Effect.fnUntraced(function* (parts: RecoverParts, replay: Replay,
   const facts = yield* findBackupFacts(replay, false)
   yield* writeStandIns(replay, replay.standIns)
   yield* recovery.begin
-  yield* admitRegions({ ...parts, state, recovery, isDryRun: false })
+  yield* admitRegions({ ...parts, ...replay, recovery, isDryRun: false })
   if (isOld) yield* recovery.noteGaps
   yield* refillAll({ ...replay, recovery }, { losses: surveyed.known, isOld })
   const ledger = yield* replaySegments({ ...replay, ...facts, recovery, standIns: [], isDryRun: false })

@@ -21,6 +21,9 @@ const worldWithB3 = Effect.fnUntraced(function* (stateOfB3) {
   return { ...world, b3: Effect.map(world.state, (state) => bucketMembersOf(state).get("b3")?.state ?? "absent") }
 })
 
+/** After these segments, the log can commit earlier ones only as copies. */
+const passHorizon = (world) => Effect.forEach([1_000, 2_000], (second) => world.put(second, [produced("quorum")]))
+
 for (const state of ["leaving", "left", "absent"]) {
   it.live(`a region that is ${state} in the backup replaces a lost one in the write quorum`, () =>
     Effect.gen(function* () {
@@ -53,10 +56,23 @@ for (const state of ["leaving", "left", "absent"]) {
     Effect.gen(function* () {
       const world = yield* worldWithB3(state)
       yield* world.put(3, [produced("async")], { holders: ["b3"] })
-      yield* world.put(4, [produced("quorum")])
+      yield* passHorizon(world)
       assert.match(yield* world.recover({ accept: true, unavailable: ["b3"] }), /warning: .*b3 is not available/)
       yield* world.recover({ accept: true, searchAgain: true })
-      assert.sameMembers(yield* world.read(), ["0 quorum", "1 async"])
+      assert.sameMembers(yield* world.read(), ["0 quorum", "1 quorum", "2 async"])
+    })
+  )
+
+  it.live(`a second recovery admits a region that is ${state}, but skips what garbage collection left there`, () =>
+    Effect.gen(function* () {
+      const world = yield* worldWithB3(state)
+      yield* world.put(3, [produced("pinned")], IN_B3)
+      yield* world.put(4, [produced("collected elsewhere")], { holders: ["b3"] })
+      yield* passHorizon(world)
+      yield* world.recover({ accept: true, unavailable: ["b3"] })
+      assert.isAbove((yield* world.state).segments.forgottenMs, world.backupMs + 4_000)
+      yield* world.recover({ accept: true, acceptGaps: true, searchAgain: true, freeDelayMs: 1 })
+      assert.deepStrictEqual(yield* world.read(), ["0 quorum", "1 quorum", "2 pinned"])
     })
   )
 }
