@@ -13,8 +13,8 @@ import { failureText, Totals } from "./runner/report.ts"
 const SEEDS_PER_ROUND = scaled(1) * SCENARIO_NAMES.length
 /** One round of random seeds can miss a path by chance, so further seeds follow. Every seed must pass. */
 const ROUNDS_MAX = 3
-/** Two processors; more would only wait for them. */
-const JOBS = 2
+/** In CI, the system tests use the other core. */
+const JOBS = 1
 const FAILURES_MAX = 3
 /** Nearly every seed of several scenarios exercises these. */
 const PLACEMENT_PATHS = [

@@ -32,7 +32,7 @@ const STABLE_FILES = [
   "unit/object/s3/express-list"
 ].map((name) => `test/${name}.slow.test.ts`)
 
-const slowTestsOf = (name: string, selection: Pick<VitestRun, "files" | "exclude">): SystemTest => ({
+const slowTestsOf = (name: string, selection: Pick<VitestRun, "files" | "exclude" | "flags">): SystemTest => ({
   name,
   needs: [],
   runsTestFiles: true,
@@ -40,9 +40,14 @@ const slowTestsOf = (name: string, selection: Pick<VitestRun, "files" | "exclude
   run: async (context) => await runVitest(context, { ...selection, config, env: {}, deadlineMs: testsDeadlineMs })
 })
 
-export const slowTests = slowTestsOf("slow tests: all but those of stable code", {
+export const slowTests = slowTestsOf("slow tests: all but the simulations and those of stable code", {
   files: [".slow.test.ts"],
-  exclude: STABLE_FILES
+  exclude: [...STABLE_FILES, "test/simulation/**"]
+})
+
+export const slowSimulations = slowTestsOf("slow tests: simulations", {
+  files: ["test/simulation/"],
+  flags: ["--project=slow", "--maxWorkers=1"]
 })
 
 export const slowTestsOfStableCode = slowTestsOf("slow tests: launcher, playground, adapters and other stable code", {

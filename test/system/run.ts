@@ -19,6 +19,7 @@ import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../file-times.ts"
 import { killAll } from "../peers/child-process.ts"
+import { startInBackground } from "./background.ts"
 import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
 import { azureStore, gcsStore } from "./cloud-stores.ts"
@@ -70,7 +71,7 @@ import { garbageCollection, garbageCollectionOnPostgres } from "./garbage-collec
 import { restoreAfterMerges } from "./restore-after-merges.ts"
 import { racks } from "./racks.ts"
 import { shadowMode } from "./shadow-mode.ts"
-import { randomTests, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
+import { randomTests, slowSimulations, slowTests, slowTestsOfStableCode } from "./long-tests.ts"
 import { realInput } from "./real-input.ts"
 import { onExpress, onS3, onThreeClouds } from "./real-stores.ts"
 import { frozenRegion, killedRegion } from "./region-lost.ts"
@@ -217,6 +218,7 @@ const tests: readonly SystemTest[] = [
   benchmarkSmoke,
   loadVerification,
   someBenchmarks,
+  slowSimulations,
   randomTests
 ]
 
@@ -225,6 +227,7 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   messageSchema,
   logState,
   slowTests,
+  slowSimulations,
   postgresStore,
   cockroachdbStore,
   s3OnS3Proxy,
@@ -250,6 +253,9 @@ const inCi: ReadonlySet<SystemTest> = new Set([
   backupPage,
   tutorialPage
 ])
+
+/** In CI, the simulations run beside this test and the later ones, which spend most of their time waiting. */
+const firstBesideSimulations = backupPage
 
 const logLinesShown = 15
 const stopDeadlineMs = 30_000
@@ -298,6 +304,8 @@ async function main(): Promise<number> {
   const base = mkdtempSync(join(tmpdir(), "meridian-system-"))
   const count: Count = { passed: 0, failed: 0, skipped: 0 }
   for (const [index, test] of chosen.entries()) {
+    if (options.isCi && test === firstBesideSimulations && chosen.includes(slowSimulations))
+      chosen[chosen.indexOf(slowSimulations)] = startInBackground(slowSimulations, join(base, "simulations.log"))
     const reason = await requirements.missing(test.needs)
     if (reason !== undefined) {
       count.skipped++
