@@ -26,7 +26,7 @@ import {
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
 
 /** It leaves room below 2^40 for the ids that recoveries skip. */
-const BASE_MIN = 2 ** 37
+export const BASE_MIN = 2 ** 37
 /** An agent whose log state lags must recognize the ids that other agents have issued since. */
 const UNSEEN_IDS_MAX = 2 ** 24
 

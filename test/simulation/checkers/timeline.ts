@@ -40,6 +40,7 @@ export interface CommittedBatch {
   readonly nextOffset: number
   /** Whether the log checked its sequence. */
   readonly isSequenced: boolean
+  readonly baseSequence: number
   readonly isTransactional: boolean
   readonly records: ReadonlyArray<Content>
 }
@@ -171,6 +172,7 @@ export class Timeline {
           result,
           nextOffset,
           isSequenced,
+          baseSequence: batches[number]!.baseSequence,
           isTransactional,
           records: contents
         })

@@ -91,11 +91,12 @@ const isListedLoss = (
 ): boolean => {
   const stored = lost.batches.find(({ result, records }) => result === "accepted" && records[0]?.value === name)
   const line = `producer ${transaction.identity.producerId} .* stays committed, but loses .* ${partition.name} `
+  const ranges = printed.matchAll(new RegExp(String.raw`${line}\(of sequences (\d+) to (\d+)\)`, "g"))
   return (
     stored !== undefined &&
     lost.singleRegionKeys.has(stored.segmentKey) &&
     unavailable.has(stored.segmentKey) &&
-    new RegExp(line).test(printed)
+    ranges.some(([, first, last]) => Number(first) <= stored.baseSequence && stored.baseSequence <= Number(last))
   )
 }
 

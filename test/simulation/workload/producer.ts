@@ -12,6 +12,7 @@
  * Plain: the same without producer id: what was sent again may be there twice, each attempt once.
  */
 import { Effect } from "effect"
+import { BASE_MIN } from "#core/log/state/producer-id-ranges.ts"
 import { clientOfRequest } from "#core/model/client-libraries.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -67,8 +68,6 @@ const BEGIN_ANEW_CHANCE = 0.15
 /** A partition that does not know a producer lets it begin anywhere: as often it begins elsewhere than at 0. */
 const BEGIN_ELSEWHERE_CHANCE = 0.3
 const SEQUENCES = 2 ** 31
-/** Lower producer ids were issued before the log reached format level 6. */
-const UNSHARED_IDS_FROM = 2 ** 37
 /** Beside each new batch, as often. */
 const OLD_BATCH_CHANCE = 0.08
 /** Stands for an answer that was not asked for. */
@@ -427,7 +426,7 @@ const reportsLoss = ({ actor, options }: State, batch: Batch, errorCode: number)
   const original = partition?.producers.get(batch.producerId)?.find((each) => each.baseSequence === batch.baseSequence)
   if (partition === undefined || original === undefined) return false
   if (errorCode === errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER) return partition.lostOffsets.size > 0
-  const isCompared = options.mayShareId === true && batch.producerId < UNSHARED_IDS_FROM
+  const isCompared = options.mayShareId === true && batch.producerId < BASE_MIN
   return errorCode === errorCodes.POLICY_VIOLATION && isCompared && original.baseOffset < partition.logStartOffset
 }
 
