@@ -14,7 +14,10 @@ import { makeSegmentQueue } from "./segment-queue.ts"
 import { committableRange, openListing, type StoredSegment } from "./unknown-segments.ts"
 
 interface SearchParts
-  extends Omit<LoaderParts, "isDryRun">, Pick<LeftOutParts, "notedGaps">, Pick<PinParts, "lostSets"> {
+  extends
+    Omit<LoaderParts, "isDryRun">,
+    Pick<LeftOutParts, "notedGaps" | "collectedUntilMs">,
+    Pick<PinParts, "lostSets"> {
   readonly store: MetadataStore["Service"]
   readonly state: MutableLogState
   readonly topicNames: TopicNames
