@@ -49,7 +49,8 @@ export interface Reservation {
 export interface RetiredName {
   readonly kind: "retired"
   readonly name: string
-  /** Set if the deleted topic was pinned. The topic of a later mirror inherits the pin. */
+  /** Both are set only if the deleted topic was pinned. A later copy of the source topic, or under the name, inherits the pin. */
+  readonly sourceTopic?: string | undefined
   readonly placement?: string | undefined
 }
 
@@ -185,11 +186,8 @@ export const afterDeletion = (
 }
 
 /** Only a pin is kept, because another placement would override a pinned default when a later mirror copies the topic. */
-export const asRetired = ({ name, placement }: Pick<Reservation, "name" | "placement">): RetiredName => ({
-  kind: "retired",
-  name,
-  placement: pinIn(placement)
-})
+export const asRetired = ({ name, sourceTopic, placement }: Omit<RetiredName, "kind">): RetiredName =>
+  pinIn(placement) === undefined ? { kind: "retired", name } : { kind: "retired", name, sourceTopic, placement }
 
 /** Returns the placement if it pins a topic to a region. */
 export const pinIn = (placement = "quorum"): string | undefined =>

@@ -1,6 +1,6 @@
 /** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
 import { Effect } from "effect"
-import { reservationsOf } from "#core/log/state/reserved-names.ts"
+import { reservationsOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
 import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
@@ -116,8 +116,10 @@ const newExclusionsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> =
 }
 
 /** A topic that the mirror waits for can be excluded even if the source no longer has it. */
-const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> =>
-  reservationsOf(log.state, document.name).map(({ name, sourceTopic = name }) => sourceTopic)
+const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> => [
+  ...reservationsOf(log.state, document.name).map(({ name, sourceTopic = name }) => sourceTopic),
+  ...retiredNamesOf(log.state).flatMap(({ sourceTopic }) => sourceTopic ?? [])
+]
 
 const forecastsOf = (
   { log }: OpenMirror,

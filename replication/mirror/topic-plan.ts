@@ -31,7 +31,7 @@ export interface TopicFacts {
   readonly wasPromoted: boolean
   /** The other mirror that is about to create a topic with that name. */
   readonly reservedFor?: string | undefined
-  /** Set if the name still holds the pin of another source topic. */
+  /** Set if the name still holds the pin of another source topic, or if the topic would inherit conflicting pins. */
   readonly pinProblem?: string | undefined
 }
 

@@ -14,7 +14,8 @@ import {
   inheritedPlacementOf,
   reservationOf,
   reservationResource,
-  reservationsOf
+  vacanciesOf,
+  vacanciesOfTopic
 } from "#core/log/state/reserved-names.ts"
 import { mirrorNameOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
 import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
@@ -32,6 +33,7 @@ import { planTopic, sameNameText, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorTopicsBySource } from "./mirrors-in-log.ts"
 import { awaitedPinProblem } from "./ownership/awaited-pins.ts"
+import { makePlacementLookup, pinConflictProblem } from "./ownership/inherited-placement.ts"
 import { claimsOn } from "./ownership/name-claims.ts"
 import { allOf, changeConfigsWhile, isMirrorTopic, isRunning, type Precondition, submitWhile } from "./precondition.ts"
 import { isNotPromoted, promotedOf } from "./promoted-topics.ts"
@@ -50,6 +52,8 @@ export interface PlannedTopic {
   readonly reservation?: Reservation | undefined
   /** The placement config of the existing topic, or the placement of the vacant name, at the time of the plan. */
   readonly placement?: string | undefined
+  /** The placements that a new topic would inherit, at the time of the plan. */
+  readonly inherited?: ReadonlyArray<string>
 }
 
 export interface Survey {
@@ -83,7 +87,7 @@ export const surveyTopics = Effect.fnUntraced(function* ({
   const described = yield* readSourceConfigs(source, names)
   const defaults = state.configsOf(ALL_BROKERS)
   const promoted = promotedOf(state, document.name)
-  const nextPlacementOf = makePlacementLookup(state, document.name)
+  const placementsOf = makePlacementLookup(state, document.name, vacanciesOf(state))
   const claimed = new Map<string, string>()
   const planned = chosen.map((topic): PlannedTopic => {
     const name =
@@ -95,40 +99,26 @@ export const surveyTopics = Effect.fnUntraced(function* ({
     const configs = described?.get(topic.name) ?? []
     const [existing, reservation] = [state.topicByCollisionKey(collisionKey(name)), reservationOf(state, name)]
     const placement = existing ? existing.configs.get(PLACEMENT_CONFIG) : inheritedPlacementOf(state, name)
-    const previous = existing?.configs ?? inheritedConfigs(nextPlacementOf(topic.name, name))
+    const inherited = existing ? [] : placementsOf(topic.name, name)
+    const previous = existing?.configs ?? inheritedConfigs(inherited[0])
     const plan = planTopic(document.name, {
       source: topic,
       name,
       settings: "_tag" in configs ? undescribedText(configs) : followedSettings(document, configs, defaults, previous),
       topic: existing,
       reservedFor: rivalMirrorOf(state, document.name, reservation),
-      pinProblem: awaitedPinProblem(state, name, { document, sourceTopic: topic.name }),
+      pinProblem:
+        awaitedPinProblem(state, name, { document, sourceTopic: topic.name }) ??
+        pinConflictProblem(document, inherited),
       wasPromoted: promoted.has(topic.name)
     })
     if (plan.kind === "create") claimed.set(name, topic.name)
-    return { source: topic, name, plan, reservation, placement }
+    return { source: topic, name, plan, reservation, placement, inherited }
   })
   const there = new Set(all.map(({ name }) => name))
   const orphans = [...mirrorTopics.values()].filter((topic) => !there.has(sourceNameOf(topic)) && !isSealed(topic))
   return { all, planned, orphans, skipped: described === undefined ? [NO_SETTINGS] : skippedSettings(planned) }
 })
-
-/**
- * Returns a lookup of the placement that a new mirror topic inherits. A restart can change the topic's name, and the new
- * name may have the placement of an older topic. The pin of the source topic's last mirror topic overrides that placement.
- */
-const makePlacementLookup = (state: LogState, mirror: string) => {
-  const deleted = reservationsOf(state, mirror).filter(({ placement }) => placement !== undefined)
-  const bySource = new Map(deleted.map(({ sourceTopic }, index) => [sourceTopic, index]))
-  // The reservation of an unconfirmed topic has no source topic.
-  const byName = new Map(
-    deleted.flatMap(({ name, sourceTopic }, index) => (sourceTopic === undefined ? [[name, index]] : []))
-  )
-  return (sourceTopic: string, name: string): string | undefined => {
-    const last = deleted[Math.max(bySource.get(sourceTopic) ?? -1, byName.get(name) ?? -1)]?.placement
-    return pinIn(last) ?? inheritedPlacementOf(state, name) ?? last
-  }
-}
 
 /** The placement is the only setting of a mirror topic that comes neither from the document nor from the source. */
 const inheritedConfigs = (placement: string | undefined): Configs | undefined =>
@@ -259,7 +249,7 @@ const applyPlan = Effect.fnUntraced(function* (
 
 const create = Effect.fnUntraced(function* (
   mirror: OpenMirror,
-  { source, name, reservation, placement }: PlannedTopic,
+  { source, name, reservation, placement, inherited = [] }: PlannedTopic,
   settings: ReadonlyMap<string, string>
 ) {
   const { document, log, entropy } = mirror
@@ -281,9 +271,14 @@ const create = Effect.fnUntraced(function* (
   if (sizeProblem(configs) !== undefined) {
     return yield* new MirrorError({ message: "it has too many partitions for a mirror: add it to topics.exclude" })
   }
+  const hasNewPin = (state: LogState): boolean => {
+    const placementsOf = makePlacementLookup(state, document.name, vacanciesOfTopic(state, source.name, name))
+    return placementsOf(source.name, name).some((each) => pinIn(each) !== undefined && !inherited.includes(each))
+  }
   // Another agent may have created the topic since the plan was made, and a restart may have left another placement.
   const isAsPlanned: Precondition = (state) =>
     inheritedPlacementOf(state, name) === placement &&
+    !hasNewPin(state) &&
     awaitedPinProblem(state, name, { document, sourceTopic: source.name }) === undefined
       ? [reservationResource(name)]
       : undefined

@@ -143,6 +143,8 @@ export interface LogState {
   readonly configsOf: (resource: ConfigResource) => ReadonlyMap<string, string>
   /** Returns the resources of this type that have configs. */
   readonly configured: (type: Exclude<ConfigResource["type"], "topic">) => ReadonlyArray<ConfigResource>
+  /** The configs of all resources except topics. */
+  readonly configs: Pick<ResourceConfigs, "count" | "values">
   /** Credentials and ACLs. */
   readonly security: BySecurityTable<SecurityTableView>
 }
@@ -282,7 +284,6 @@ export class MutableLogState implements LogState {
   readonly atRisk = new Map<Uuid, SegmentAtRisk>()
   pagedRisks: ReadonlyArray<PagedRisk> = []
   abandoned = NOTHING_ABANDONED
-  /** The configs of all resources except topics. */
   readonly configs = new ResourceConfigs()
   readonly security = bySecurityTable(() => new SecurityTable())
   /**

@@ -31,7 +31,9 @@ const vacancyIn = (state: ConfigReader, resource: ConfigResource): Vacancy => {
   const { name, mirror, placement, sourceTopic } = Object.fromEntries(state.configsOf(resource))
   if (name === undefined) return FREE
   const applies = mirror !== undefined && [...state.configsOf(mirrorResource(mirror))].length > 0
-  return applies ? { kind: "reserved", name, mirror, placement, sourceTopic } : asRetired({ name, placement })
+  return applies
+    ? { kind: "reserved", name, mirror, placement, sourceTopic }
+    : asRetired({ name, sourceTopic, placement })
 }
 
 /** Returns the configs sorted by key. */
@@ -68,11 +70,22 @@ export const inheritedPlacementOf = (state: ConfigReader, name: string): string 
 
 type ConfigLister = Pick<LogState, "configured" | "configsOf">
 
-const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
+/** Returns the reservations and the retired names, oldest first. */
+export const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
   state
     .configured("broker")
     .filter(isReservationResource)
     .map((resource) => vacancyIn(state, resource))
+
+/** Works like `vacanciesOf`, but decodes only the vacancies of one source topic, or of its mirror topic's name. */
+export const vacanciesOfTopic = (state: LogState, sourceTopic: string, name: string): ReadonlyArray<Vacancy> => {
+  const found: Array<Vacancy> = []
+  for (const { resource, configs } of state.configs.values()) {
+    const key = configs.get("sourceTopic") ?? configs.get("name")
+    if ((key === sourceTopic || key === name) && isReservationResource(resource)) found.push(vacancyIn(state, resource))
+  }
+  return found
+}
 
 /** Returns the reservations of a mirror, oldest first. */
 export const reservationsOf = (state: ConfigLister, mirror: string): ReadonlyArray<Reservation> =>

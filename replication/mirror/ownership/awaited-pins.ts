@@ -1,13 +1,13 @@
 /**
  * Protects the pin of a deleted mirror topic until its next copy exists [pure].
  *
- * In that time, only the reservation of the old name records the pin. If the copy gets a new name, and another topic
- * took the old one first, the reservation would end, and the records would be copied to all regions.
+ * In that time, only the reserved or retired old name records the pin. If the copy gets a new name, and another topic
+ * took the old one first, that record would end, and the records would be copied to all regions.
  */
 import { isDeepStrictEqual } from "node:util"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { reservationOf, reservationsOf } from "#core/log/state/reserved-names.ts"
-import { pinIn } from "#core/model/ownership.ts"
+import { reservationsOf, vacancyOf } from "#core/log/state/reserved-names.ts"
+import { pinIn, type Reservation } from "#core/model/ownership.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
 import { mirrorTopicsBySource, storedDocumentOf } from "../mirrors-in-log.ts"
@@ -21,9 +21,19 @@ interface Applicant {
   readonly sourceTopic: string
 }
 
+/** A mirror that wants a retired name treats it as its own reservation. For a client, the name is not reserved. */
+const reservationFor = (state: LogState, name: string, document?: MirrorDocument): Reservation | undefined => {
+  const vacancy = vacancyOf(state, name)
+  if (vacancy.kind === "reserved") return vacancy
+  if (vacancy.kind === "free" || document === undefined) return undefined
+  // A name such as `old.orders` may not exist at the source, so the mirror waits for it only if the file lists it.
+  const listed = Object.hasOwn(document.topics.rename ?? {}, vacancy.name) ? vacancy.name : undefined
+  return { ...vacancy, kind: "reserved", mirror: document.name, sourceTopic: vacancy.sourceTopic ?? listed }
+}
+
 /** Returns an error message if the name must stay reserved. Without an applicant, a client wants an ordinary topic. */
 export const awaitedPinProblem = (state: LogState, name: string, applicant?: Applicant): string | undefined => {
-  const reservation = reservationOf(state, name)
+  const reservation = reservationFor(state, name, applicant?.document)
   if (reservation?.sourceTopic === undefined || pinIn(reservation.placement) === undefined) return undefined
   const { mirror, sourceTopic } = reservation
   const isSameMirror = applicant?.document.name === mirror
@@ -39,8 +49,8 @@ export const awaitedPinProblem = (state: LogState, name: string, applicant?: App
 
 /**
  * Returns an error message if a new document changes which source topic gets a pinned name. It concerns only reservations
- * that do not record their source topic, as after `confirm-owner`, because their pins cannot follow a rename. An unconfirmed
- * topic counts too, because a concurrent `confirm-owner` can replace it with such a reservation.
+ * that do not record their source topic, as after an interrupted `confirm-owner`, because their pins cannot follow a rename.
+ * An unconfirmed topic counts too, because a concurrent `confirm-owner` can replace it with such a reservation.
  */
 export const renamedPinProblem = (state: LogState, document: MirrorDocument): string | undefined => {
   const stored = storedDocumentOf(state, document.name)

@@ -10,8 +10,10 @@ import { invalid } from "#core/agent/cluster-commands.ts"
 import { inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { buildVacancyChange, vacancyOf } from "#core/log/state/reserved-names.ts"
 import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
+import { pinIn } from "#core/model/ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { firstItemsText } from "#regions/status/words.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -123,7 +125,14 @@ const discardTopics = Effect.fnUntraced(function* (
   }
   yield* Effect.forEach(
     topics,
-    (topic) => submitWhile(log, isDue(topic), { kind: "delete-topic", topicId: topic.topicId, mayBeDone: true }),
+    Effect.fnUntraced(function* (topic) {
+      yield* submitWhile(log, isDue(topic), { kind: "delete-topic", topicId: topic.topicId, mayBeDone: true })
+      // The sequencer does not know the source topic of an unconfirmed topic, and a pin needs it to follow a rename.
+      const [vacancy, sourceTopic] = [vacancyOf(log.state, topic.name), sourceNames.get(topic.name)]
+      if (vacancy.kind === "free" || vacancy.sourceTopic !== undefined) return
+      if (sourceTopic === undefined || pinIn(vacancy.placement) === undefined) return
+      yield* log.submit(buildVacancyChange(log.state, topic.name, { ...vacancy, sourceTopic }))
+    }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
   )
 })

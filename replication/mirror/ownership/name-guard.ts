@@ -94,14 +94,15 @@ const checkClaim = Effect.fnUntraced(function* (
     const isShared = isUnfinished && document.forward === true
     return isShared && creation === "automatic" ? notAutomatic(name, mirror) : undefined
   }
+  // A retired pin stays retired. As a reservation, it would count as this mirror's last copy, and override other pins.
   if (
     creation !== "validation" &&
+    inheritedPlacementOf(log.state, name) === undefined &&
     reservationOf(log.state, name) === undefined &&
     log.state.topicByName(name) === undefined
   ) {
     const isDue = isStillClaimed(name, claim)
-    const placement = inheritedPlacementOf(log.state, name)
-    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, { kind: "reserved", name, mirror, placement }))
+    yield* submitWhile(log, isDue, buildVacancyChange(log.state, name, { kind: "reserved", name, mirror }))
   }
   return { owner: "source", message: `the source of mirror ${mirror} owns ${name}, and the mirror creates that topic` }
 })

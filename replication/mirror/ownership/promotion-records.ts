@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Configure } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isReservationResource, sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
   encodePromotion,
   lastPromotionOf,
@@ -39,11 +39,9 @@ export const recordRefusals = (
 ): ReadonlyArray<string> => {
   const recorded = topics.filter((topic) => needsRecord(document, topic))
   const added = recorded.filter(({ topicId }) => lastPromotionOf(state, topicId) === undefined).length
-  const resources = (["broker", "group", "quota"] as const).flatMap((type) => state.configured(type))
-  const used = resources.filter((resource) => !isReservationResource(resource)).length
   const fix = "promote them after you have removed `forward` and `reverse` from the mirror"
   const tooLarge = recorded.filter((topic) => isTooLarge(state, topic)).map(({ name }) => name)
-  const excess = Math.min(added, used + added - limits.configResourcesMax)
+  const excess = Math.min(added, state.configs.count + added - limits.configResourcesMax)
   return [
     ...(tooLarge.length > 0 ? [`these topics have too many partitions: ${namesText(tooLarge)}: ${fix}`] : []),
     ...(excess > 0 ? [`the commit log has no room to record ${excess} of the topics: ${fix}`] : [])

@@ -6,15 +6,10 @@ import { Effect } from "effect"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { reservationOf } from "#core/log/state/reserved-names.ts"
+import { reservationOf, reservationResource } from "#core/log/state/reserved-names.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { Metadata } from "#core/protocol/api/03-metadata.ts"
-import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
-import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
-import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
-import { errorName } from "#core/protocol/error-codes.ts"
 import { syncGroups } from "#replication/mirror/mirror-groups.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
@@ -25,26 +20,11 @@ import { changeLimits } from "../../limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { holdBack } from "./delayed-commands.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
+import { autoCreate, create, remove, undelete } from "./topic-requests.ts"
 import { AT_ONCE, setUp, setUpPromoted } from "./two-way-mirror.ts"
 
 const PINNED = `local:${REGIONS[2]}`
 const settings = { autoCreateTopics: true }
-
-const autoCreate = (m: ScriptedMirror, name: string) =>
-  errorName(m.request(Metadata, 9, { topics: [{ name }], allowAutoTopicCreation: true }).topics[0].errorCode)
-
-const create = (m: ScriptedMirror, name: string, validateOnly = false) => {
-  const topics = [{ name, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [] }]
-  return errorName(m.request(CreateTopics, 5, { topics, timeoutMs: 30_000, validateOnly }).topics[0].errorCode)
-}
-
-const remove = (m: ScriptedMirror, name: string) =>
-  errorName(m.request(DeleteTopics, 5, { topicNames: [name], timeoutMs: 30_000 }).responses[0].errorCode)
-
-const undelete = (m: ScriptedMirror, topic: string, as: string) =>
-  JSON.stringify(
-    m.request(ClusterCommand, 0, { command: "storage", arguments: JSON.stringify({ action: "undelete", topic, as }) })
-  )
 
 const restart = (m: ScriptedMirror, name = "orders") =>
   m.ask("restart", { topicIds: [m.state.topicByName(name).topicId] })
@@ -61,17 +41,27 @@ const pin = (m: ScriptedMirror, name: string) =>
   setConfig(m, { type: "topic", name: m.state.topicByName(name).topicId }, PLACEMENT_CONFIG, PINNED)
 
 /** Leaves the topic as a recovery does. */
-const recover = (m: ScriptedMirror) => {
+const recover = (m: ScriptedMirror, name = "orders") => {
   m.ask("promote", AT_ONCE)
   m.ask("end-feed")
   const event = { kind: "recover", mirror: "old", mayHaveReturned: true } as const
-  m.run(changeOwnership(m.agent.log, [m.state.topicByName("orders")], () => event))
+  m.run(changeOwnership(m.agent.log, [m.state.topicByName(name)], () => event))
 }
 
 const awaitPlacement = (m: ScriptedMirror, name: string) => {
   m.until("the mirror topic exists", () => m.state.topicByName(name) !== undefined)
   return m.state.topicByName(name).configs.get(PLACEMENT_CONFIG) ?? "quorum"
 }
+
+/** Leaves the name as an older agent or an interrupted `confirm-owner` does. */
+const forgetSourceTopic = (m: ScriptedMirror, name: string) =>
+  m.run(
+    changeConfigs(
+      m.agent,
+      reservationResource(name),
+      (configs) => new Map([...configs].filter(([key]) => key !== "sourceTopic"))
+    )
+  )
 
 const stopSource = (m: ScriptedMirror) => m.source.brokers.map(({ name }) => m.source.kill(name, "vanish"))
 
@@ -433,7 +423,7 @@ describe("the pin of a deleted topic that waits for its next copy", () => {
     ["a rename", { orders: "renamed" }, {}],
     ["a rename in a file that repeats the pin", { orders: "renamed" }, { [PLACEMENT_CONFIG]: PINNED }],
     ["a rename of another topic to its name", { refunds: "orders" }, {}]
-  ] as const)("prevents %s before and after `confirm-owner`", ([, rules, settings]) => {
+  ] as const)("prevents %s before `confirm-owner`, and after an interrupted one", ([, rules, settings]) => {
     const { m } = setUp({ fields: { settings: { [PLACEMENT_CONFIG]: PINNED } } })
     recover(m)
     m.ask("pause")
@@ -441,8 +431,107 @@ describe("the pin of a deleted topic that waits for its next copy", () => {
     const rename = () => m.apply({ topics: { include: ["*"], rename: rules }, settings })
     assert.throws(rename, /could lose its pin/)
     m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
+    forgetSourceTopic(m, "orders")
     assert.throws(rename, /would lose its pin/)
     assert.isDefined(m.apply().applied)
+  })
+})
+
+describe("the pin of a deleted mirror's topic", () => {
+  const OTHER_PIN = `local:${REGIONS[1]}`
+  const start = (name = "orders", placement = PINNED) => {
+    const { m } = setUp({ settings, fields: { settings: { [PLACEMENT_CONFIG]: placement } } })
+    restartAs(m, name)
+    awaitPlacement(m, name)
+    pin(m, name)
+    return m
+  }
+  const retire = (m: ScriptedMirror) =>
+    assert.strictEqual(m.command((send) => deleteMirror(send, "old", { deleteTopics: true })).exitCode, 0)
+  const applyRename = (m: ScriptedMirror, rename: object, fields = {}) =>
+    m.apply({ topics: { include: ["*"], rename }, ...fields })
+
+  it.each(["orders", "first"])("follows the source topic from the name %s to a new one", (name) => {
+    const m = start(name, "quorum")
+    retire(m)
+    applyRename(m, { orders: "renamed" }, { name: "new" })
+    assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)
+  })
+
+  it.each([true, false])("follows a rename after `confirm-owner` (the mirror is deleted: %s)", (isDeleted) => {
+    const m = start("first", "quorum")
+    m.until("the records are copied", () => m.endOf("first") === 3)
+    recover(m, "first")
+    m.ask("pause")
+    m.ask("confirm-owner", { owner: "source", isWithoutSource: true })
+    if (isDeleted) retire(m)
+    applyRename(m, { orders: "renamed" })
+    m.ask("resume")
+    assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)
+  })
+
+  it.each([true, false])("keeps its name from another topic (its source topic is recorded: %s)", (isRecorded) => {
+    const m = start()
+    retire(m)
+    if (!isRecorded) forgetSourceTopic(m, "orders")
+    m.topic("refunds")
+    holdBack(m, /create-topic.*renamed/, () => applyRename(m, { orders: "renamed", refunds: "orders" }))
+    m.pass(1_000)
+    assert.strictEqual(autoCreate(m, "orders"), "LEADER_NOT_AVAILABLE")
+    m.whilePaused(() => m.pass(3_000))
+    assert.strictEqual(awaitPlacement(m, "renamed"), PINNED)
+    awaitPlacement(m, "orders")
+  })
+
+  it("releases its name if the file excludes a topic that the source no longer has", () => {
+    const m = start()
+    retire(m)
+    m.source.topics.delete("orders")
+    m.topic("refunds")
+    assert.include(applyRename(m, { refunds: "orders" }).preview.topics[0].why, "orders holds the pin")
+    m.apply({ topics: { include: ["*"], exclude: ["orders"], rename: { refunds: "orders" } } })
+    awaitPlacement(m, "orders")
+  })
+
+  it("stays with a prefixed name whose source topic is not recorded", () => {
+    const m = start("old.orders", "quorum")
+    retire(m)
+    forgetSourceTopic(m, "old.orders")
+    applyRename(m, { "*": "old.*" })
+    assert.strictEqual(awaitPlacement(m, "old.orders"), PINNED)
+  })
+
+  it("needs a placement in the file if another pin conflicts, even after a client has requested the name", () => {
+    const m = start("first", OTHER_PIN)
+    retire(m)
+    m.topic("refunds")
+    m.apply()
+    autoCreate(m, "orders")
+    m.pass(3_000)
+    assert.include(m.statusText(), "conflicting pins")
+    m.apply({ settings: { [PLACEMENT_CONFIG]: PINNED } })
+    assert.strictEqual(awaitPlacement(m, "orders"), PINNED)
+  })
+
+  it.each(["quorum", OTHER_PIN])("is overridden by %s in the file, which a restart then keeps", (placement) => {
+    const m = start()
+    retire(m)
+    applyRename(m, { orders: "renamed" }, { settings: { [PLACEMENT_CONFIG]: placement } })
+    assert.strictEqual(awaitPlacement(m, "renamed"), placement)
+    applyRename(m, { orders: "third" })
+    restart(m, "renamed")
+    assert.strictEqual(awaitPlacement(m, "third"), placement)
+  })
+
+  it("stops a creation that was planned before the deletion", () => {
+    const m = start()
+    holdBack(m, /create-topic/, () => applyRename(m, { orders: "renamed" }, { name: "new" }))
+    const { document } = mirrorsOf(m.state).find((each) => each.document.name === "new")
+    const opened = m.agent.mirrors.open(document, "promote")
+    const survey = m.run(Effect.scoped(Effect.flatMap(opened, surveyTopics)))
+    retire(m)
+    m.run(Effect.scoped(Effect.flatMap(opened, (mirror) => syncTopics(mirror, survey))))
+    assert.isUndefined(m.endOf("renamed"))
   })
 })
 
