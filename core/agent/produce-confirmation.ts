@@ -4,6 +4,7 @@
  *     the reason for doubt                                 the batch is refused if the stored records are
  *     its client has the trait `reusesSequences`           different
  *     another producer may have its id (`SharedIds`)       different, or absent
+ *     its source topic may be new (`PassedResult`)         different, or absent
  *
  * If a check fails, the handler must close the connection. After a retriable error, librdkafka would take the success
  * of its next batch as proof that this one is stored.
@@ -17,6 +18,7 @@ import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type Client } from "#core/model/client-libraries.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { produceLimits } from "#core/produce/limits.ts"
+import { isPassed, mayBePassed } from "#core/produce/write-forwarding.ts"
 import { type AgentServices } from "./handler.ts"
 import { type Accepted } from "./produce-response.ts"
 
@@ -30,6 +32,7 @@ export interface Confirmation {
 }
 
 const REUSED: BatchCommitResult = { result: "outOfOrderSequence", baseOffset: -1, appendTimeMs: -1 }
+const UNVERIFIABLE: BatchCommitResult = { ...REUSED, result: "unverifiable" }
 
 /** Returns undefined if no batch can need the check. Otherwise it retains the batches, so call it before `park`. */
 export const prepareConfirmation = (
@@ -39,13 +42,19 @@ export const prepareConfirmation = (
 ): Confirmation | undefined => {
   const { sharedIds } = services.buffer
   const reusesSequences = traits.has("reusesSequences")
-  const isInDoubt = ({ summary }: Accepted): boolean =>
-    summary.producerId >= 0 && (reusesSequences || sharedIds?.mayBeShared(summary) === true)
+  const isInDoubt = ({ state, summary }: Accepted): boolean =>
+    summary.producerId >= 0 &&
+    (reusesSequences || sharedIds?.mayBeShared(summary) === true || mayBePassed(services.log.state, state.topic))
   if (!accepted.some(isInDoubt)) return undefined
   const confirmBatch = (outcome: BatchOutcome, index: number): Checked<BatchOutcome> => {
     const { state, batch, summary } = accepted[index]!
-    if (sharedIds?.mayBeShared(summary) === true)
-      return sharedIds.confirm(services, state, { batch, comparesTimestamps: !reusesSequences }, outcome)
+    const retry = { batch, comparesTimestamps: !reusesSequences }
+    if (isPassed(outcome)) {
+      return Effect.map(compareWithStored(services, state, outcome.baseOffset, retry), (match) =>
+        match === "whole" || match === "partial" ? outcome : UNVERIFIABLE
+      )
+    }
+    if (sharedIds?.mayBeShared(summary) === true) return sharedIds.confirm(services, state, retry, outcome)
     return reusesSequences && "result" in outcome && isDuplicate(outcome.result)
       ? refuseIfReused(services, accepted[index]!, outcome)
       : Effect.succeed(outcome)

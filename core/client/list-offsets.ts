@@ -54,24 +54,37 @@ export const offsetsSince = (
     found.flatMap(({ topic, partition, offset }) => (offset < 0 ? [] : [{ topic, partition, offset }]))
   )
 
+/** Returns the epoch of the partition's leader, or -1 if the broker does not report it, as before Kafka 2.1. */
+export const fetchLeaderEpoch = (
+  cluster: Cluster,
+  place: PartitionPlace,
+  timeoutMs: number
+): Effect.Effect<number, ClusterError> =>
+  Effect.map(listed(cluster, [place], TIMESTAMPS.latest, timeoutMs), ([found]) => found!.leaderEpoch)
+
+interface Listed extends PartitionOffset {
+  readonly timestamp: number
+  readonly leaderEpoch: number
+}
+
 const listed = (
   cluster: Cluster,
   places: ReadonlyArray<PartitionPlace>,
   timestampMs: number,
   timeoutMs: number
-): Effect.Effect<ReadonlyArray<PartitionOffset & { readonly timestamp: number }>, ClusterError> =>
+): Effect.Effect<ReadonlyArray<Listed>, ClusterError> =>
   atLeaders(
     cluster,
     { places, name: "ListOffsets", timeoutMs },
     Effect.fnUntraced(function* (leader, some) {
       const body = requestOf(some, timestampMs, timeoutMs)
       const { topics } = yield* cluster.request(leader, { api: ListOffsets, body, items: some.length })
-      const found: Array<PartitionOffset & { readonly timestamp: number }> = []
+      const found: Array<Listed> = []
       for (const { name: topic, partitions } of topics) {
-        for (const { partitionIndex: partition, errorCode, offset, timestamp } of partitions) {
+        for (const { partitionIndex: partition, errorCode, offset, timestamp, leaderEpoch } of partitions) {
           const refusal = refusalOf(errorCode, `ListOffsets of ${topic}/${partition}`)
           if (refusal !== undefined) return yield* refusal
-          found.push({ topic, partition, offset, timestamp: Number(timestamp) })
+          found.push({ topic, partition, offset, timestamp: Number(timestamp), leaderEpoch })
         }
       }
       if (found.length === some.length) return found

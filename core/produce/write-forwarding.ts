@@ -6,7 +6,9 @@
  */
 import { Context, type Effect } from "effect"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
-import { isHeldForRollback, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { type BatchCommitResult } from "#core/log/format/command.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { isHeldForRollback, linkOf, promotionOf } from "#core/log/state/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type Retry } from "#core/records/compare-records.ts"
@@ -33,6 +35,23 @@ export interface SharedIds {
     retry: Retry,
     outcome: BatchOutcome
   ) => Effect.Effect<BatchOutcome, { readonly message: string }>
+}
+
+/**
+ * A source without topic ids has accepted the batch at an offset that the mirror had already passed. Either the batch
+ * repeats a direct write, or the topic was recreated. Only the stored records can decide (core/agent/produce-confirmation.ts).
+ */
+export interface PassedResult extends BatchCommitResult {
+  readonly isPassed: true
+}
+
+export const isPassed = (outcome: BatchOutcome): outcome is PassedResult => "isPassed" in outcome
+
+/** Returns whether a batch can get a `PassedResult`. A promoted topic can be rolled back while the batch waits. */
+export const mayBePassed = (state: LogState, topic: TopicState): boolean => {
+  const promotion = promotionOf(state, topic)
+  const origin = linkOf(topic) ?? (promotion?.isFedBack === true ? promotion : undefined)
+  return origin !== undefined && origin.sourceTopicId === undefined
 }
 
 /** Without this service, all writes to mirror topics are rejected. */

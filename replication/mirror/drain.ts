@@ -41,6 +41,7 @@ import {
   takeSnapshot
 } from "./source-activity.ts"
 import { NO_GROUPS, readSourceGroups, type SourceGroups } from "./source-groups.ts"
+import { checkHistories } from "./source-history.ts"
 import { updateLinks } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 import { surveyTopics, syncTopics, topicProblemsOf, uncopiedOf } from "./topic-sync.ts"
@@ -102,6 +103,10 @@ export const drain = Effect.fnUntraced(function* (
   const { behind, direct } = isForwarding
     ? yield* watchForwarded(mirror, options, checked)
     : { ...checked, direct: undefined }
+  // Every request that can seal the topics compares their records. That can take long, so it precedes the last reads
+  // of committed offsets and end offsets, and the hold.
+  const needsHistories = options.since === "now" || options.isDryRun || isCaughtUp(behind)
+  const recreated = needsHistories && checked.refusals.length === 0 ? yield* checkHistories(mirror, comparable) : []
   const requireStable = requiresEndedTransactions(mirror.log.state, options)
   // A transaction that is open in a lagging topic may have ended at the source.
   const open = requireStable ? comparable.filter((topic) => behind.get(topic) === 0 && hasOpenTransactions(topic)) : []
@@ -112,7 +117,7 @@ export const drain = Effect.fnUntraced(function* (
     topics,
     isComplete: false,
     behind,
-    refusals: [...checked.refusals, ...activity, ...ofTopics, ...source.pending.map(pendingOffsetsText)],
+    refusals: [...checked.refusals, ...recreated, ...activity, ...ofTopics, ...source.pending.map(pendingOffsetsText)],
     warnings: [
       ...checked.warnings,
       ...directWarnings(direct, options),

@@ -27,10 +27,12 @@ import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from ".
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { MissedNotes } from "./missed-notes.ts"
 import {
+  confirmStart,
   type Follower,
   type Following,
   handleFetched,
   handleProblem,
+  hasUnconfirmedStart,
   isCurrent,
   isDue,
   newFollower,
@@ -100,7 +102,7 @@ export const makeWorker = Effect.fnUntraced(function* (
     Effect.flatMap(Effect.sleep(mirrorLimits.mirrorWorkCheckMs), () => probeEnds(worker, followers.values()))
   )
   return {
-    run: Effect.raceAllFirst([reader.ended, checks, probes]),
+    run: Effect.raceAllFirst([reader.ended, checks, probes, confirmStartsForever(worker)]),
     report: () => ({
       partitions: Array.from(followers.values(), (follower) => reportOf(worker, follower)),
       bytesCopied: worker.bytesCopied,
@@ -161,6 +163,18 @@ const assign = (worker: Worker): void => {
     followers.set(placeText(sourcePlaceOf(state)), newFollower(worker, state, startOffset))
   }
 }
+
+/** This loop is separate from `check`, which must not wait for the source. The next round repeats a failed comparison. */
+const confirmStartsForever = Effect.fnUntraced(function* (worker: Worker): Effect.fn.Return<never> {
+  for (;;) {
+    yield* Effect.sleep(mirrorLimits.mirrorWorkCheckMs)
+    const due = [...worker.followers.values()].filter(hasUnconfirmedStart)
+    yield* Effect.forEach(due, (follower) => Effect.ignore(confirmStart(worker, follower)), {
+      concurrency: mirrorLimits.mirrorCommandsAtOnce,
+      discard: true
+    })
+  }
+})
 
 /**
  * Advances the log start offsets to those of the source, as far as snapshots allow. The records from before a rollback

@@ -9,7 +9,7 @@
  *   continues only if the source later returns the copied record again, which can happen if the differing response
  *   came from a deposed leader.
  * - Batches and offsets of a source topic with another id are never used. If the source has no ids, the history is
- *   checked after every fetch (source-history.ts).
+ *   checked after every fetch, and before its log start offset deletes records here (source-history.ts).
  * - An offset range that the source deleted before it was copied, or that holds a stale write, is recorded in the log
  *   before the mirror skips it.
  * - A partition is marked as unverified before the mirror passes a gap that may hide a tombstone
@@ -51,7 +51,14 @@ import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "./partition-lag.ts"
 import { DirectProducers } from "./plan/direct-producers.ts"
 import { updateContact } from "./source-contact.ts"
-import { type BatchMark, compareOldest, isStillAtSource, lacksSourceId, markOfLast } from "./source-history.ts"
+import {
+  type BatchMark,
+  compareHistory,
+  compareOldest,
+  isStillAtSource,
+  lacksSourceId,
+  markOfLast
+} from "./source-history.ts"
 import { updateLinks } from "./topic-changes.ts"
 import { compareRange } from "./verify.ts"
 
@@ -81,6 +88,8 @@ export interface Follower {
   /** The number of consecutive failures. */
   failures: number
   problem: string | undefined
+  /** The source's last reported log start offset. Without topic ids, only `confirmStart` makes it the `sourceStart`. */
+  reportedStart: number
   sourceStart: number
   /** The monotonic time when the source last confirmed the end offset (source-contact.ts). */
   contactAtMs: number
@@ -116,6 +125,7 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     retryAtMs: 0,
     failures: 0,
     problem: undefined,
+    reportedStart: 0,
     sourceStart: 0,
     contactAtMs: -Infinity,
     checkedEpoch: undefined
@@ -159,9 +169,28 @@ export const recordEnds = (following: Following, follower: Follower, ends: Parti
   if (isOtherTopic(following, follower) || isRecreated(follower.state.topic, ends.topicId)) return
   follower.lag.sourceEnded(ends.highWatermark, following.log.databaseMs())
   follower.contactAtMs = monotonicMsOf(following.clock)
-  if (!isDiverged(follower)) follower.sourceStart = ends.logStartOffset
+  follower.reportedStart = ends.logStartOffset
+  if (!isDiverged(follower) && !lacksSourceId(follower.state.topic)) follower.sourceStart = ends.logStartOffset
   if (ends.highWatermark === follower.state.highWatermark) follower.problem = undefined
 }
+
+export const hasUnconfirmedStart = (follower: Follower): boolean =>
+  follower.reportedStart > Math.max(follower.sourceStart, follower.state.logStartOffset) &&
+  follower.isReading &&
+  !isDiverged(follower)
+
+/** Accepts the reported log start offset, unless the source has other records than the mirror partition. */
+export const confirmStart = Effect.fnUntraced(function* (
+  following: Following,
+  follower: Follower
+): Effect.fn.Return<void, Failure> {
+  const { reportedStart, state } = follower
+  if ((yield* compareOldest(following, state)) === "other") {
+    yield* Effect.catch(failAsDiverged(following, follower), ({ message }) =>
+      Effect.sync(() => stopReading(following, follower, message))
+    )
+  } else if (!isDiverged(follower)) follower.sourceStart = reportedStart
+})
 
 export const handleFetched = Effect.fnUntraced(function* (
   following: Following,
@@ -287,7 +316,7 @@ const checkHistory = Effect.fnUntraced(function* (following: Following, follower
   const found = hasRecords ? yield* compareRange(following, state, last) : undefined
   if (found?.differsAt !== undefined) return yield* failAsDiverged(following, follower)
   const isCompared = found !== undefined && found.records + found.markers > 0
-  if (!isCompared && lacksSourceId(state.topic) && (yield* compareOldest(following, state)) === "other")
+  if (!isCompared && lacksSourceId(state.topic) && (yield* compareHistory(following, state)) === "other")
     return yield* failAsDiverged(following, follower)
   if (!isDiverged(follower)) return
   const isContinued = endOffset === state.highWatermark && isCompared

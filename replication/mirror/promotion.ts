@@ -28,7 +28,6 @@ import { sealUnderHold } from "./ownership/held-seal.ts"
 import { liftExpiredHolds } from "./ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "./ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
-import { checkHistories } from "./source-history.ts"
 import { changeOwnership } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 
@@ -107,9 +106,6 @@ const advance = Effect.fnUntraced(function* (
   const { topics, isComplete, behind, ...found } =
     "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(document, unsealed)
   const refusals = [...found.refusals, ...refusalsOf(topics)]
-  // A dry run repeats the check, because its last response must list all refusals.
-  if ("source" in mirror && refusals.length === 0 && (options.since === "now" || options.isDryRun))
-    refusals.push(...(yield* checkHistories(mirror, topics)))
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
     if ("source" in mirror && needsHold()) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))

@@ -2,22 +2,25 @@
  * Recognizes a source topic by its records, if its id is unknown. Brokers before Kafka 2.8 have no topic ids.
  *
  * A recreated topic has other records at the offsets that were copied from the original. Both clusters delete and compact
- * records independently, so only an offset at which both have a record is evidence.
+ * records independently, so only an offset at which both have a record can be compared. Without such an offset, the only
+ * evidence is a log start offset that has decreased.
  */
 import { Effect } from "effect"
 import { constTrue } from "effect/Function"
+import { fetchLeaderEpoch, offsetsSince } from "#core/client/list-offsets.ts"
 import { offsetAt } from "#core/client/topics.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { lastPromotionOf, linkOf, termStartOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionOf, linkOf, shiftOf, termOf, termStartOf } from "#core/log/state/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PromotedPartition } from "./carry-over/late-ranges.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
 import { foreignReadProblem } from "./mirror-placement.ts"
 import { type OpenMirror } from "./mirror-services.ts"
-import { divergedText, sourceNameOf } from "./mirrored-topic.ts"
+import { divergedText, sourceNameOf, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
 import { toLocalOffset } from "./offsets/translation.ts"
 import { eachCommittedRecord, readTranslated } from "./ownership/translated-ranges.ts"
 import { confirmSourceTopic } from "./source-identity.ts"
@@ -65,15 +68,18 @@ export const compareOldest = Effect.fnUntraced(function* (
     yield* offsetAt(mirror.source, place, "earliest", mirrorQueryMs)
   )
   // The source may have given its own timestamps to the records that were fed back.
-  const mayBeFed = termStartOf(state) > 0 || (lastPromotionOf(mirror.log.state, state.topic.topicId)?.term ?? 0) > 0
-  const digestOf = (record: RecordCursor): string => digestOfRecord(record, mayBeFed ? 0 : record.timestamp)
+  const promotion = lastPromotionOf(mirror.log.state, state.topic.topicId)
+  const wasRolledBack = termStartOf(state) > 0 || (promotion?.term ?? 0) > 0
+  const fedOffset = wasRolledBack ? 0 : promotion === undefined ? Infinity : (promotion.offsets[state.partition] ?? 0)
+  const digestOf = (record: RecordCursor, local = record.offset): string =>
+    digestOfRecord(record, local >= fedOffset ? 0 : record.timestamp)
   let offset = Math.max(mirrorStartOf(state), sourceStart)
   for (let sample = 0; sample < mirrorHistorySamples && offset < endOffset; sample++) {
     const there = yield* readTranslated(mirror, state, { offset, bytesMax }, sourceTopic)
     const digests = new Map<number, string>()
     yield* visitRecords(there.batches, (record) => {
       const local = there.localOffsetOf(record.offset) ?? Infinity
-      if (local < endOffset) digests.set(local, digestOf(record))
+      if (local < endOffset) digests.set(local, digestOf(record, local))
     })
     const [first] = digests.keys()
     offset = Math.max(offset, there.nextOffset)
@@ -86,6 +92,37 @@ export const compareOldest = Effect.fnUntraced(function* (
     if (matches.size > 0) return matches.has(false) ? "other" : "same"
     offset = here.nextOffset
   }
+  return "unknown"
+})
+
+/** Compares a mirror partition with its source by their records, or else by their log start offsets. */
+export const compareHistory = (mirror: OpenMirror, state: PartitionState): Effect.Effect<Verdict, Failure> =>
+  Effect.flatMap(compareOldest(mirror, state), (verdict) =>
+    verdict === "unknown" ? compareStarts(mirror, state) : Effect.succeed(verdict)
+  )
+
+/**
+ * A leader never lowers its log start offset, but a new leader may still have records that its predecessor had deleted.
+ * A lower start therefore proves a recreation only if the partition has its first leader. Otherwise it is only logged.
+ */
+const compareStarts = Effect.fnUntraced(function* (
+  { source, document }: OpenMirror,
+  state: PartitionState
+): Effect.fn.Return<Verdict, Failure> {
+  const { mirrorQueryMs } = mirrorLimits
+  const [{ topic, partition }, place, start] = [state, sourcePlaceOf(state), mirrorStartOf(state)]
+  const isInitial = start === startOffsetsOf(topic)[partition]
+  // In these cases, the start may come from this cluster's retention, or from the source's end offset.
+  if (start <= termStartOf(state) || (isInitial && (document.start === "latest" || termOf(topic) > 0))) return "unknown"
+  const nextOffset = start - shiftOf(state)
+  const fromOffset = yield* offsetAt(source, place, "earliest", mirrorQueryMs)
+  if (fromOffset >= nextOffset) return "unknown"
+  // An earlier mirror file may have had `start: latest`, which skips the records that are older than the mirror topic.
+  const createdAtMs = isInitial ? linkOf(topic)?.createdAtMs : undefined
+  const [newer] = createdAtMs === undefined ? [] : yield* offsetsSince(source, [place], createdAtMs, mirrorQueryMs)
+  const mayBeSkipped = isInitial && newer?.offset !== fromOffset
+  if (!mayBeSkipped && (yield* fetchLeaderEpoch(source, place, mirrorQueryMs)) === 0) return "other"
+  yield* logEvent("mirror.source_start_decreased", { mirror: document.name, ...place, fromOffset, nextOffset })
   return "unknown"
 })
 
@@ -112,24 +149,21 @@ export const confirmPromotedSource = Effect.fnUntraced(function* (
  * Returns the reasons not to promote these mirror topics. A recreated topic that ends at the same offsets as the original
  * gives the mirror nothing to fetch, so no other check finds it.
  */
-export const checkHistories = (
+export const checkHistories = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>
-): Effect.Effect<ReadonlyArray<string>, Failure> =>
-  Effect.forEach(topics.filter(lacksSourceId), (topic) => checkTopic(mirror, topic), {
-    concurrency: mirrorLimits.mirrorCommandsAtOnce
-  }).pipe(Effect.map((refusals) => refusals.flat()))
-
-const checkTopic = Effect.fnUntraced(function* (
-  mirror: OpenMirror,
-  topic: TopicState
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
-  const problem = foreignReadProblem(topic, mirror.directory.self.region)
-  if (problem !== undefined) return [problem]
-  for (const state of topic.partitions) {
-    const verdict = yield* compareOldest(mirror, state)
-    if (verdict === "same") break
-    if (verdict === "other") return [`topic ${topic.name}: ${divergedText(mirror.document.name, topic.name)}`]
-  }
-  return []
+  const doubtful = topics.filter(lacksSourceId)
+  const refusals = new Map(doubtful.map((topic) => [topic, foreignReadProblem(topic, mirror.directory.self.region)]))
+  // Every partition is compared, because a topic that is loaded again can have the same records in some of them.
+  yield* Effect.forEach(
+    doubtful.flatMap(({ partitions }) => partitions),
+    Effect.fnUntraced(function* (state) {
+      const { topic } = state
+      if (refusals.get(topic) === undefined && (yield* compareHistory(mirror, state)) === "other")
+        refusals.set(topic, `topic ${topic.name}: ${divergedText(mirror.document.name, topic.name)}`)
+    }),
+    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
+  )
+  return [...refusals.values()].filter((refusal) => refusal !== undefined)
 })

@@ -120,6 +120,9 @@ export const STORAGE_EVENTS = {
   "mirror.task_failed": warning("a background task of a mirror failed; retrying"),
   "mirror.task_recovered": info("a background task of a mirror works again"),
   "mirror.source_diverged": error("the source cluster has lost records that the mirror has already copied"),
+  "mirror.source_start_decreased": warning(
+    "the log start offset of a source partition has decreased: if the topic was recreated, restart its mirror topic"
+  ),
   "mirror.records_missed": error("the source cluster deleted records before the mirror copied them"),
   "mirror.records_expired": warning("records expired in the source cluster before the mirror copied them"),
   "mirror.stale_write_omitted": warning(

@@ -24,7 +24,7 @@ import { mayBeUntracked } from "#core/log/state/untracked-producers.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"
 import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
 import { ForwardError } from "#core/produce/forward-error.ts"
-import { type WriteForwarding } from "#core/produce/write-forwarding.ts"
+import { type PassedResult, type WriteForwarding } from "#core/produce/write-forwarding.ts"
 import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { setProducer } from "#core/records/stamp-batch.ts"
 import { sourceNameOf } from "../mirrored-topic.ts"
@@ -62,6 +62,8 @@ interface Attempt {
   readonly shift: number
   /** See `sourceOffsetMinOf`. */
   readonly offsetMin: number
+  /** A producer that keeps its id may be retrying a direct write, which can lie below `offsetMin`. */
+  readonly isIdKept: boolean
   /** The end of the lease when the batch was sent. The topic had no hold at that moment. */
   readonly leaseEndMs: number
   response: SourceResponse | undefined
@@ -135,13 +137,12 @@ export class Stream implements Sender {
     const write = this.#writes[this.#sentCount++]!
     const { batch, summary } = write.batch
     const [term, shift] = [termOf(this.state.topic), shiftOf(this.state)]
-    // A producer that keeps its id may be retrying a direct write.
-    const offsetMin = keepsId(state, this.state, summary.producerId) ? 0 : sourceOffsetMinOf(this.state)
     const attempt: Attempt = {
       channel,
       term,
       shift,
-      offsetMin,
+      offsetMin: sourceOffsetMinOf(this.state),
+      isIdKept: keepsId(state, this.state, summary.producerId),
       leaseEndMs: lease.endMs,
       response: undefined,
       respondedAtMs: 0
@@ -151,8 +152,7 @@ export class Stream implements Sender {
       attempt.sentTo = { mirror: mirrorNameOf(this.state.topic)!, topic: this.topic, partition: this.partition }
     // The client's bytes stay unchanged, because the batch may still be written to this cluster.
     const records = copyChunks([batch])
-    if (!keepsId(state, this.state, summary.producerId))
-      setProducer(records, 0, forwardedFieldsOf({ clusterId: state.clusterId!, term }, summary))
+    if (!attempt.isIdKept) setProducer(records, 0, forwardedFieldsOf({ clusterId: state.clusterId!, term }, summary))
     this.#nextChannel()?.offer(this)
     const onResponse = (response: SourceResponse): void => {
       attempt.response = response
@@ -229,7 +229,7 @@ export class Stream implements Sender {
       if (!isIdempotent || owner === "source" || !(isGap || isRetriable(response.errorCode))) return response
       return owner === "here" ? DECLINED : undefined
     }
-    if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin)
+    if (response.baseOffset >= 0 && response.baseOffset < attempt.offsetMin && !attempt.isIdKept)
       return unconfirmed(`the source has truncated or recreated ${this.topic}`)
     const { term, respondedAtMs, leaseEndMs } = attempt
     const acknowledged = { ...response, partition: this.state, term, respondedAtMs }
@@ -274,14 +274,15 @@ export class Stream implements Sender {
 const resultOf = (
   sourceOffset: number,
   appendTimeMs: number,
-  { shift, sentTo }: Attempt
-): BatchCommitResult | UnprovenResult =>
+  { shift, sentTo, offsetMin }: Attempt
+): BatchCommitResult | UnprovenResult | PassedResult =>
   sourceOffset < 0
     ? { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs }
     : {
         result: "accepted",
         baseOffset: sourceOffset + shift,
         appendTimeMs,
+        ...(sourceOffset < offsetMin && { isPassed: true }),
         ...(sentTo && { atSource: { ...sentTo, offset: sourceOffset } })
       }
 

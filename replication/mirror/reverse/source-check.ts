@@ -12,6 +12,7 @@ import { leaderIn } from "#core/client/leaders.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { createPartitions, offsetAt } from "#core/client/topics.ts"
 import { type FeedPosition } from "#core/log/format/feed.ts"
+import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
@@ -19,6 +20,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { compareOldest } from "../source-history.ts"
 import { confirmSourceTopic } from "../source-identity.ts"
 import { readCommitted } from "./committed-reads.ts"
 import { type FedPartition, type Route } from "./fed-partition.ts"
@@ -143,6 +145,8 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs)
   const ends = offsetsByPlace(found)
   const compare = Effect.fnUntraced(function* (partition: FedPartition, index: number) {
+    if (yield* hasOtherRecords(checking, partition))
+      return partition.doubt(recreatedStop(partition.place.topic), nowMs())
     const { place, position, sent } = partition
     const end = ends.get(placeText(place)) ?? -1
     // The end offset may be older than a batch that was sent meanwhile.
@@ -161,6 +165,17 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
       Effect.map(compare(partition, index), () => finish(checking, [partition])).pipe(orFinish(checking, [partition])),
     { concurrency: "unbounded", discard: true }
   )
+})
+
+/** Without a topic id, a feed that starts or resumes must recognize the source's topic by its records. */
+const hasOtherRecords = Effect.fnUntraced(function* (
+  checking: Checking,
+  { promotion: { sourceTopic, sourceTopicId }, route, foreign, state }: FedPartition
+): Effect.fn.Return<boolean, Failure> {
+  if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
+  // The offset map covers only the progress that the log state has.
+  const endOffset = feedProgressOf(checking.log.state, state)?.offset ?? 0
+  return (yield* checking.scans.withPermit(compareOldest(checking, state, { sourceTopic, endOffset }))) === "other"
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

@@ -2,9 +2,12 @@
  * Goal: no part of a mirror takes a recreated source topic for the original.
  * Method: the topic is replaced between two requests. It keeps its leader and its epoch, so only its id or its records reveal the change.
  */
-import { assert, describe, it } from "vitest"
+import { assert, describe, it, onTestFinished } from "vitest"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { divergedOf } from "#replication/mirror/mirrored-topic.ts"
+import { changeLimits } from "../../limits.ts"
+import { EPOCH_MS } from "../engine/world.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 import { AT_ONCE, promote, record, rollBack } from "./two-way-mirror.ts"
 
@@ -26,6 +29,9 @@ const setUpSource = (version: object, fields: object) => {
   }
   return { m, orders, other, recreate, topic: m.state.topicByName("orders") }
 }
+
+const untilStartsAt = (m: ScriptedMirror, offset: number) =>
+  m.until("the log start follows", () => m.state.topicByName("orders")?.partitions[0].logStartOffset === offset)
 
 describe.for([true, false])("a recreated source topic (requests have topic ids: %s)", (isById) => {
   const setUp = (fields = {}) => setUpSource({ fetchesById: isById, producesById: isById }, fields)
@@ -139,6 +145,104 @@ describe("a source without topic ids", () => {
     })
     m.pass(5_000)
     assert.strictEqual(m.committedOffsetOf("billing", "orders"), 1)
+  })
+
+  it("acknowledges a switched producer's batch at a copied offset only if it is stored there", () => {
+    onTestFinished(changeLimits({ sourceProducersMax: 0 }))
+    const { m, orders, recreate } = setUp()
+    const batch = { ...record("key", "old"), producerId: 7, producerEpoch: 0, baseSequence: 0, timestampMs: EPOCH_MS }
+    orders.append(batch)
+    m.write(orders, 1)
+    m.untilCopied()
+    m.pass(500)
+    assert.deepInclude(m.produce("orders", batch), { error: "NONE", baseOffset: 3 })
+    const log = recreate(0)
+    const { error } = m.produce("orders", { ...batch, ...record("key", "new"), baseSequence: 1 })
+    assert.strictEqual(log.nextOffset, 1)
+    assert.notStrictEqual(error, "NONE")
+  })
+
+  it.each(["before", "after"])("is not copied from a recreated topic if it expired %s the mirror started", (when) => {
+    const { m, orders, recreate } = setUp()
+    orders.deleteBefore(3)
+    if (when === "before") m.ask("restart", { topicIds: [m.state.topicByName("orders").topicId] })
+    untilStartsAt(m, 3)
+    m.whilePaused(() => void (recreate(5).leaderEpoch = 0))
+    m.pass(3_000)
+    assert.deepEqual([m.endOf("orders"), divergedOf(m.state.topicByName("orders"))], [3, [0]])
+  })
+
+  it("is still copied if a new leader has records that its predecessor had deleted", () => {
+    const { m, orders } = setUp()
+    orders.deleteBefore(3)
+    untilStartsAt(m, 3)
+    m.whilePaused(() => {
+      m.source.moveLeader(orders)
+      orders.startOffset = 0
+      m.write(orders, 2)
+    })
+    m.untilCopied()
+  })
+
+  it.each(["latest", "earliest"])("is still copied after a start at its end (start is now: %s)", (start) => {
+    const { m, orders } = setUp({ start: "latest" })
+    untilStartsAt(m, 3)
+    m.apply({ forward: true, start })
+    m.whilePaused(() => {
+      orders.leaderEpoch = 0
+      m.write(orders, 2)
+    })
+    m.untilCopied()
+  })
+
+  it.each([true, false])(
+    "refuses to promote a topic that is recreated in the quiet period (forward: %s)",
+    (forward) => {
+      const { m, recreate } = setUp({ forward })
+      const { since } = m.ask("promote", { since: "now" }).watch
+      recreate(3)
+      assert.match(m.ask("promote", { since }).refusals.join(), /recreated/)
+    }
+  )
+
+  it("refuses to promote a recreated topic whose first partition has the same records", () => {
+    const { m } = setUp({ forward: false })
+    const load = (values: Array<string>) =>
+      m.topic("pair", 2).forEach((log, at) => log.append({ ...record("key", values[at]), timestampMs: EPOCH_MS }))
+    load(["same", "old"])
+    m.untilCopied()
+    m.whilePaused(() => load(["same", "new"]))
+    assert.match(m.ask("promote", AT_ONCE).refusals.join(), /pair: .*recreated/)
+  })
+
+  it.each([3, 10])("keeps the copied records below the log start of a recreated topic with %i records", (records) => {
+    const { m, recreate, topic } = setUp()
+    recreate(records).deleteBefore(2)
+    m.pass(4_000)
+    assert.deepEqual([topic.partitions[0].logStartOffset, divergedOf(topic)], [0, [0]])
+  })
+
+  it("does not resume the feed into a recreated topic that ends at the expected offset", () => {
+    const { m, recreate } = setUp({ reverse: true })
+    m.ask("promote", AT_ONCE)
+    m.whilePaused(() => recreate(3))
+    m.produce("orders")
+    m.pass(2_000)
+    assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 3)
+    m.untilStatus(/because the source has recreated/)
+  })
+
+  it("resumes the feed if the source has given the fed records its own timestamps", () => {
+    const { m, orders } = setUp({ reverse: true })
+    m.ask("promote", AT_ONCE)
+    m.produce("orders", record("key", "fed"))
+    m.pass(2_000)
+    m.whilePaused(() => {
+      orders.deleteBefore(3)
+      orders.batches[3].bytes = buildBatch({ ...record("key", "fed"), baseOffset: 3, timestampMs: EPOCH_MS })
+    })
+    m.produce("orders")
+    m.until("the record is fed", () => orders.nextOffset === 5)
   })
 
   it("supports every step of a migration with the original topic", () => {
