@@ -60,7 +60,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "regions/active-bucket-sets.ts",
-        find: "    this.#sets = this.#derive(bucketMembersIn(configs))\n",
+        find: "    this.#sets = deriveAllSets(this.#declared, bucketMembersIn(configs))\n",
         replace: "    void bucketMembersIn\n"
       }
     ],
