@@ -41,7 +41,7 @@ import {
   takeSnapshot
 } from "./source-activity.ts"
 import { NO_GROUPS, readSourceGroups, type SourceGroups } from "./source-groups.ts"
-import { checkHistories } from "./source-history.ts"
+import { canCompareAll, checkHistories } from "./source-history.ts"
 import { updateLinks } from "./topic-changes.ts"
 import { isSelected } from "./topic-patterns.ts"
 import { surveyTopics, syncTopics, topicProblemsOf, uncopiedOf } from "./topic-sync.ts"
@@ -103,9 +103,9 @@ export const drain = Effect.fnUntraced(function* (
   const { behind, direct } = isForwarding
     ? yield* watchForwarded(mirror, options, checked)
     : { ...checked, direct: undefined }
-  // Every request that can seal the topics compares their records. That can take long, so it precedes the last reads
-  // of committed offsets and end offsets, and the hold.
-  const needsHistories = options.since === "now" || options.isDryRun || isCaughtUp(behind)
+  // A long comparison before the seal would outlast the draining mark, and make the quiet period meaningless.
+  const isLastCheck = isCaughtUp(behind) && canCompareAll(comparable)
+  const needsHistories = options.since === "now" || options.isDryRun || isLastCheck
   const recreated = needsHistories && checked.refusals.length === 0 ? yield* checkHistories(mirror, comparable) : []
   const requireStable = requiresEndedTransactions(mirror.log.state, options)
   // A transaction that is open in a lagging topic may have ended at the source.

@@ -23,6 +23,10 @@ export const mirrorLimits = {
   mirrorLateProducersShown: 8,
   /** The number of samples of a partition in which to search for a record that both clusters have (source-history.ts). */
   mirrorHistorySamples: 4,
+  /** A promotion compares all partitions up to this number, which takes about 2 s at 250 ms for each read. */
+  mirrorHistoryPartitionsMax: 256,
+  /** How many partitions of one source broker a reverse feed compares when it starts or resumes. */
+  mirrorFeedHistoriesMax: 32,
   /** How long committed offsets wait for a copy or a feed to advance (offsets/source-positions.ts). */
   mirrorAdvanceMs: 2_000,
   /** The number of topics in one DescribeConfigs request. */

@@ -17,6 +17,7 @@ import { isOwner } from "#core/model/rendezvous.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
 import { makeByteLimit } from "./byte-limit.ts"
 import { repeatOnChanges } from "./config-watch.ts"
 import { mirrorLimits } from "./limits.ts"
@@ -169,10 +170,14 @@ const confirmStartsForever = Effect.fnUntraced(function* (worker: Worker): Effec
   for (;;) {
     yield* Effect.sleep(mirrorLimits.mirrorWorkCheckMs)
     const due = [...worker.followers.values()].filter(hasUnconfirmedStart)
-    yield* Effect.forEach(due, (follower) => Effect.ignore(confirmStart(worker, follower)), {
-      concurrency: mirrorLimits.mirrorCommandsAtOnce,
-      discard: true
+    const results = yield* Effect.forEach(due, (follower) => Effect.result(confirmStart(worker, follower)), {
+      concurrency: mirrorLimits.mirrorCommandsAtOnce
     })
+    const failed = results.find((result) => result._tag === "Failure")
+    if (failed === undefined) continue
+    const why = `could not follow the source's log start offset: ${failureText(failed.failure)}`
+    yield* logEvent("mirror.task_failed", { mirror: worker.document.name, why })
+    yield* Effect.sleep(mirrorLimits.mirrorQueryMs)
   }
 })
 

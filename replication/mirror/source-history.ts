@@ -155,15 +155,24 @@ export const checkHistories = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
   const doubtful = topics.filter(lacksSourceId)
   const refusals = new Map(doubtful.map((topic) => [topic, foreignReadProblem(topic, mirror.directory.self.region)]))
-  // Every partition is compared, because a topic that is loaded again can have the same records in some of them.
-  yield* Effect.forEach(
-    doubtful.flatMap(({ partitions }) => partitions),
-    Effect.fnUntraced(function* (state) {
+  // A topic that is loaded again can have the same records in some partitions, so each is compared if time allows.
+  const groups = canCompareAll(doubtful)
+    ? doubtful.flatMap(({ partitions }) => partitions.map((state) => [state]))
+    : doubtful.map(({ partitions }) => partitions)
+  const compareUntilKnown = Effect.fnUntraced(function* (group: ReadonlyArray<PartitionState>) {
+    for (const state of group) {
       const { topic } = state
-      if (refusals.get(topic) === undefined && (yield* compareHistory(mirror, state)) === "other")
+      if (refusals.get(topic) !== undefined) return
+      const verdict = yield* compareHistory(mirror, state)
+      if (verdict === "same") return
+      if (verdict === "other")
         refusals.set(topic, `topic ${topic.name}: ${divergedText(mirror.document.name, topic.name)}`)
-    }),
-    { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
-  )
+    }
+  })
+  yield* Effect.forEach(groups, compareUntilKnown, { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true })
   return [...refusals.values()].filter((refusal) => refusal !== undefined)
 })
+
+export const canCompareAll = (topics: ReadonlyArray<TopicState>): boolean =>
+  topics.filter(lacksSourceId).reduce((sum, { partitions }) => sum + partitions.length, 0) <=
+  mirrorLimits.mirrorHistoryPartitionsMax

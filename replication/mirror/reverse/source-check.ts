@@ -145,7 +145,7 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs)
   const ends = offsetsByPlace(found)
   const compare = Effect.fnUntraced(function* (partition: FedPartition, index: number) {
-    if (yield* hasOtherRecords(checking, partition))
+    if (index < mirrorLimits.mirrorFeedHistoriesMax && (yield* hasOtherRecords(checking, partition)))
       return partition.doubt(recreatedStop(partition.place.topic), nowMs())
     const { place, position, sent } = partition
     const end = ends.get(placeText(place)) ?? -1
@@ -171,11 +171,13 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
 const hasOtherRecords = Effect.fnUntraced(function* (
   checking: Checking,
   { promotion: { sourceTopic, sourceTopicId }, route, foreign, state }: FedPartition
-): Effect.fn.Return<boolean, Failure> {
+): Effect.fn.Return<boolean> {
   if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
   // The offset map covers only the progress that the log state has.
   const endOffset = feedProgressOf(checking.log.state, state)?.offset ?? 0
-  return (yield* checking.scans.withPermit(compareOldest(checking, state, { sourceTopic, endOffset }))) === "other"
+  const verdict = checking.scans.withPermit(compareOldest(checking, state, { sourceTopic, endOffset }))
+  // An unreadable old segment must not block the feed, and with it a rollback. The end offset is still compared.
+  return (yield* Effect.orElseSucceed(verdict, () => "unknown")) === "other"
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

@@ -205,6 +205,13 @@ describe("a source without topic ids", () => {
     }
   )
 
+  it("refuses to promote a recreated topic in a mirror that is too large for a full comparison", () => {
+    onTestFinished(changeLimits({ mirrorHistoryPartitionsMax: 0 }))
+    const { m, recreate } = setUp({ forward: false })
+    m.whilePaused(() => recreate(3))
+    assert.match(m.ask("promote", AT_ONCE).refusals.join(), /recreated/)
+  })
+
   it("refuses to promote a recreated topic whose first partition has the same records", () => {
     const { m } = setUp({ forward: false })
     const load = (values: Array<string>) =>
