@@ -125,10 +125,9 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
   const untilMs = Math.min(Math.max(...gaps.map((gap) => gap.untilMs)), state.segments.forgottenMs)
   if (fromMs > untilMs) return
   const isReferenced = yield* makeReferenceCheck(parts, untilMs)
-  const isLeftOut = Effect.fnUntraced(function* (stored: StoredSegment) {
-    const { address } = stored
+  const isLeftOut = Effect.fnUntraced(function* ({ address }: StoredSegment) {
     if (!isInGap(gaps, address) || isOutputId(address.segmentId) || isPackId(address.segmentId)) return false
-    if (state.abandoned.has(address) || mayBeCollected(parts, stored)) return false
+    if (state.abandoned.has(address)) return false
     return !(yield* isReferenced(address)) && (yield* readProgress(store, settledName(address.segmentId))) === 0
   })
   yield* listSegments(buckets, { fromMs, untilMs }, (some) => Effect.flatMap(Effect.filter(some, isLeftOut), take))
@@ -138,7 +137,7 @@ export const listLeftOut = Effect.fnUntraced(function* <E>(
  * A bucket that is evacuated, or was at some time after the segment's creation, keeps segments that garbage collection
  * has deleted everywhere else. Restoring such a segment would repeat its records.
  */
-const mayBeCollected = (parts: LeftOutParts, { address, copies }: StoredSegment): boolean => {
+export const mayBeCollected = (parts: LeftOutParts, { address, copies }: StoredSegment): boolean => {
   const set = parts.bucketSets.get(address.bucketSet)
   if (set === undefined || address.createdAtMs > parts.collectedUntilMs) return false
   const members = bucketMembersOf(parts.state)

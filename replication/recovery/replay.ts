@@ -34,7 +34,15 @@ import { CommitOrder } from "./commit-order.ts"
 import { offsetsText, reportDoubt } from "./doubts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
-import { isInGap, lateAddressOf, type LeftOutParts, listLeftOut, noteGap, noteSettled } from "./gap-notes.ts"
+import {
+  isInGap,
+  lateAddressOf,
+  type LeftOutParts,
+  listLeftOut,
+  mayBeCollected,
+  noteGap,
+  noteSettled
+} from "./gap-notes.ts"
 import { commitGroup } from "./group-commit.ts"
 import { makeIndexWalker, type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { makePlacementSearch, type WasPlacedAfter } from "./later-placements.ts"
@@ -223,6 +231,9 @@ const passGap = Effect.fnUntraced(function* (replay: Replay, range: TimeRange): 
   replay.gapFromMs = Math.min(replay.gapFromMs, range.fromMs)
 })
 
+const MAY_BE_COLLECTED =
+  "it may be a leftover of garbage collection, because it is older than storage.free.delay.ms and its buckets were outside the quorum"
+
 /**
  * Restores a segment that an earlier recovery could not restore. The operator accepted its loss then, so
  * `--accept-gaps` is not needed if the segment is still unreadable.
@@ -231,6 +242,7 @@ const restoreLate = Effect.fnUntraced(function* (replay: Replay, stored: StoredS
   const { store, state, ledger, report, isDryRun } = replay
   const address = lateAddressOf(stored.address, state.timeMs)
   if (!state.segments.has(address.segmentId)) {
+    if (mayBeCollected(replay, stored)) return yield* report(ledger.leftOut(stored.key, MAY_BE_COLLECTED))
     const found = yield* loadSegment(replay, stored, address)
     if (typeof found === "string") return yield* report(ledger.leftOut(stored.key, found))
     yield* reportUncompared(replay, found)
