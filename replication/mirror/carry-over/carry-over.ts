@@ -23,7 +23,9 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { findStartOfFed } from "../late-sample.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
+import { foreignReadProblem } from "../mirror-placement.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
+import { withPinCheck } from "../pinned-reads.ts"
 import { addTopicIdToNote } from "../promoted-topics.ts"
 import { uncarriedOf } from "../reverse/foreign-ranges.ts"
 import { submitFeedUpdates } from "../reverse/stored-progress.ts"
@@ -99,7 +101,9 @@ export const carryOver = Effect.fnUntraced(function* (
 
 /** Skips the offsets whose records a recovery has restored, or ends the step before them. */
 const readUnrestoredStep: typeof readStep = (mirror, late, { fromOffset, nextOffset }) => {
-  const message = unknownRangesProblem(mirror.log.state, mirror.document.name, late.state.topic)
+  const message =
+    foreignReadProblem(late.state.topic, mirror.directory.self.region) ??
+    unknownRangesProblem(mirror.log.state, mirror.document.name, late.state.topic)
   if (message !== undefined) return Effect.fail(new MirrorError({ message }))
   const ranges = restoredRangesOf(mirror.log.state, mirror.document.name, late.state)
   const restored = ranges.find((each) => each.nextOffset > fromOffset && each.fromOffset < nextOffset)
@@ -129,7 +133,8 @@ const readStep = Effect.fnUntraced(function* (
   if (fetched.nextOffset > fromOffset) {
     // The sequencer recognizes the retries that arrive after this capture, and the comparison finds the earlier ones.
     const known = { mirror: document.name, issuer: log.state, promotion, producers: state.producers?.capture() }
-    const compared = yield* compareLateBatches(mirror, { promoted, state }, known, fetched.batches)
+    const checked = withPinCheck(mirror, state, mirror.directory.self.region)
+    const compared = yield* compareLateBatches(checked, { promoted, state }, known, fetched.batches)
     if (compared === undefined) return "unfinished"
     const to = { ...known, compared }
     const range = { fromOffset, nextOffset: Math.min(nextOffset, fetched.nextOffset) }

@@ -20,6 +20,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { repeatOnChanges } from "../config-watch.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
 import { type ForwardReport } from "../mirror-report.ts"
@@ -68,6 +69,7 @@ type Forwarders = Map<string, Forwarder>
 
 const make = Effect.fnUntraced(function* (settings: Settings) {
   const log = yield* CommitLog
+  const { self } = yield* PeerDirectory
   const clock = yield* Clock.Clock
   const fork = yield* FiberSet.makeRuntime<never, void, never>()
   const { state } = log
@@ -113,7 +115,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
   return Forwarding.of({
     isForwarded,
     makeLane: (lost) => lane.entranceFor(lost),
-    sharedIds: makeSharedIds(state, (mirror) => forwarders.get(mirror)?.client?.source),
+    sharedIds: makeSharedIds(state, self.region, (mirror) => forwarders.get(mirror)?.client?.source),
     reports: () => {
       const running = [...forwarders].filter(([, { isPaused }]) => !isPaused)
       return new Map(running.map(([name, { tally }]) => [name, tally.report(nowMs())]))

@@ -16,6 +16,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { sourcePlaceOf } from "../mirrored-topic.ts"
 import { clientProducerIdOf } from "../source-producer-ids.ts"
+import { withPinCheck } from "../pinned-reads.ts"
 import { findOriginalAtSource, findOriginalHere, retryOf } from "./originals.ts"
 import { acceptedOffsetOf } from "./write-rules.ts"
 
@@ -101,7 +102,7 @@ const checkRepeated = (
   const retry = retryOf(mirror.log.state, batch)
   return first < state.highWatermark
     ? Effect.map(
-        findOriginalHere(mirror, state, first, retry),
+        findOriginalHere(withPinCheck(mirror, state, mirror.directory.self.region), state, first, retry),
         (original) => original?.isWhole === true && original.offset < batchHeader.baseOffset(batch, 0)
       )
     : Effect.map(

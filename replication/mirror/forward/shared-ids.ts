@@ -18,6 +18,7 @@ import { type SharedIds } from "#core/produce/write-forwarding.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
+import { withPinCheck } from "../pinned-reads.ts"
 import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
 
 /** This reserved broker has configs if a mirror was deleted. */
@@ -53,17 +54,17 @@ const makeHasHadSource = (state: LogState): (() => boolean) => {
 
 type ClientOf = (mirror: string) => Cluster | undefined
 
-export const makeSharedIds = (state: LogState, clientOf: ClientOf): SharedIds => {
+export const makeSharedIds = (state: LogState, region: string, clientOf: ClientOf): SharedIds => {
   const hasHadSource = makeHasHadSource(state)
   return {
     // The sequencer checks the id of a transactional batch against its transactional id.
     mayBeShared: ({ producerId, transaction }) =>
       transaction === undefined && isAmbiguousId(state, producerId) && hasHadSource(),
-    confirm: makeConfirm(clientOf)
+    confirm: makeConfirm(region, clientOf)
   }
 }
 
-const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
+const makeConfirm = (region: string, clientOf: ClientOf): SharedIds["confirm"] =>
   Effect.fnUntraced(function* (services, partition, retry, outcome) {
     if ("_tag" in outcome) return outcome
     if (isUnproven(outcome)) {
@@ -77,6 +78,7 @@ const makeConfirm = (clientOf: ClientOf): SharedIds["confirm"] =>
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
     // The refusal is permanent, so it must not depend on how fast the buckets respond.
     const budget = { runsMax: fetchLimits.searchRunsMax, bytesMax: fetchLimits.searchBytesMax }
-    const original = yield* findOriginalHere(services, partition, baseOffset, retry, budget)
+    const checked = withPinCheck(services, partition, region)
+    const original = yield* findOriginalHere(checked, partition, baseOffset, retry, budget)
     return original === undefined ? UNVERIFIABLE : outcome
   })

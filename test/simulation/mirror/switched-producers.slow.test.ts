@@ -226,7 +226,7 @@ describe("with the id of a producer from before the upgrade", () => {
     const { m, batchOf } = withProducer("both")
     promote(m)
     m.ask("delete")
-    assert.isTrue(makeSharedIds(m.state, () => undefined).mayBeShared(batchOf(0)))
+    assert.isTrue(makeSharedIds(m.state, "us-east-1", () => undefined).mayBeShared(batchOf(0)))
   })
 
   it("has its late write carried over, although the other has used the same sequence", () => {

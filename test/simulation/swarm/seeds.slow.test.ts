@@ -7,7 +7,7 @@ import { commitText } from "../runner/commit.ts"
 import { runPool } from "../runner/pool.ts"
 import { failureText, type SeedReport } from "../runner/report.ts"
 
-const RUNS = [1005, 1020, 1033, 2011, 2058, 2100, 3005, 4126, 4149, 5086, 480131].map((seed) => ({
+const RUNS = [1005, 1020, 1033, 2011, 2058, 2100, 3005, 4126, 4149, 5086, 480131, 541029, 541111].map((seed) => ({
   seed,
   scenario: "swarm" as const
 }))

@@ -69,9 +69,30 @@ it.effect("a producer's retry is refused beyond the limits of a search, but not 
   Effect.gen(function* () {
     const { state, services, partition } = makeWorld(Array(40).keys(), 3_000)
     const duplicate = { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs: -1 } as const
-    const confirm = finish(makeSharedIds(state, () => undefined).confirm(services, partition, retryOf(34), duplicate))
+    const confirm = finish(
+      makeSharedIds(state, "here", () => undefined).confirm(services, partition, retryOf(34), duplicate)
+    )
     assert.deepEqual(yield* confirm, duplicate)
     test.onTestFinished(changeLimits({ searchRunsMax: 1 }))
     assert.include(yield* confirm, { result: "unverifiable" })
+  })
+)
+
+it.effect("a search stops reading once its topic is pinned to another region", (test) =>
+  Effect.gen(function* () {
+    test.onTestFinished(changeLimits({ forwardScanRunsAtOnce: 1 }))
+    const { state, services, partition, reads } = makeWorld(Array(9).keys())
+    const duplicate = { result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs: -1 } as const
+    settle(state, [{ kind: "raise-format", level: 5 }])
+    const change = {
+      resource: { type: "topic", name: TOPIC },
+      before: [],
+      after: [["meridian.placement", "local:there"]]
+    }
+    const pin = () => settle(state, [{ kind: "configure", ...change }])
+    yield* Effect.forkChild(Effect.map(Effect.sleep(75), pin))
+    const confirm = makeSharedIds(state, "here", () => undefined).confirm(services, partition, retryOf(8), duplicate)
+    assert.include((yield* finish(Effect.flip(confirm))).message, "orders is pinned to there")
+    assert.deepEqual(reads, [0, 1])
   })
 )
