@@ -140,6 +140,16 @@ export const restoreRegions = Effect.fnUntraced(function* (user: SwarmUser) {
     if (region !== cluster.lostRegion) yield* insist(send(user, "region restore", { region }))
 })
 
+/** Sends the command once, and undeletes the deleted topics that its refusal lists. */
+const tryAbandon = Effect.fnUntraced(function* (user: SwarmUser) {
+  let refusal = ""
+  const region = user.swarm.cluster.lostRegion
+  const response = yield* send(user, "region abandon", { region }, (message) => (refusal = message))
+  for (const [, topic, id] of refusal.matchAll(/(\S+) \(id (\w+)\)/g))
+    yield* send(user, "storage undelete", { topic, id, as: `undeleted-${id}` })
+  return response
+})
+
 /** Unpins the topics of the lost region, and gives up its data. */
 export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   const { model, cluster, plan } = user.swarm
@@ -148,8 +158,11 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   if (plan.defaultPlacement !== undefined) yield* insist(setDefaultPlacement(user, "quorum"))
   if (user.swarm.mirrorSettings[PLACEMENT_CONFIG] === `local:${region}`) user.swarm.mirrorSettings = QUORUM
   if (model.hasMirror) yield* applyFile(user)
-  for (const { name, configs } of model.state.topics()) {
-    if (pinnedRegionOf(configs) === region) yield* setPlacement(user, name, QUORUM)
-  }
-  yield* insist(send(user, "region abandon", { region }))
+  // A promotion can overtake the mirror file. The command then refuses, and asks for the placement to be changed again.
+  const unpinAll = Effect.gen(function* () {
+    for (const { name, configs } of model.state.topics()) {
+      if (pinnedRegionOf(configs) === region) yield* setPlacement(user, name, QUORUM)
+    }
+  })
+  yield* insist(Effect.andThen(unpinAll, tryAbandon(user)))
 })
