@@ -27,7 +27,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { pinnedTopicsOf } from "#regions/pinned-topics.ts"
+import { pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { withoutEvacuated } from "../quorum/placement.ts"
@@ -81,6 +81,8 @@ export interface AbandonResponse {
   readonly restored?: ReadonlyArray<RestoredOffsets>
   /** The topics whose old copies a dry run has not read in full. It is omitted if there are none. */
   readonly unverifiedOldCopies?: ReadonlyArray<string>
+  /** The topics that must be undeleted before their records can be restored. It is omitted if there are none. */
+  readonly deletedTopics?: ReadonlyArray<{ readonly name: string; readonly topicId: string }>
 }
 
 /** The result of steps 1 to 3. `command` is undefined if nothing new is lost. */
@@ -114,6 +116,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
     if (isDryRun) return responseOf(log.state, region, { ...finding, restored: predictionOf(finding.restorable) })
     const { command, loss, restorable } = finding
     if (restorable.size > 0) {
+      yield* refuseWithDeletedTopics(log.state, restorable)
       restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable))]
       continue
     }
@@ -162,7 +165,7 @@ const findLoss = Effect.fnUntraced(function* (
       (segment.bucketSet === localSet && segment.createdAtMs < contents.oldestLocalMs && !state.abandoned.has(segment))
   })
   const before = { seq: state.seq, open: state.rewrites.open }
-  const restorable = yield* findRestorable({ ...parts, state }, loss)
+  const restorable = yield* findRestorable({ ...parts, state }, loss, parts.log.databaseMs())
   const draft = yield* draftCommand(parts, { loss, segmentIds, contents, restorable, before })
   if (draft === "changed") return draft
   if (draft !== undefined) yield* refuseWithLiveAgents(parts, region, contents)
@@ -206,6 +209,19 @@ const refuseWithLiveAgents = ({ directory }: AbandonParts, region: string, { res
   if (responding.length > 0 || agents.length === 0) return Effect.void
   const names = agents.map(({ name }) => name).join(", ")
   return invalid(`agents still run in ${region} (${names}): if its buckets are lost for good, stop these agents first`)
+}
+
+const deletedTopicsOf = ({ keptTopics }: LogState, restorable: Restorable) =>
+  [...new Set(restorable.keys().map(({ topic }) => topic))]
+    .filter(({ topicId }) => keptTopics.has(topicId))
+    .map(({ name, topicId }) => ({ name, topicId }))
+
+/** A deleted topic can be neither unpinned nor rewritten. Its name may be in use again, so the message has its id. */
+const refuseWithDeletedTopics = (state: LogState, restorable: Restorable) => {
+  const topics = deletedTopicsOf(state, restorable).map(({ name, topicId }) => `${name} (id ${topicId})`)
+  if (topics.length === 0) return Effect.void
+  const fix = "Run `meridian storage undelete TOPIC --id ID --as NAME` for each, and run the command again"
+  return invalid(`old copies can restore lost records of these deleted topics: ${topicsText(topics)}. ${fix}`)
 }
 
 interface Evidence extends Pick<Finding, "loss" | "restorable">, Pick<Abandonment, "segmentIds"> {
@@ -272,7 +288,13 @@ const predictionOf = (restorable: Restorable): ReadonlyArray<RestoredOffsets> =>
 const responseOf = (
   state: LogState,
   region: string,
-  { command, keptSegments, loss, restored: counts }: Finding & { readonly restored: ReadonlyArray<RestoredOffsets> }
+  {
+    command,
+    keptSegments,
+    loss,
+    restorable,
+    restored: counts
+  }: Finding & { readonly restored: ReadonlyArray<RestoredOffsets> }
 ): AbandonResponse => {
   const recorded = state.abandoned.all.filter((each) => each.region === region).map((each) => lossOf(state, each))
   const pending = command === undefined ? [] : [{ ...lossOf(state, command.abandonment), abandonedAtMs: null }]
@@ -289,6 +311,7 @@ const responseOf = (
     .filter((topic) => mayHaveOldCopies(state, region, topic))
     .filter(({ name, topicId }) => loss.partlyUsable.has(topicId) || !restored.some((each) => each.name === name))
     .map(({ name }) => name)
+  const deletedTopics = deletedTopicsOf(state, restorable)
   const isResponding = loss.buckets.some((bucket) => bucket.region === region)
   return {
     region,
@@ -298,6 +321,7 @@ const responseOf = (
     restored,
     unusableOldCopies: [...new Set(moved)],
     ...(unverifiedOldCopies.length > 0 && { unverifiedOldCopies }),
+    ...(deletedTopics.length > 0 && { deletedTopics }),
     pinnedTopics: pinnedTopicsOf(state, region)
   }
 }

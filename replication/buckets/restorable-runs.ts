@@ -70,13 +70,16 @@ export type Restorable = ReadonlyMap<PartitionState, RestorablePartition>
 
 type Source = IndexSource & Omit<BucketAccess, "buckets">
 
-/** Searches the live topics whose moves have not ended. */
+/** Searches the topics whose moves have not ended, including deleted topics that can still be undeleted. */
 export const findRestorable = Effect.fnUntraced(function* (
   source: Source,
-  loss: Loss
+  loss: Loss,
+  databaseMs: number
 ): Effect.fn.Return<Restorable, CommandRefused> {
   const { state } = source
-  const partitions = [...state.moves.values()].flatMap(({ topicId }) => state.topicById(topicId)?.partitions ?? [])
+  const partitions = [...state.moves.values()]
+    .filter(({ topicId }) => databaseMs < (state.keptTopics.get(topicId)?.untilMs ?? Infinity))
+    .flatMap(({ topicId }) => state.storedTopicById(topicId)?.partitions ?? [])
   const found = yield* Effect.forEach(partitions, (partition) => searchPartition(source, loss, partition), {
     concurrency: bucketLimits.restoredPartitionsAtOnce
   })

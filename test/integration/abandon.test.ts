@@ -9,6 +9,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
 import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readExpectations } from "#replication/scrub/expectations.ts"
+import { abandonText } from "../../bin/commands/region/abandon-text.ts"
 import { withLimits } from "../limits.ts"
 import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 import { flushAll } from "./rewritten-cluster.ts"
@@ -312,5 +313,46 @@ it.effect("a damaged old copy counts as lost, in the dry run and in the restore"
     assert.deepEqual((yield* abandon({ isDryRun: true })).unverifiedOldCopies, ["eu"])
     yield* place("quorum")
     assert.deepEqual(summaryOf(yield* abandon()), expected)
+  })
+)
+
+/** The topic "eu" is deleted after its two records have moved to us-west-2, which is then lost. */
+const startWithDeletedTopic = Effect.fnUntraced(function* (graceMs) {
+  yield* withLimits({ abandonRetryMs: 10 })
+  const cluster = yield* startAsyncCluster({ isRewriting: true })
+  const { log, west, create, produce, lose, catchUp } = cluster
+  const topicId = yield* create("eu", "quorum")
+  for (const value of [0, 1]) yield* produce(west, "eu", value)
+  const [partition] = log.state.topicByName("eu").partitions
+  yield* changeTopic(cluster, "eu", { "meridian.placement": `local:${WEST}`, "meridian.delete.grace.ms": `${graceMs}` })
+  yield* flushAll(cluster)
+  yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
+  yield* Effect.andThen(log.submit({ kind: "delete-topic", topicId }), catchUp)
+  lose(WEST)
+  return { ...cluster, topicId }
+})
+
+it.effect("the records of a deleted topic are not given up while old copies can restore them", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startWithDeletedTopic(3_600_000)
+    const { log, topicId, create, read, abandon, catchUp } = cluster
+    yield* create("eu", "quorum")
+    const preview = yield* abandon({ isDryRun: true })
+    assert.deepEqual([rangesOf(preview).flat(), preview.restored], [[], [{ name: "eu", offsetCount: 2 }]])
+    assert.include(abandonText(preview), `eu (id ${topicId})`)
+    assert.include(yield* refusalOf(abandon()), `deleted topics: eu (id ${topicId})`)
+    assert.isEmpty(log.state.abandoned.all)
+
+    yield* Effect.andThen(log.submit({ kind: "restore-topic", topicId, name: "back" }), catchUp)
+    yield* Effect.andThen(changeTopic(cluster, "back", { "meridian.placement": "quorum" }), catchUp)
+    assert.isEmpty(rangesOf(yield* abandon()).flat())
+    assert.deepEqual(yield* read("back"), [0, 1])
+  })
+)
+
+it.effect("a deleted topic whose grace period has ended does not block the command", () =>
+  Effect.gen(function* () {
+    const { abandon } = yield* startWithDeletedTopic(0)
+    assert.deepEqual(rangesOf(yield* abandon()), [["eu/0 0-1 (2)"]])
   })
 )

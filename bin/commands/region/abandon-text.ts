@@ -15,12 +15,17 @@ export const abandonText = ({
   restored = [],
   unusableOldCopies = [],
   unverifiedOldCopies = [],
+  deletedTopics = [],
   isResponding = false
 }: AbandonResponse): string =>
   linesText(
     restored.map(
       ({ name, offsetCount }) =>
         `${plural(offsetCount, "offset")} of ${name} ${losses.some(isPending) ? "would be " : ""}restored from old copies`
+    ),
+    listed(
+      "to restore these deleted topics from old copies, first run `meridian storage undelete`",
+      deletedTopics.map(({ name, topicId }) => `${name} (id ${topicId})`)
     ),
     ...losses.map((loss) => lossLines(region, loss)),
     losses.length === 0 ? [`no offsets were lost with ${region}`] : [],
