@@ -209,14 +209,11 @@ const judgePart = Effect.fnUntraced(function* (
 
 const mayHaveHadOneRegion = (parts: TransactionParts, producerId: number, part: TransactionPart): boolean => {
   const { state, lostSets, ledger } = parts
+  if (part.isReplicated) return false
   const configs = state.storedTopicById(part.topicId)?.configs ?? new Map<string, string>()
-  const isPinnedToLostRegion = lostSets.has(bucketSetOfTopic(configs))
-  const hasAllDurable = parts.listsAllDurable && !ledger.hasLeftOut
-  // The marker's flag ignores pinned batches that were deleted before the commit, and no move has copied those.
-  if (part.isReplicated) return isPinnedToLostRegion && hasAllDurable
-  if (placementOf(configs).kind === "async" || isPinnedToLostRegion) return true
+  if (placementOf(configs).kind === "async" || lostSets.has(bucketSetOfTopic(configs))) return true
   // If no durable segment is missing, the topic must have had another placement in the lost log.
-  return hasAllDurable && isCutShort(state, producerId, part)
+  return parts.listsAllDurable && !ledger.hasLeftOut && isCutShort(state, producerId, part)
 }
 
 /** Returns whether the partition may have a batch of the transaction that the lost log rejected. */

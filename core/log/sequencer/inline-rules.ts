@@ -55,7 +55,8 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
     if (hasRange && outcome === "committed" && overlay.formatLevel >= LEVEL_OF_LOST_COPIES) {
       const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
-      if (overlay.soleRegionsOf(range).length === 0) markReplicated(stored)
+      // The log state no longer shows where deleted batches were stored.
+      if (startOffset >= partition.logStartOffset && overlay.soleRegionsOf(range).length === 0) markReplicated(stored)
     }
     partition.addMarker(marker)
     const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
