@@ -91,6 +91,17 @@ export const inlineSegmentOf = ({ bytes, appendTimeMs, ...effect }: InlineEffect
   inlineBytes: bytes
 })
 
+/** Returns the seq of the partition's last unpacked transaction marker, if it has one from `fromSeq` on. */
+export const lastUnpackedMarkerSeqOf = (partition: PartitionState, fromSeq: number): number | undefined => {
+  if (partition.lastInlineSeq < fromSeq) return undefined
+  const start = partition.countThrough(fromSeq - 1)
+  for (let index = partition.runCount - 1; index >= start; index -= 1) {
+    const { segmentId, seq } = partition.run(index).segment
+    if (segmentId === UUID_ZERO) return seq
+  }
+  return undefined
+}
+
 interface StoredTopics<Partition = PartitionLog> {
   readonly storedTopics: () => ReadonlyArray<{ readonly partitions: ReadonlyArray<Partition> }>
 }

@@ -11,7 +11,9 @@
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { type FeedProgress } from "#core/log/format/feed.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { lastUnpackedMarkerSeqOf } from "#core/log/state/inline-runs.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf, isMirrored, promotionOf, termOf } from "#core/log/state/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
@@ -126,8 +128,14 @@ const awaitFed = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<
   )
 
 /** Returns whether the feed is so close behind that it can drain while writes are held. */
-const awaitBacklog = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<boolean> =>
-  Effect.map(Effect.timeoutOption(awaitFed(state, fed), mirrorLimits.mirrorCatchUpMs), ({ _tag }) => _tag === "Some")
+const awaitBacklog = (state: LogState, fed: ReadonlyArray<FedTopic>): Effect.Effect<boolean> => {
+  // Even a feed without a backlog waits for the pack of the last markers (reverse/marker-gate.ts).
+  const awaitsPack = fed.some(({ topic }) =>
+    topic.partitions.some((each) => lastUnpackedMarkerSeqOf(each, state.unpacked.firstSeq) !== undefined)
+  )
+  const timeoutMs = mirrorLimits.mirrorCatchUpMs + (awaitsPack ? logLimits.packIntervalMs : 0)
+  return Effect.map(Effect.timeoutOption(awaitFed(state, fed), timeoutMs), ({ _tag }) => _tag === "Some")
+}
 
 /** Returns the transactional ids whose open transactions include one of the topics. */
 const openTransactionsOf = ({ transactions }: LogState, fed: ReadonlyArray<FedTopic>): Lines => {

@@ -26,6 +26,7 @@ import { type Address } from "#core/client/address-book.ts"
 import { mirrorLimits } from "../limits.ts"
 import { hasNewId } from "../mirrored-topic.ts"
 import { feedLimits } from "./limits.ts"
+import { MarkerGate } from "./marker-gate.ts"
 import { type Outgoing } from "./outgoing-batches.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
 import { isRecreatedStop } from "./stop-text.ts"
@@ -41,6 +42,7 @@ export class FedPartition {
   readonly promotion: PromotionRecord
   readonly producerId: number
   readonly place: PartitionPlace
+  readonly gate: MarkerGate
   /** The progress in the log that this feed continues. */
   stored!: FeedProgress
   /** The position that the source has confirmed. The object is replaced, never modified. */
@@ -75,6 +77,7 @@ export class FedPartition {
     this.promotion = promotion
     this.producerId = producerId
     this.place = { topic: promotion.sourceTopic, partition: state.partition }
+    this.gate = new MarkerGate(state)
     this.reset(stored)
   }
 
@@ -112,7 +115,8 @@ export class FedPartition {
     if (this.route === undefined || this.isReading || !this.hasRoomForJumps) return false
     const hasRoom = this.#queue.length - this.sent < feedLimits.batchesInFlight
     if (!hasRoom || this.queuedBytes >= feedLimits.partitionQueuedBytesMax) return false
-    return this.queuedPosition.offset < lastStableOffsetOf(this.state)
+    const { offset } = this.queuedPosition
+    return offset < lastStableOffsetOf(this.state) && !this.gate.isClosedAt(offset)
   }
 
   enqueue(outgoing: ReadonlyArray<Outgoing>): void {

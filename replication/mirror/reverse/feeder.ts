@@ -132,6 +132,7 @@ const makeAssigner = (feeding: Feeding, byState: Map<PartitionState, FedPartitio
 const readForever = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit): Effect.fn.Return<never> {
   const { partitions, wake } = feeding
   for (;;) {
+    for (const { gate } of partitions) gate.update(feeding.log.state.unpacked)
     const queuedBytes = partitions.values().reduce((sum, each) => sum + each.queuedBytes, 0)
     const due = queuedBytes < feedLimits.queuedBytesMax ? [...partitions].filter(({ wantsRead }) => wantsRead) : []
     if (due.length === 0) {
@@ -153,7 +154,7 @@ const read = Effect.fnUntraced(function* (feeding: Feeding, limit: ByteLimit, du
   const starts = due.map(({ state }, index) => ({ state, offset: from[index]!.offset }))
   for (const partition of due) partition.isReading = true
   const convert = (committed: CommittedRead, index: number) =>
-    committed.problem ?? buildOutgoing(committed, from[index]!, due[index]!)
+    committed.problem ?? buildOutgoing(due[index]!.gate.admit(committed), from[index]!, due[index]!)
   const bytesMax = Math.min(feedLimits.readBytes, limit.turnBytes)
   const all = yield* readCommitted(feeding, starts, bytesMax, (reads) => reads.map(convert))
   const batches = all.flatMap((outgoing) => (typeof outgoing === "string" ? [] : outgoing))

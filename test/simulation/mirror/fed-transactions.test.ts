@@ -1,0 +1,50 @@
+/**
+ * Goal: the source gets a transaction only after its marker is packed, and that wait blocks no rollback.
+ * Method: scripts on simulated agents and a simulated source.
+ */
+import { assert, describe, it } from "vitest"
+import { logLimits } from "#core/log/limits.ts"
+import { Produce } from "#core/protocol/api/00-produce.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { record, setUpPromoted } from "./two-way-mirror.ts"
+
+const setUp = () => {
+  const { m, orders, topic } = setUpPromoted()
+  const transactionalId = "app"
+  const submit = (command) => m.run(m.agent.log.submit({ transactionalId, seenSeq: m.state.seq, ...command }))
+  submit({ kind: "init-producer", owner: 0, timeoutMs: 60_000, current: undefined })
+  const [{ producerId, producerEpoch }] = [...m.state.transactions.values()]
+  const producer = { producerId, producerEpoch }
+  const markerSeqs: Array<number> = []
+  const commit = () => {
+    const partitions = [{ topicId: topic.topicId, partition: 0 }]
+    submit({ kind: "extend-transaction", ...producer, partitions, groupIds: [] })
+    m.pass(200)
+    const header = { ...producer, baseSequence: markerSeqs.length, timestampMs: Math.floor(m.agent.log.nowMs()) }
+    const records = buildBatch({ ...record("k", "v"), ...header, isTransactional: true })
+    const topicData = [{ name: "orders", partitionData: [{ index: 0, records }] }]
+    const { responses } = m.request(Produce, 9, { transactionalId, acks: -1, timeoutMs: 30_000, topicData })
+    assert.equal(responses[0].partitionResponses[0].errorCode, 0)
+    submit({ kind: "end-transaction", ...producer, outcome: "committed", bumpsEpoch: false })
+    markerSeqs.push(topic.partitions[0].lastSeq)
+  }
+  const packedCount = () => markerSeqs.filter((seq) => seq < m.state.unpacked.firstSeq).length
+  return { m, commit, packedCount, fedCount: () => orders.nextOffset - 3 }
+}
+
+describe("the reverse feed of transactions", () => {
+  it("follows the packs while transactions continue, and lets the first request of a rollback succeed", () => {
+    const { m, commit, packedCount, fedCount } = setUp()
+    const untilMs = m.world.nowMs + 4 * logLimits.packIntervalMs
+    let count = 0
+    for (; m.world.nowMs < untilMs; count++) {
+      commit()
+      assert.isAtMost(fedCount(), packedCount())
+    }
+    assert.isAbove(fedCount(), count / 2)
+    m.until("all markers are packed", () => packedCount() === count)
+    commit()
+    assert.lengthOf(m.ask("rollback").rolledBack, 1)
+    assert.equal(fedCount(), count + 1)
+  })
+})
