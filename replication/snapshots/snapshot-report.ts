@@ -21,7 +21,10 @@ export interface SnapshotRanges extends SnapshotHead {
 
 export interface TopicRanges {
   readonly topic: string
-  /** A mirror copies each partition on its own, so the ranges of a mirror topic may cut the source's transactions. */
+  /**
+   * Whether the topic was a mirror topic when the snapshot was taken, or is one now. A mirror copies each partition on
+   * its own, so the ranges may cut the source's transactions.
+   */
   readonly isMirror: boolean
   /** `endOffset` is the offset after the last record. */
   readonly partitions: ReadonlyArray<{
@@ -52,6 +55,8 @@ export const rangesOf = (state: LogState, snapshot: Snapshot): SnapshotRanges =>
       startOffset: startOffsets[partition]!,
       endOffset
     }))
-    return { topic: name, isMirror: isMirrored({ configs }), partitions }
+    // A snapshot from before format level 6 does not list its mirror topics.
+    const isMirror = snapshot.mirrorTopicIds?.includes(topicId) === true || isMirrored({ configs })
+    return { topic: name, isMirror, partitions }
   })
 })

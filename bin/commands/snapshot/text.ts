@@ -26,7 +26,7 @@ const headLines = ({ name, takenAt, expiresAt, topics }: SnapshotRanges): Readon
   `snapshot "${name}" was taken at ${timeText(takenAt)}, and expires at ${timeText(expiresAt)}`,
   ...topics
     .filter(({ isMirror }) => isMirror)
-    .map(({ topic }) => `${topic} is a mirror topic: its ranges may cut transactions of the source cluster`)
+    .map(({ topic }) => `${topic} is or was a mirror topic: its ranges may cut transactions of the source cluster`)
 ]
 
 export const createdText = (snapshot: SnapshotRanges, existed: boolean): string => {

@@ -10,7 +10,7 @@
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { type Field } from "#core/log/format/field.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { PENDING_SNAPSHOT, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
+import { PENDING_SNAPSHOT, SNAPSHOT_MIRRORS, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
 import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
 import { ABANDONED_SECTION, AT_RISK_SECTION, PAGED_RISKS_SECTION } from "./risk-sections.ts"
 import { MOVES_SECTION } from "./moves-section.ts"
@@ -45,7 +45,8 @@ export const SECTIONS: ReadonlyArray<Section> = [
   LOCAL_SETS_SECTION,
   FEEDS_SECTION,
   OFFSET_MAPS_SECTION,
-  PAGED_RISKS_SECTION
+  PAGED_RISKS_SECTION,
+  SNAPSHOT_MIRRORS
 ]
 
 export const captureSections = (state: MutableLogState, sections = SECTIONS): SectionImages =>

@@ -3,6 +3,7 @@
  *
  *     taken    id, name, taken at ms, expires at ms, [topic id (16 bytes), [start offset], [end offset]]
  *     pending  id, the fields of the effect `snapshot-requested`
+ *     mirrors  id, [topic id (16 bytes)]
  */
 import { list, number, record, uuid } from "#core/log/format/field.ts"
 import { offsetsField, REQUESTED_FIELDS, snapshotIdField, snapshotNameField } from "#core/log/format/snapshot.ts"
@@ -16,7 +17,7 @@ export const TAKEN_SNAPSHOTS: Section<Snapshot> = {
   items: list(
     "snapshots",
     5,
-    record<Snapshot>({
+    record<Omit<Snapshot, "mirrorTopicIds">>({
       snapshotId: snapshotIdField,
       name: snapshotNameField,
       takenAtMs: number("snapshot's time"),
@@ -26,6 +27,25 @@ export const TAKEN_SNAPSHOTS: Section<Snapshot> = {
   ),
   capture: ({ snapshots }) => snapshots.taken,
   restore: (state, taken) => {
+    state.snapshots = new Snapshots(taken, state.snapshots.pending)
+  }
+}
+
+/** It is empty below format level 6. It adds to the taken snapshots, whose section is restored first. */
+export const SNAPSHOT_MIRRORS: Section<Required<Pick<Snapshot, "snapshotId" | "mirrorTopicIds">>> = {
+  tag: 20,
+  items: list(
+    "snapshots of mirror topics",
+    18,
+    record({ snapshotId: snapshotIdField, mirrorTopicIds: list("mirror topics", 16, uuid("snapshot's topic")) })
+  ),
+  capture: ({ snapshots }) =>
+    snapshots.taken.flatMap(({ snapshotId, mirrorTopicIds }) =>
+      mirrorTopicIds === undefined ? [] : [{ snapshotId, mirrorTopicIds }]
+    ),
+  restore: (state, items) => {
+    const byId = new Map(items.map((item) => [item.snapshotId, item]))
+    const taken = state.snapshots.taken.map((snapshot) => ({ ...snapshot, ...byId.get(snapshot.snapshotId) }))
     state.snapshots = new Snapshots(taken, state.snapshots.pending)
   }
 }

@@ -69,6 +69,9 @@ export const LEVEL_OF_SWITCHED_PRODUCERS = 6
  */
 export const LEVEL_OF_LOST_COPIES = 6
 
+/** From this level on, a snapshot records which of its topics were mirror topics. */
+export const LEVEL_OF_SNAPSHOT_MIRRORS = 6
+
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,

@@ -14,6 +14,7 @@
  * - The topics of a pending or taken snapshot are not deleted, and no compaction plan is made or sealed for them.
  * - A log start offset never passes the start of a taken snapshot's range.
  */
+import { LEVEL_OF_SNAPSHOT_MIRRORS } from "#core/log/format/format-level.ts"
 import { type SnapshotEffect, type SnapshotRequested } from "#core/log/format/snapshot.ts"
 import { topicIdsOf } from "#core/log/format/rewrite.ts"
 import { assert } from "#core/model/assert.ts"
@@ -35,6 +36,8 @@ export interface Snapshot {
   readonly takenAtMs: number
   readonly expiresAtMs: number
   readonly topics: ReadonlyArray<SnapshotTopic>
+  /** The topics that were mirror topics then. It is absent if there were none, or if the format level was below 6. */
+  readonly mirrorTopicIds?: ReadonlyArray<Uuid>
 }
 
 export interface PendingSnapshot extends Omit<SnapshotRequested, "kind"> {
@@ -89,7 +92,7 @@ export class Snapshots {
   }
 
   /** Returns the snapshots after an effect of entry `seq`. Throws if the effect does not fit them. */
-  after(effect: SnapshotEffect, seq: number, state: Pick<LogState, "topicById">): Snapshots {
+  after(effect: SnapshotEffect, seq: number, state: Pick<LogState, "topicById" | "formatLevel">): Snapshots {
     const { taken, pending } = this
     switch (effect.kind) {
       case "snapshot-requested": {
@@ -114,7 +117,7 @@ export const partitionCountOf = ({ topics }: Snapshot): number =>
   topics.reduce((sum, { endOffsets }) => sum + endOffsets.length, 0)
 
 /** The last stable offset is the high watermark, except in a mirror topic, whose transactions cannot be held back. */
-const take = (state: Pick<LogState, "topicById">, pending: PendingSnapshot, atMs: number): Snapshot => {
+const take = (state: Pick<LogState, "topicById" | "formatLevel">, pending: PendingSnapshot, atMs: number): Snapshot => {
   const topics = pending.topics.map(({ topicId, startOffsets: requested }) => {
     const { partitions } = state.topicById(topicId)!
     const endOffsets = partitions.map(lastStableOffsetOf)
@@ -124,7 +127,10 @@ const take = (state: Pick<LogState, "topicById">, pending: PendingSnapshot, atMs
     return { topicId, startOffsets, endOffsets }
   })
   const { snapshotId, name, ttlMs } = pending
-  return { snapshotId, name, takenAtMs: atMs, expiresAtMs: atMs + ttlMs, topics }
+  const snapshot = { snapshotId, name, takenAtMs: atMs, expiresAtMs: atMs + ttlMs, topics }
+  if (state.formatLevel < LEVEL_OF_SNAPSHOT_MIRRORS) return snapshot
+  const mirrorTopicIds = topics.map(({ topicId }) => topicId).filter((id) => isMirrored(state.topicById(id)))
+  return mirrorTopicIds.length === 0 ? snapshot : { ...snapshot, mirrorTopicIds }
 }
 
 /** The reasons why the pending snapshot cannot be taken yet. */

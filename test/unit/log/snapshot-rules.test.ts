@@ -12,6 +12,7 @@ import { type RewritePlan, type RewriteStep } from "#core/log/format/rewrite.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
+import { rangesOf } from "#replication/snapshots/snapshot-report.ts"
 import { digest } from "../../log-digest.ts"
 import { changeLimits } from "../../limits.ts"
 import { bodyOf, restored } from "./checkpoint-builders.ts"
@@ -113,6 +114,21 @@ describe("a snapshot", () => {
     const copied = { expectedOffset: 0, transactions: [{ kind: "begun", producerId: 7, offset: 3 }] } as const
     settle(state, [commitOf(1, [runOf([batchOf({ offsetCount: 5 })], { copied })])])
     assert.deepEqual(takeSnapshot(state, "daily")!.topics[0]!.endOffsets, [3, 0])
+  })
+
+  it.for([5, 6])("remembers a mirror topic after its promotion only from format level 6 (level %i)", (level) => {
+    const state = stateWithTopic()
+    const resource = { type: "topic", name: TOPIC } as const
+    const mirrored = [[MIRROR_CONFIG, "legacy"]] as const
+    settle(state, [{ kind: "raise-format", level }])
+    settle(state, [{ kind: "configure", resource, before: createTopicOf("orders").configs, after: mirrored }])
+    assert.isTrue(rangesOf(state, takeSnapshot(state, "before")!).topics[0]!.isMirror)
+    settle(state, [{ kind: "configure", resource, before: mirrored, after: [] }])
+    takeSnapshot(state, "after")
+    for (const each of [state, restored(encodeCheckpoint(state))]) {
+      const reported = each.snapshots.taken.map((snapshot) => rangesOf(each, snapshot).topics[0]!.isMirror)
+      assert.deepEqual(reported, [level === 6, false])
+    }
   })
 })
 

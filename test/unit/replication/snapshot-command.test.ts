@@ -187,7 +187,7 @@ describe("the output of meridian snapshot", () => {
     }))
 
   it("shows the ranges, and warns about a mirror topic", () => {
-    assert.match(rangesText(ranges), /taken at 2026-03-01T02:00:00Z.*\n__proto__ is a mirror topic/)
+    assert.match(rangesText(ranges), /taken at 2026-03-01T02:00:00Z.*\n__proto__ is or was a mirror topic/)
     assert.match(rangesText(ranges), /orders +0 +3 +10\n/)
   })
 
