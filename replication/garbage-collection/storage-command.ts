@@ -200,7 +200,9 @@ export const undelete = Effect.fnUntraced(function* (
   }
   const { topicId, partitions, configs } = kept.topic
   const region = pinnedRegionOf(configs)
-  if (region !== undefined && bucketSets !== undefined && bucketSets.get(localSetOf(region)) === undefined) {
+  const hasLeft = region !== undefined && bucketSets !== undefined && bucketSets.get(localSetOf(region)) === undefined
+  // A move leaves old copies in other regions, and `region abandon` needs the topic to restore them.
+  if (hasLeft && !log.state.moves.has(topicId)) {
     return yield* invalid(`topic "${deletedName}" is pinned to ${region}, which has left the cluster: create it again`)
   }
   const fix =

@@ -9,6 +9,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
 import { buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
 import { readExpectations } from "#replication/scrub/expectations.ts"
+import { undelete } from "#replication/garbage-collection/storage-command.ts"
 import { abandonText } from "../../bin/commands/region/abandon-text.ts"
 import { withLimits } from "../limits.ts"
 import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
@@ -343,7 +344,11 @@ it.effect("the records of a deleted topic are not given up while old copies can 
     assert.include(yield* refusalOf(abandon()), `deleted topics: eu (id ${topicId})`)
     assert.isEmpty(log.state.abandoned.all)
 
-    yield* Effect.andThen(log.submit({ kind: "restore-topic", topicId, name: "back" }), catchUp)
+    // The topology may no longer have the lost region, and then has no bucket set for the topic.
+    yield* Effect.andThen(
+      undelete(log, { topic: "eu", as: "back" }, () => Effect.undefined, new Map()),
+      catchUp
+    )
     yield* Effect.andThen(changeTopic(cluster, "back", { "meridian.placement": "quorum" }), catchUp)
     assert.isEmpty(rangesOf(yield* abandon()).flat())
     assert.deepEqual(yield* read("back"), [0, 1])
