@@ -15,6 +15,7 @@ import { type FeedPosition } from "#core/log/format/feed.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
+import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -171,13 +172,14 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
 const hasOtherRecords = Effect.fnUntraced(function* (
   checking: Checking,
   { promotion: { sourceTopic, sourceTopicId }, route, foreign, state }: FedPartition
-): Effect.fn.Return<boolean> {
+): Effect.fn.Return<boolean, Failure> {
   if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
   // The offset map covers only the progress that the log state has.
   const endOffset = feedProgressOf(checking.log.state, state)?.offset ?? 0
   const verdict = checking.scans.withPermit(compareOldest(checking, state, { sourceTopic, endOffset }))
   // An unreadable old segment must not block the feed, and with it a rollback. The end offset is still compared.
-  return (yield* Effect.orElseSucceed(verdict, () => "unknown")) === "other"
+  const isUnreadable = (failure: Failure): boolean => failure instanceof SegmentUnreadable
+  return (yield* Effect.catchIf(verdict, isUnreadable, () => Effect.succeed("unknown"))) === "other"
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */
