@@ -1,5 +1,6 @@
 /** The disasters of `swarm`, and the steps that docs/disasters.md and docs/backup.md prescribe after them. */
 import { Effect } from "effect"
+import { vacanciesOf } from "#core/log/state/reserved-names.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
@@ -156,7 +157,10 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   const region = cluster.lostRegion
   yield* restoreRegions(user)
   if (plan.defaultPlacement !== undefined) yield* insist(setDefaultPlacement(user, "quorum"))
-  if (user.swarm.mirrorSettings[PLACEMENT_CONFIG] === `local:${region}`) user.swarm.mirrorSettings = QUORUM
+  // The next copy of a deleted mirror topic would inherit its pin.
+  const inherited = vacanciesOf(model.state).map((each) => (each.kind === "free" ? undefined : each.placement))
+  if ([user.swarm.mirrorSettings[PLACEMENT_CONFIG], ...inherited].includes(`local:${region}`))
+    user.swarm.mirrorSettings = QUORUM
   if (model.hasMirror) yield* applyFile(user)
   // A promotion can overtake the mirror file. The command then refuses, and asks for the placement to be changed again.
   const unpinAll = Effect.gen(function* () {
