@@ -156,6 +156,7 @@ export class Losses {
   checkRetry(record: SentRecord): boolean {
     const { model } = this.#swarm
     if (!record.excuses.has("abandoned") || (record.attemptAtMs ?? 0) <= this.#regionLostAtMs) return false
+    if (record.hadExpired === true) return false
     const isStoredAgain = model
       .stored()
       .some(

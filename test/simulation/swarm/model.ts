@@ -138,7 +138,7 @@ export class Model {
   acknowledged(record: SentRecord, attemptAtMs: number): void {
     const { coverage, losses, staging } = this.#swarm
     const { topic } = record
-    Object.assign(record, { acknowledgedBy: "meridian", attemptAtMs })
+    Object.assign(record, { acknowledgedBy: "meridian", attemptAtMs, hadExpired: record.excuses.has("expired") })
     losses.checkRetry(record)
     if (record.producer === "switched") coverage.observe("switched-producer", topic)
     const stored = this.stored().filter((each) => each.record === record)

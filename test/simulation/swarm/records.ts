@@ -50,6 +50,8 @@ export interface SentRecord extends Place {
   isFirstAtSource?: boolean
   /** The simulated time at which the acknowledged attempt was sent. */
   attemptAtMs?: number
+  /** True if retention had removed the record before its retry was acknowledged, which Kafka does too. */
+  hadExpired?: boolean
   /** True if the source acknowledged the record before a promotion, which must therefore have copied it. */
   isPromoted?: boolean
   /** True if the record was in a `quorum` topic, and completely moved there, when a disaster struck. */
