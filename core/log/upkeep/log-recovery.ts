@@ -134,7 +134,8 @@ export interface LogRecovery {
 /**
  * Deletes the rows after a hole in the log, and returns how many it deleted. It also deletes the index pages that the
  * remaining rows do not refer to. Pages are written with put-if-absent, so a page of the lost log would displace the
- * recovered log's page at the same offset, which may be longer or describe other records.
+ * recovered log's page at the same offset, which may be longer or describe other records. The same applies to the chunks
+ * of incomplete checkpoints.
  */
 export const cutAfter = Effect.fnUntraced(function* (
   store: MetadataStore["Service"],
@@ -142,6 +143,8 @@ export const cutAfter = Effect.fnUntraced(function* (
 ): Effect.fn.Return<number, MetadataError> {
   for (const partition of state.storedTopics().flatMap((topic) => topic.partitions))
     yield* cutPages(store, state, partition)
+  const incomplete = { shard: state.shard, before: Number.MAX_SAFE_INTEGER, which: "incomplete" } as const
+  yield* Effect.repeat(store.deleteCheckpoints(incomplete), { until: (deleted) => deleted === 0 })
   for (let deleted = 0; ;) {
     const some = yield* store.cut({ shard: state.shard, after: state.seq })
     if (some === 0) return deleted
