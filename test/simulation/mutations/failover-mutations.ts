@@ -13,6 +13,7 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "stops",
+    firstSeed: 4,
     caughtBy: ["led-away"]
   },
   {

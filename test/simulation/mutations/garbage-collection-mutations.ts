@@ -36,6 +36,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "garbage is deleted without the delay",
     edits: [{ file: `${FOLDER}/waits.ts`, find: "timestampMs + waitMs <=", replace: "timestampMs <=" }],
     scenario: "storage",
+    firstSeed: 5,
     caughtBy: ["freed"]
   },
   {
@@ -45,6 +46,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: DELETE, find: "Effect.forEach(inUse, deleteIn,", replace: "Effect.forEach(inUse.slice(1), deleteIn," }
     ],
     scenario: "storage",
+    firstSeed: 5,
     caughtBy: ["freed"]
   },
   {
@@ -86,6 +88,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a summary forgets deleted references without a task for their time range",
     edits: [{ file: `${FOLDER}/summaries.ts`, find: "if (live !== extent) changed.push(extent)", replace: "" }],
     scenario: "storage",
+    firstSeed: 6,
     caughtBy: ["freed"]
   },
   ...RESTORE_MUTATIONS

@@ -60,6 +60,7 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
+    firstSeed: 4,
     caughtBy: ["listed"]
   },
   {
@@ -73,6 +74,7 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "calm",
+    firstSeed: 4,
     caughtBy: ["listed"]
   }
 ]

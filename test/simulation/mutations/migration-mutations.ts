@@ -253,6 +253,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an old commit in Meridian overwrites a newer commit at the source",
     edits: [{ file: "replication/mirror/offsets/commit-order.ts", find: "|| here.hasMembers", replace: "|| true" }],
     scenario: "migration",
+    firstSeed: 2,
     caughtBy: ["translated"]
   },
   {

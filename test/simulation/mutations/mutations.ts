@@ -58,6 +58,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       { file: LOG_TAIL, find: "yield* this.store.confirm({ shard, seq, nonce })", replace: "void [shard, nonce]" }
     ],
     scenario: "database",
+    firstSeed: 2,
     caughtBy: ["replicated"]
   },
   {
@@ -97,7 +98,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
-    caughtBy: ["healthy", "liveness", "doubled", "results", "visible-at-once"]
+    caughtBy: ["healthy", "liveness", "doubled", "results", "visible-at-once", "offsets-kept"]
   },
   {
     name: "uncertain-is-answered-as-failure",
@@ -110,6 +111,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "database",
+    firstSeed: 12,
     caughtBy: ["definite-failure"]
   },
   {
@@ -143,7 +145,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "segments are committed in the order in which buckets answer",
     edits: [{ file: SEGMENT_LANE, find: "  yield* Deferred.await(previous)\n", replace: "" }],
     scenario: "buckets",
-    caughtBy: ["fenced"]
+    caughtBy: ["fenced", "order"]
   },
   {
     name: "lost-first-batch-forgotten",

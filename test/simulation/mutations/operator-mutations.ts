@@ -26,6 +26,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a region is evacuated however few are left",
     edits: [{ file: "regions/bucket-members.ts", find: "if (left < set.writes) {", replace: "if (left < 1) {" }],
     scenario: "operators",
+    firstSeed: 2,
     caughtBy: ["evacuated"]
   },
   {
@@ -39,6 +40,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "operators",
+    firstSeed: 2,
     caughtBy: ["evacuated"]
   },
   {

@@ -18,6 +18,7 @@ const WRITE_PATH: ReadonlyArray<Mutation> = [
     doc: "a partition's batch enters another lane while earlier batches are unresolved",
     edits: [{ file: LANES, find: "flight.lane === lane && flight.held.length === 0", replace: "true" }],
     scenario: "placements",
+    firstSeed: 4,
     caughtBy: ["order", "fenced"]
   },
   {
@@ -75,6 +76,7 @@ const INLINE: ReadonlyArray<Mutation> = [
       )
     ],
     scenario: "placements",
+    firstSeed: 7,
     caughtBy: ["order", "fenced", "healthy"]
   },
   {
@@ -82,6 +84,7 @@ const INLINE: ReadonlyArray<Mutation> = [
     doc: "the sequencer does not recognize the retry of an inline commit",
     edits: [removal(INLINE_RULES, "  if (first !== undefined) return resultOfCommit(first)\n")],
     scenario: "placements",
+    firstSeed: 3,
     caughtBy: ["doubled", "healthy"]
   },
   {
@@ -167,6 +170,7 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements",
+    firstSeed: 5,
     caughtBy: ["resident"]
   }
 ]
@@ -211,6 +215,7 @@ const REGION_LOSS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "placements-loss",
+    firstSeed: 2,
     caughtBy: ["given-up"]
   }
 ]

@@ -16,6 +16,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
+    firstSeed: 3,
     caughtBy: ["healed"]
   },
   {
@@ -68,6 +69,7 @@ export const REPAIR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
+    firstSeed: 11,
     caughtBy: ["written-once", "healed"]
   }
 ]

@@ -14,6 +14,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a recovery does not look whether the segments of a backup are still there",
     edits: [{ file: SURVEY, find: "run === undefined || isGone(run.segment)", replace: "run === undefined" }],
     scenario: "restore",
+    firstSeed: 5,
     caughtBy: ["restored", "healthy"]
   },
   {
@@ -124,7 +125,7 @@ export const RESTORE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["carry-over", "restore"],
-    firstSeed: 28574,
+    firstSeed: 31174,
     caughtBy: ["doubled"]
   },
   {

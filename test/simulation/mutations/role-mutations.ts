@@ -33,6 +33,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
+    firstSeed: 2,
     caughtBy: ["roles"]
   },
   {
@@ -59,6 +60,7 @@ export const ROLE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "pools",
+    firstSeed: 2,
     caughtBy: ["liveness", "healed", "merged", "compacted", "freed", "orphans-gone"]
   }
 ]

@@ -23,6 +23,7 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what is not referred to is an orphan at once, though it may still be committed",
     edits: [...SWEEP_TO_NOW, { file: EXPECTATIONS, find: DECIDED, replace: "orphansToMs: isListed ? END_MS : -1" }],
     scenario: "scrub",
+    firstSeed: 5,
     caughtBy: ["referred-kept", "durable-before-log", "acknowledged-lost", "healthy", "healed"]
   },
   {
@@ -136,6 +137,7 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "scrub",
+    firstSeed: 5,
     caughtBy: ["orphans-gone"]
   }
 ]

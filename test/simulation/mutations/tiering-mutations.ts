@@ -45,6 +45,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: SOURCE_CLEANER, find: "movedMs = Math.min(movedMs,", replace: "movedMs = Math.max(movedMs," }
     ],
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -59,6 +60,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved", "healthy"]
   },
   {
@@ -73,6 +75,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved", "healed"]
   },
   {
@@ -90,6 +93,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what is noted as moved is believed when zones are emptied, whatever was lost since",
     edits: NO_VERIFY_COPIES,
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
@@ -97,6 +101,7 @@ export const MOVE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "agents think that zones are emptied by each other",
     edits: [{ file: SOURCE_CLEANER, find: "if (!tiering.isMine(set, name)) {", replace: 'if (name !== "") {' }],
     scenario: "zones",
+    firstSeed: 2,
     caughtBy: ["moved"]
   },
   {
