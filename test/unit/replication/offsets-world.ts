@@ -155,6 +155,7 @@ export class World {
           return { pages: 0, completed: 1 }
         })
     },
+    directory: { self: { region: "us-east-1" } },
     coordinator: {
       submit: (_api, { topics }, { clientId }) =>
         Effect.sync(() => {
