@@ -152,7 +152,7 @@ export const mirrorLimits = {
   /** How often committed offsets are fed to the source, and how often offset maps are paged. */
   mirrorGroupFeedMs: 1_000,
   /** How long a rollback waits for the controller to feed the last offsets. Writes are not held meanwhile. */
-  mirrorGroupFeedWaitMs: 3_000,
+  mirrorGroupFeedWaitMs: 5_000,
   /**
    * A group that is ahead at the source, and has members there, takes an offset back if its last commit in this cluster
    * is older than this. It exceeds the default session timeout, so members that stopped without leaving have expired.

@@ -6,7 +6,7 @@ import { type RunsInlined } from "#core/log/format/effect.ts"
 import { type InlineCommitted, type Pack, type DeferredPack, type PackEffect } from "#core/log/format/inline.ts"
 import { partitionKeyOf } from "#core/log/format/rewrite.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
-import { type PartitionState } from "./log-state.ts"
+import { type LogState, type PartitionState } from "./log-state.ts"
 import { type PartitionLog } from "./partition-log.ts"
 
 export type InlineEffect = RunsInlined | InlineCommitted
@@ -134,6 +134,12 @@ export const inlineRunsIn = <Partition extends PartitionState>(
   }
   return found
 }
+
+/** Returns the stand-in segment of each transaction marker that is not packed yet. */
+export const unpackedMarkersOf = (state: LogState): ReadonlyArray<SegmentRef> =>
+  inlineRunsIn(state, { firstSeq: state.unpacked.firstSeq, throughSeq: state.seq })
+    .flatMap(({ runs }) => runs.map(({ segment }) => segment))
+    .filter(({ segmentId }) => segmentId === UUID_ZERO)
 
 /**
  * Returns the start of each partition's runs in the pack. Throws unless the pack has room for exactly those runs. The

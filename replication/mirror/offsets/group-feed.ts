@@ -4,6 +4,7 @@
  *
  * Invariants:
  * - The source never gets an offset beyond the records that it has. Such an offset is fed again when they have arrived.
+ * - An offset is fed only after all earlier transaction markers are in the buckets (durable-markers.ts).
  * - The commits have no member id, so the source itself rejects them while the group has members there.
  * - An offset is not fed to another topic of the same name, or over a commit that may be later (source-checks.ts).
  * - An offset is marked as fed only after the source has stored its final translation, and only if it has not changed.
@@ -26,6 +27,7 @@ import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
+import { awaitDurableMarkers, findDurableUntilMs } from "./durable-markers.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
@@ -84,6 +86,8 @@ export const feedGroups = Effect.fnUntraced(function* (
   yield* mirror.log.ownBarrier
   const groups = localOffsetsOf(mirror, topics)
   const due = groups.flatMap(({ offsets }) => offsets.filter(isOwnedHere))
+  // The newest offset of a busy group always has unpacked markers before it. A command cannot wait, because it holds writes.
+  if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
   const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
   const latest = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
   const fed = yield* feedOffsets(mirror, latest, provisional)
@@ -115,12 +119,15 @@ const checkOrder = Effect.fnUntraced(function* (
   return outcomes
 })
 
-const undecided = ({ order, reportedGroups }: OffsetFeeder, local: LocalOffset, there: number): Outcome => {
-  if (order !== undefined) return waiting(local, conflictText(there))
+const undecided = (mirror: OffsetFeeder, local: LocalOffset, there: number): Outcome =>
+  postponed(mirror, local, mirror.order === undefined ? "may be older than the source's offset" : conflictText(there))
+
+/** A command that does not send an offset repeats the problem that the controller has had with its group. */
+const postponed = ({ reportedGroups }: OffsetFeeder, local: LocalOffset, why: string): Outcome => {
   const reported = reportedGroups?.get(truncate(local.groupId))
   if (reported?.state === "failed" || reported?.state === "moved")
     return { local, pending: { state: reported.state, why: reported.why } }
-  return waiting(local, "may be older than the source's offset")
+  return waiting(local, why)
 }
 
 /** Gives the controller time to feed the offsets that have been committed so far. */
@@ -150,10 +157,10 @@ export const feedOffsets = Effect.fnUntraced(function* (
     mirror,
     due.map(({ state }) => state.topic)
   )
-  const sendAll = (offsets: ReadonlyArray<LocalOffset>, known: Round["before"]) =>
-    forEachGroup(offsets, (groupId, own) =>
-      sendGroup(mirror, groupId, own, { before: known, after: provisional, recreated })
-    )
+  const sendAll = (offsets: ReadonlyArray<LocalOffset>, known: Round["before"]) => {
+    const round = { before: known, after: provisional, recreated, durableUntilMs: findDurableUntilMs(mirror.log.state) }
+    return forEachGroup(offsets, (groupId, own) => sendGroup(mirror, groupId, own, round))
+  }
   const outcomes = yield* sendAll(due, before)
   yield* mirror.log.ownBarrier
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
@@ -198,6 +205,7 @@ export const passToSource = (
   )
 
 interface Round {
+  readonly durableUntilMs: number
   readonly recreated: ReadonlySet<TopicState>
   readonly before: ReadonlyMap<string, number>
   readonly after: ProvisionalOffsets
@@ -225,7 +233,7 @@ const sendGroup = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
   own: ReadonlyArray<LocalOffset>,
-  { before, after, recreated }: Round
+  { before, after, recreated, durableUntilMs }: Round
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, source, unconfirmed, order } = mirror
   const outcomes: Array<Outcome> = []
@@ -238,6 +246,10 @@ const sendGroup = Effect.fnUntraced(function* (
     }
     if (recreated.has(local.state.topic) || hasDiverged(log.state, local.state)) {
       outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged, or may have"))
+      continue
+    }
+    if (isOwnedHere(local) && local.committedAtMs >= durableUntilMs) {
+      outcomes.push(postponed(mirror, local, "waits until the markers of earlier transactions are in the buckets"))
       continue
     }
     const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)

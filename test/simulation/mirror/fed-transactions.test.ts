@@ -5,6 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { record, setUpPromoted } from "./two-way-mirror.ts"
 
@@ -29,7 +30,7 @@ const setUp = () => {
     markerSeqs.push(topic.partitions[0].lastSeq)
   }
   const packedCount = () => markerSeqs.filter((seq) => seq < m.state.unpacked.firstSeq).length
-  return { m, commit, packedCount, fedCount: () => orders.nextOffset - 3 }
+  return { m, orders, commit, packedCount, fedCount: () => orders.nextOffset - 3 }
 }
 
 describe("the reverse feed of transactions", () => {
@@ -46,5 +47,25 @@ describe("the reverse feed of transactions", () => {
     commit()
     assert.lengthOf(m.ask("rollback").rolledBack, 1)
     assert.equal(fedCount(), count + 1)
+  })
+
+  it("feeds the offsets of a busy group, but none before the markers of its earlier output are packed", () => {
+    const { m, orders, commit, packedCount } = setUp()
+    const group = m.commit("app", orders, 1)
+    // The metadata counts the transactions. The offset stays within the records that the source already has.
+    const fedCount = () => Number(group.committed.get(orders).at(-1).metadata || 0)
+    m.until("the offset is copied", () => m.committedOffsetOf("app", "orders") === 1)
+    const untilMs = m.world.nowMs + 6 * logLimits.packIntervalMs
+    let count = 0
+    while (m.world.nowMs < untilMs) {
+      commit()
+      const partitions = [{ partitionIndex: 0, committedOffset: 2, committedMetadata: String(++count) }]
+      const topics = [{ name: "orders", partitions }]
+      m.request(OffsetCommit, 8, { groupId: "app", generationIdOrMemberEpoch: -1, memberId: "", topics })
+      assert.isAtMost(fedCount(), packedCount())
+    }
+    assert.isAbove(fedCount(), count / 2)
+    assert.notInclude(m.ask("rollback").warnings.join(), "group app")
+    assert.equal(fedCount(), count)
   })
 })
