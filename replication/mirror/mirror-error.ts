@@ -20,6 +20,9 @@ export interface Failure {
   readonly message: string
 }
 
+export const isSourceFailure = (failure: Failure): boolean =>
+  failure instanceof ClusterError || failure instanceof ClientError
+
 /**
  * Returns the message to show. For an error from the source, that is only the root cause, without the retries that wrap
  * it.

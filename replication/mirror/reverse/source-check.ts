@@ -6,6 +6,7 @@
  * an earlier attempt or another agent, so the position advances by their records. All other batches are foreign.
  */
 import { Effect, Semaphore } from "effect"
+import { not } from "effect/Predicate"
 import { type View } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { leaderIn } from "#core/client/leaders.ts"
@@ -13,16 +14,17 @@ import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { createPartitions, offsetAt } from "#core/client/topics.ts"
 import { type FeedPosition } from "#core/log/format/feed.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
+import { type Failure, failureText, isSourceFailure, MirrorError } from "../mirror-error.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { compareOldest } from "../source-history.ts"
 import { confirmSourceTopic } from "../source-identity.ts"
+import { mirrorStartOf } from "../verify.ts"
 import { readCommitted } from "./committed-reads.ts"
 import { type FedPartition, type Route } from "./fed-partition.ts"
 import { type Feeding, notify } from "./feeding.ts"
@@ -175,11 +177,13 @@ const hasOtherRecords = Effect.fnUntraced(function* (
 ): Effect.fn.Return<boolean, Failure> {
   if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
   // The offset map covers only the progress that the log state has.
-  const endOffset = feedProgressOf(checking.log.state, state)?.offset ?? 0
-  const verdict = checking.scans.withPermit(compareOldest(checking, state, { sourceTopic, endOffset }))
-  // An unreadable old segment must not block the feed, and with it a rollback. The end offset is still compared.
-  const isUnreadable = (failure: Failure): boolean => failure instanceof SegmentUnreadable
-  return (yield* Effect.catchIf(verdict, isUnreadable, () => Effect.succeed("unknown"))) === "other"
+  const endOf = (each: PartitionState): number => feedProgressOf(checking.log.state, each)?.offset ?? 0
+  // An empty partition has nothing to compare, so another partition of its topic takes its place.
+  const sample = [state, ...state.topic.partitions].find((each) => mirrorStartOf(each) < endOf(each))
+  if (sample === undefined) return false
+  const verdict = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
+  // Unreadable old records must not block the feed, and with it a rollback. The end offset is still compared.
+  return (yield* Effect.catchIf(verdict, not(isSourceFailure), () => Effect.succeed("unknown"))) === "other"
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

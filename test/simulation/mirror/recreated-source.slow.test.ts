@@ -5,6 +5,7 @@
 import { assert, describe, it, onTestFinished } from "vitest"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
+import { crc32c } from "#core/records/crc32c.ts"
 import { divergedOf } from "#replication/mirror/mirrored-topic.ts"
 import { changeLimits } from "../../limits.ts"
 import { EPOCH_MS } from "../engine/world.ts"
@@ -237,6 +238,39 @@ describe("a source without topic ids", () => {
     m.pass(2_000)
     assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 3)
     m.untilStatus(/because the source has recreated/)
+  })
+
+  it("does not resume the feed of an empty partition if another partition shows the recreation", () => {
+    const m = new ScriptedMirror()
+    m.source.hasTopicIds = false
+    const [{ leader }] = m.topic("other")
+    const create = () => {
+      const [empty, used] = m.topic("orders", 2)
+      empty.leader = used.leader = leader
+      m.write(used, 3)
+    }
+    m.until("the cluster can forward", () => m.state.formatLevel >= 5)
+    create()
+    m.apply({ reverse: true })
+    m.untilCopied()
+    m.ask("promote", AT_ONCE)
+    m.whilePaused(create)
+    assert.strictEqual(m.produce("orders").error, "NONE")
+    m.untilStatus(/because the source has recreated/)
+    m.pass(10_000)
+    assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 0)
+  })
+
+  it("resumes the feed if the oldest records cannot be decoded", () => {
+    const { m, orders } = setUp({ reverse: true })
+    m.ask("promote", AT_ONCE)
+    m.whilePaused(() => {
+      const bytes = Buffer.from(orders.batches[0].bytes).fill(0xff, 61)
+      bytes.writeUInt32BE(crc32c(bytes.subarray(21)), 17)
+      orders.batches[0].bytes = bytes
+    })
+    m.produce("orders")
+    m.until("the record is fed", () => orders.nextOffset === 4)
   })
 
   it("resumes the feed if the source has given the fed records its own timestamps", () => {
