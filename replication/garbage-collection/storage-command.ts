@@ -202,7 +202,7 @@ export const undelete = Effect.fnUntraced(function* (
   const region = pinnedRegionOf(configs)
   const hasLeft = region !== undefined && bucketSets !== undefined && bucketSets.get(localSetOf(region)) === undefined
   // A move leaves old copies in other regions, and `region abandon` needs the topic to restore them.
-  if (hasLeft && log.state.moves.get(topicId) === undefined) {
+  if (hasLeft && (log.state.moves.get(topicId)?.sources.length ?? 0) === 0) {
     return yield* invalid(`topic "${deletedName}" is pinned to ${region}, which has left the cluster: create it again`)
   }
   const fix =
