@@ -12,7 +12,7 @@ import { type Side } from "../migration/partition-pair.ts"
 import { runRecovery } from "../workload/recoverer.ts"
 import { applyFile } from "./mirror-actions.ts"
 import { setDefaultPlacement, setPlacement } from "./operator.ts"
-import { insist, send, sendMirror } from "./requests.ts"
+import { insist, send } from "./requests.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
 
 export interface Backup {
@@ -123,8 +123,20 @@ export const confirmOwners = Effect.fnUntraced(function* (user: SwarmUser, owner
     model.owners.set(name, owner)
     if (owner === "source") yield* tryDiscard(user, name, topicId)
     if (model.state.topicById(topicId) === undefined) continue
-    yield* insist(sendMirror(user, "confirm-owner", { topics: [name], owner, isWithoutSource: owner === "source" }))
+    yield* insist(tryConfirmOwner(user, name, owner))
   }
+})
+
+/** Sends the command once, and removes the mirror file's placement if the refusal asks for that. */
+const tryConfirmOwner = Effect.fnUntraced(function* (user: SwarmUser, name: string, owner: Side) {
+  let refusal = ""
+  const args = { name: MIRROR_NAME, topics: [name], owner, isWithoutSource: owner === "source" }
+  const response = yield* send(user, "mirror confirm-owner", args, (message) => (refusal = message))
+  if (refusal.includes(`remove settings.${PLACEMENT_CONFIG}`)) {
+    user.swarm.mirrorSettings = {}
+    yield* applyFile(user)
+  }
+  return response
 })
 
 /** States that the source is the owner, without accepting any loss. */
