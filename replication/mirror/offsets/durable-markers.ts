@@ -14,7 +14,7 @@ import { awaitCondition } from "../ownership/holds.ts"
 /** Returns a time such that the buckets have all markers that were appended before it. */
 export const findDurableUntilMs = (state: LogState): number =>
   // The runs of a deferred pack look packed, but no quorum of buckets has them.
-  state.unpacked.deferred.size > 0 && state.transactions.size > 0
+  state.unpacked.deferred.size > 0 && state.transactions.count > 0
     ? -Infinity
     : unpackedMarkersOf(state).reduce((oldest, { appendTimeMs }) => Math.min(oldest, appendTimeMs), Infinity)
 

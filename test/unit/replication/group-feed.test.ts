@@ -47,6 +47,19 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
   })
 
+  it("waits for a deferred pack only if the cluster has transactions", async () => {
+    const world = shifted()
+    const { state } = world
+    state.unpacked.defer(state.seq, { segmentId: "pack", createdAtMs: 0, bucketSet: "", bytes: Buffer.alloc(1) })
+    world.commit(3)
+    assert.deepEqual(await sync(world), [3, 3])
+    producerOf(1, state)
+    world.commit(5)
+    assert.deepEqual(await sync(world), [5, 3])
+    state.unpacked.deferred.clear()
+    assert.deepEqual(await sync(world), [5, 5])
+  })
+
   it("is never ahead of the fed records at the source", async () => {
     const world = shifted()
     world.produce(10)
