@@ -32,7 +32,6 @@ export interface Confirmation {
 }
 
 const REUSED: BatchCommitResult = { result: "outOfOrderSequence", baseOffset: -1, appendTimeMs: -1 }
-const UNVERIFIABLE: BatchCommitResult = { ...REUSED, result: "unverifiable" }
 
 /** Returns undefined if no batch can need the check. Otherwise it retains the batches, so call it before `park`. */
 export const prepareConfirmation = (
@@ -49,12 +48,8 @@ export const prepareConfirmation = (
   const confirmBatch = (outcome: BatchOutcome, index: number): Checked<BatchOutcome> => {
     const { state, batch, summary } = accepted[index]!
     const retry = { batch, comparesTimestamps: !reusesSequences }
-    if (isPassed(outcome)) {
-      return Effect.map(compareWithStored(services, state, outcome.baseOffset, retry), (match) =>
-        match === "whole" || match === "partial" ? outcome : UNVERIFIABLE
-      )
-    }
-    if (sharedIds?.mayBeShared(summary) === true) return sharedIds.confirm(services, state, retry, outcome)
+    if (sharedIds !== undefined && (isPassed(outcome) || sharedIds.mayBeShared(summary)))
+      return sharedIds.confirm(services, state, retry, outcome)
     return reusesSequences && "result" in outcome && isDuplicate(outcome.result)
       ? refuseIfReused(services, accepted[index]!, outcome)
       : Effect.succeed(outcome)

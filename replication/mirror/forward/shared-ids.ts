@@ -14,7 +14,7 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { type SharedIds } from "#core/produce/write-forwarding.ts"
+import { isPassed, type SharedIds } from "#core/produce/write-forwarding.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
@@ -67,14 +67,15 @@ export const makeSharedIds = (state: LogState, region: string, clientOf: ClientO
 const makeConfirm = (region: string, clientOf: ClientOf): SharedIds["confirm"] =>
   Effect.fnUntraced(function* (services, partition, retry, outcome) {
     if ("_tag" in outcome) return outcome
-    if (isUnproven(outcome)) {
+    const mustBeHere: boolean = isPassed(outcome)
+    if (isUnproven(outcome) && !mustBeHere) {
       const { mirror, ...place } = outcome.atSource
       const source = clientOf(mirror)
       if (source === undefined) return yield* new MirrorError({ message: `mirror ${mirror} no longer forwards writes` })
       return (yield* findOriginalAtSource(source, place, retry)) === undefined ? UNVERIFIABLE : outcome
     }
     const { result, baseOffset } = outcome
-    if (!isDuplicate(result)) return outcome
+    if (!isDuplicate(result) && !mustBeHere) return outcome
     if (baseOffset < 0 || baseOffset >= partition.highWatermark) yield* services.log.barrier
     // The refusal is permanent, so it must not depend on how fast the buckets respond.
     const budget = { runsMax: fetchLimits.searchRunsMax, bytesMax: fetchLimits.searchBytesMax }
