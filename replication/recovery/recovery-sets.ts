@@ -22,7 +22,7 @@ import { countFailureDomains, type Topology, type TopologyBucketSet } from "#reg
 import { noteProgress } from "../copies/progress.ts"
 import { WALK_REQUESTED } from "../scrub/background-scrub.ts"
 import { ALL_GAP_KINDS, noteGap, readGaps } from "./gap-notes.ts"
-import { committableRange, listSegments } from "./unknown-segments.ts"
+import { committableRange, openListing } from "./unknown-segments.ts"
 import { type BlindSpot } from "./witnesses.ts"
 
 export interface SetSources {
@@ -102,11 +102,11 @@ const findLaterPin = Effect.fnUntraced(function* (
   const searched = [committableRange(state), ...(yield* readGaps(store, state.shard, ALL_GAP_KINDS))]
   const searchedFromMs = Math.min(...searched.map(({ fromMs }) => fromMs))
   const range = { fromMs: Math.max(searchedFromMs, ...noticedAtMs), untilMs: Infinity }
-  let isFound = false
-  yield* listSegments(buckets, range, (some) =>
-    Effect.sync(() => void (isFound ||= some.some(({ address }) => address.bucketSet === localSetOf(region))))
-  )
-  return isFound
+  const listNext = yield* openListing(buckets, range)
+  for (let segments = yield* listNext; segments !== undefined; segments = yield* listNext) {
+    if (segments.some(({ address }) => address.bucketSet === localSetOf(region))) return true
+  }
+  return false
 })
 
 export const admissionText = (admitted: Admitted): string =>
