@@ -11,6 +11,7 @@ import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { type RewritePlan, type RewriteStep } from "#core/log/format/rewrite.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { Snapshots } from "#core/log/state/snapshots.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { rangesOf } from "#replication/snapshots/snapshot-report.ts"
 import { digest } from "../../log-digest.ts"
@@ -310,6 +311,14 @@ describe("the bytes of snapshots", () => {
     ] as const
     assert.equal(encodeEntry(effects).toString("hex"), goldenOf("entry-v1-snapshots"))
     assert.deepEqual(decodeEntry(Buffer.from(goldenOf("entry-v1-snapshots"), "hex")), effects)
+  })
+
+  it("of a snapshot's mirror topics never change", () => {
+    const state = stateWithTransactions()
+    takeSnapshot(state, "daily")
+    state.snapshots = new Snapshots([{ ...state.snapshots.taken[0], mirrorTopicIds: [TOPIC] }], undefined)
+    assert.include(bodyOf(state).toString("hex"), goldenOf("checkpoint-sections-snapshot-mirrors"))
+    assert.deepEqual(restored(encodeCheckpoint(state)).snapshots.taken[0].mirrorTopicIds, [TOPIC])
   })
 
   it("in a checkpoint never change, and restore the taken and the pending snapshots", () => {
