@@ -33,6 +33,7 @@ import { planTopic, sameNameText, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "./mirrored-topic.ts"
 import { mirrorTopicsBySource } from "./mirrors-in-log.ts"
 import { awaitedPinProblem } from "./ownership/awaited-pins.ts"
+import { reservedNamesProblem } from "./ownership/retired-names.ts"
 import { makePlacementLookup, pinConflictProblem } from "./ownership/inherited-placement.ts"
 import { claimsOn } from "./ownership/name-claims.ts"
 import { allOf, changeConfigsWhile, isMirrorTopic, isRunning, type Precondition, submitWhile } from "./precondition.ts"
@@ -256,6 +257,8 @@ const create = Effect.fnUntraced(function* (
   // The placement's region may have left the topology since the document was applied.
   const problem = mirror.checkPlacement(placementOf(settings))
   if (problem !== undefined) return yield* new MirrorError({ message: `${PLACEMENT_CONFIG}: ${problem}` })
+  const excess = reservedNamesProblem(log.state, name)
+  if (excess !== undefined) return yield* new MirrorError({ message: excess })
   const { partitions } = source
   const places = placesOf(source.name, partitions)
   const found = yield* listOffsetsAt(mirror.source, places, document.start ?? "earliest", mirrorLimits.mirrorQueryMs)

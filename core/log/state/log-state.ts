@@ -144,7 +144,7 @@ export interface LogState {
   /** Returns the resources of this type that have configs. */
   readonly configured: (type: Exclude<ConfigResource["type"], "topic">) => ReadonlyArray<ConfigResource>
   /** The configs of all resources except topics. */
-  readonly configs: Pick<ResourceConfigs, "count" | "values">
+  readonly configs: Pick<ResourceConfigs, "count" | "reservationCount" | "values">
   /** Credentials and ACLs. */
   readonly security: BySecurityTable<SecurityTableView>
 }

@@ -32,6 +32,10 @@ export class ResourceConfigs {
   private readonly byKey = new Map<string, ResourceConfig>()
   private reservations = 0
 
+  get reservationCount(): number {
+    return this.reservations
+  }
+
   /** The number of resources, other than reservations. */
   get count(): number {
     return this.byKey.size - this.reservations

@@ -5,7 +5,14 @@
 import { Effect } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { buildVacancyChange, mirrorResource, reservationsOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
+import {
+  buildVacancyChange,
+  mirrorResource,
+  reservationsOf,
+  retiredNamesOf,
+  vacanciesOf,
+  vacancyOf
+} from "#core/log/state/reserved-names.ts"
 import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
@@ -27,5 +34,16 @@ export const retiredNamesProblem = (state: LogState, mirror: string): string | u
   const names = retiredNamesOf(state).map(({ name }) => name)
   const excess = names.length - mirrorLimits.mirrorRetiredNamesMax
   if (excess <= 0 || state.configsOf(mirrorResource(mirror)).size > 0) return undefined
-  return `the cluster protects ${names.length} topic names of deleted mirrors, which is ${excess} too many for a new mirror: release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names)}`
+  return `the cluster protects ${names.length} topic names of deleted mirrors, which is ${excess} too many for a new mirror: ${releaseAdvice(names)}`
 }
+
+/** Each mirror topic can leave a reservation, so a mirror takes no further name while there are too many. */
+export const reservedNamesProblem = (state: LogState, name: string): string | undefined => {
+  const excess = state.configs.reservationCount - mirrorLimits.mirrorReservedNamesMax
+  if (excess <= 0 || vacancyOf(state, name).kind !== "free") return undefined
+  const names = vacanciesOf(state).flatMap((each) => (each.kind === "free" ? [] : [each.name]))
+  return `the cluster protects ${names.length} names of deleted mirror topics, which is ${excess} too many for a new one: ${releaseAdvice(names)}`
+}
+
+const releaseAdvice = (names: ReadonlyArray<string>): string =>
+  `release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names)}`

@@ -134,6 +134,19 @@ describe("a name that the source owns", () => {
     assert.isEmpty(m.state.configured("broker").filter(isReservationResource))
   })
 
+  it("counts towards a limit, above which a mirror copies no new name until others are released", () => {
+    onTestFinished(changeLimits({ mirrorReservedNamesMax: 0 }))
+    const { m } = setUp({ settings })
+    m.command((send) => deleteMirror(send, "old", { deleteTopics: true }))
+    m.source.topics.delete("orders")
+    m.topic("refunds")
+    m.apply()
+    m.untilStatus(/names of deleted mirror topics/)
+    assert.isUndefined(m.endOf("refunds"))
+    assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
+    m.until("the new topic is copied", () => m.endOf("refunds") === 0)
+  })
+
   it("stays retired beyond the limit, which refuses a new mirror instead", () => {
     onTestFinished(changeLimits({ mirrorRetiredNamesMax: 1 }))
     const { m } = setUp({ settings })
