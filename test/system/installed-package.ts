@@ -31,7 +31,8 @@ import { type Context, type SystemTest } from "./system-test.ts"
 const root = fileURLToPath(new URL("../..", import.meta.url))
 /** "nobody", everywhere. */
 const otherUser: User = { uid: 65_534, gid: 65_534 }
-const sizeMibMax = 210
+/** Node takes about 187 MiB of this, and the bundle about 20 MiB. */
+const sizeMibMax = 220
 /** npm installs all tools for a git URL: a minute, and several on a busy machine. */
 const installDeadlineMs = 900_000
 const readyDeadlineMs = 60_000
