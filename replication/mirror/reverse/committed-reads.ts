@@ -9,10 +9,11 @@ import { type Budget } from "#core/model/budget.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
+import { foreignReadProblem } from "../mirror-placement.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { feedLimits } from "./limits.ts"
 
-export interface Reading extends Pick<MirrorServices, "log" | "pages" | "runs"> {
+export interface Reading extends Pick<MirrorServices, "log" | "pages" | "runs" | "directory"> {
   readonly fetchBudget: Budget
 }
 
@@ -41,10 +42,14 @@ export const readCommitted = <A>(
         ...wantedOf(state, { offset, bytesMax: feedLimits.partitionReadBytes, isCommittedOnly: true }),
         ...(abandoned.affects(state) ? { abandoned } : {})
       }))
-      const planning = planFetch(pages, wanted, () => ({ bytesMax, shrinkTo: () => {} }), runs.fetchSpanBytes())
+      // A check or a read can outlast the agent's assignment to a topic that has just been pinned.
+      const refusals = starts.map(({ state }) => foreignReadProblem(state.topic, reading.directory.self.region))
+      const allowed = wanted.filter((_, index) => refusals[index] === undefined)
+      const planning = planFetch(pages, allowed, () => ({ bytesMax, shrinkTo: () => {} }), runs.fetchSpanBytes())
       const planned = Effect.isEffect(planning) ? yield* planning : planning
       const { results } = yield* withAborted(pages, yield* readPlan(reading, planned, hold))
-      return use(wanted.map((each) => committedIn(results.get(each) ?? NOTHING, each.offset)))
+      const reads = wanted.map((each) => committedIn(results.get(each) ?? NOTHING, each.offset))
+      return use(reads.map((read, index) => ({ ...read, problem: refusals[index] ?? read.problem })))
     })
   )
 

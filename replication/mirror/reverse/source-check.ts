@@ -178,7 +178,7 @@ const hasOtherRecords = Effect.fnUntraced(function* (
   if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
   // The offset map covers only the progress that the log state has.
   const endOf = (each: PartitionState): number => feedProgressOf(checking.log.state, each)?.offset ?? 0
-  // An empty partition has nothing to compare, so another partition of its topic takes its place.
+  // An empty partition has nothing to compare, so it depends on another partition, and on that one's leader.
   const sample = [state, ...state.topic.partitions].find((each) => mirrorStartOf(each) < endOf(each))
   if (sample === undefined) return false
   const verdict = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
