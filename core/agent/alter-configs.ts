@@ -133,8 +133,8 @@ const alter = (
   if ("errorCode" in changed) return Effect.succeed(changed)
   if (logged !== undefined) {
     if (validateOnly) return Effect.succeed(DONE)
-    const audit = auditConfigs(actor, { ...logged, name: alteration.resourceName }, current, changed)
-    return Effect.andThen(audit, changeConfigs(services, logged, change))
+    const audited = { ...logged, name: alteration.resourceName }
+    return changeConfigs(services, logged, change, (before, after) => auditConfigs(actor, audited, before, after))
   }
   return Effect.succeed(
     certainty === "unconfirmed"

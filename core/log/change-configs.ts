@@ -23,12 +23,13 @@ interface ConfigLog extends Pick<CommitLog["Service"], "state"> {
 
 /**
  * `change` returns all configs of the resource after the change, or a refusal. It is called again after a concurrent
- * change.
+ * change. `announce` runs before each attempt, because a later attempt may change other configs than the first.
  */
 export const changeConfigs = Effect.fnUntraced(function* (
   { log }: { readonly log: ConfigLog },
   resource: ConfigResource,
-  change: (current: ConfigMap) => ConfigMap | Outcome
+  change: (current: ConfigMap) => ConfigMap | Outcome,
+  announce?: (before: ConfigMap, after: ConfigMap) => Effect.Effect<void>
 ) {
   for (let attempt = 1; attempt <= logLimits.configAttemptsMax; attempt += 1) {
     const current = log.state.configsOf(resource)
@@ -37,6 +38,7 @@ export const changeConfigs = Effect.fnUntraced(function* (
     const [before, after] = [sortedConfigs(current), sortedConfigs(changed)]
     const problem = sizeProblem(after)
     if (problem !== undefined) return refusal(errorCodes.INVALID_CONFIG, problem)
+    if (announce !== undefined) yield* announce(current, changed)
     const outcome = yield* Effect.match(log.submit({ kind: "configure", resource, before, after }), {
       onFailure: (error): Outcome => ({
         errorCode: errorOfCommand(error),
