@@ -252,6 +252,10 @@ const sendGroup = Effect.fnUntraced(function* (
       outcomes.push(postponed(mirror, local, "waits until the markers of earlier transactions are in the buckets"))
       continue
     }
+    if (isRewound(mirror, local)) {
+      outcomes.push(waiting(local, "has been replaced by a lower one"))
+      continue
+    }
     const { offset, isFinal } = yield* toSourceOffset(mirror, local.state, local.offset)
     if (!isFinal && before.get(groupPartitionKeyOf(local)) === offset) {
       after.set(groupPartitionKeyOf(local), offset)
@@ -280,6 +284,10 @@ const sendGroup = Effect.fnUntraced(function* (
   }
   return outcomes
 })
+
+/** An offset can be some seconds old when it is sent. The source must not get ahead of a reset in that time. */
+const isRewound = ({ log }: OpenMirror, { groupId, topicId, partition, offset }: LocalOffset): boolean =>
+  (log.state.group(groupId)?.offsets.get(topicId, partition)?.offset ?? -1) < offset
 
 const offsetText = ({ offset, partition, state }: LocalOffset): string =>
   `offset ${offset} of ${state.topic.name}/${partition}`

@@ -6,12 +6,15 @@ import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { buildPack } from "#core/log/upkeep/pack-builder.ts"
+import { packIdOf } from "#core/segment/pack-id.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { renewCommittedOffsets, syncGroups } from "#replication/mirror/mirror-groups.ts"
 import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
+import { TOPIC } from "../log/log-builders.ts"
 import { GROUP, producerOf } from "../log/transaction-driver.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { World } from "./offsets-world.ts"
@@ -30,6 +33,18 @@ const offsetsOf = ({ committed, source }: World) => [committed?.offset, source.c
 
 const commitThere = ({ source }: World, offset: number): void => void (source.committed = { offset, metadata: "" })
 
+const endTransaction = (world: World): void => {
+  const producer = producerOf(1, world.state)
+  producer.nowMs = ++world.nowMs
+  producer.add()
+  producer.end("committed")
+}
+
+const buildNextPack = ({ state, nowMs }: World) => {
+  const { pack, chunks } = buildPack(state, { segmentId: packIdOf(TOPIC), createdAtMs: nowMs, bucketSet: "quorum" })
+  return { pack: { ...pack, ackedBuckets: [] }, chunks }
+}
+
 /** Returns the offsets after both directions have run twice. */
 const sync = async (world: World) => {
   for (let round = 0; round < 2; round++) {
@@ -47,17 +62,28 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
   })
 
-  it("waits for a deferred pack only if the cluster has transactions", async () => {
+  it("waits for a deferred pack only with the offsets that follow its first marker", async () => {
     const world = shifted()
-    const { state } = world
-    state.unpacked.defer(state.seq, { segmentId: "pack", createdAtMs: 0, bucketSet: "", bytes: Buffer.alloc(1) })
     world.commit(3)
+    endTransaction(world)
+    const { pack, chunks } = buildNextPack(world)
+    world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
     assert.deepEqual(await sync(world), [3, 3])
-    producerOf(1, state)
     world.commit(5)
     assert.deepEqual(await sync(world), [5, 3])
-    state.unpacked.deferred.clear()
+    world.state.unpacked.deferred.clear()
     assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it("does not send an offset that is reset while it waits for a marker", async () => {
+    const world = shifted()
+    endTransaction(world)
+    world.commit(9)
+    const feeding = world.feedOffsets()
+    world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    endTransaction(world)
+    world.commit(2)
+    assert.deepEqual([await feeding, ...offsetsOf(world)], ["waiting", 2, undefined])
   })
 
   it("is never ahead of the fed records at the source", async () => {
