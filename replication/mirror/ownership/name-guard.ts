@@ -22,6 +22,7 @@ import { submitWhile } from "../precondition.ts"
 import { awaitedPinProblem } from "./awaited-pins.ts"
 import { claimsOn, isStillClaimed, type NameClaim } from "./name-claims.ts"
 import { makeSourceLookup, type SourceLookup } from "./source-lookup.ts"
+import { reservedNamesProblem } from "./retired-names.ts"
 
 interface Guard {
   readonly log: CommitLog["Service"]
@@ -97,6 +98,7 @@ const checkClaim = Effect.fnUntraced(function* (
   // A retired pin stays retired. As a reservation, it would count as this mirror's last copy, and override other pins.
   if (
     creation !== "validation" &&
+    reservedNamesProblem(log.state, name) === undefined &&
     inheritedPlacementOf(log.state, name) === undefined &&
     reservationOf(log.state, name) === undefined &&
     log.state.topicByName(name) === undefined

@@ -10,9 +10,9 @@ import {
   mirrorResource,
   reservationsOf,
   retiredNamesOf,
-  vacanciesOf,
   vacancyOf
 } from "#core/log/state/reserved-names.ts"
+import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
@@ -39,11 +39,13 @@ export const retiredNamesProblem = (state: LogState, mirror: string): string | u
 
 /** Each mirror topic can leave a reservation, so a mirror takes no further name while there are too many. */
 export const reservedNamesProblem = (state: LogState, name: string): string | undefined => {
-  const excess = state.configs.reservationCount - mirrorLimits.mirrorReservedNamesMax
+  const count = state.configs.reservationCount
+  const excess = count - mirrorLimits.mirrorReservedNamesMax
   if (excess <= 0 || vacancyOf(state, name).kind !== "free") return undefined
-  const names = vacanciesOf(state).flatMap((each) => (each.kind === "free" ? [] : [each.name]))
-  return `the cluster protects ${names.length} names of deleted mirror topics, which is ${excess} too many for a new one: ${releaseAdvice(names)}`
+  const reservations = Iterator.from(state.configs.values()).filter(({ resource }) => isReservationResource(resource))
+  const oldest = Array.from(reservations.take(mirrorLimits.mirrorNamesShown), ({ configs }) => configs.get("name")!)
+  return `the cluster protects ${count} names of deleted mirror topics, which is ${excess} too many for a new one: ${releaseAdvice(oldest, count)}`
 }
 
-const releaseAdvice = (names: ReadonlyArray<string>): string =>
-  `release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names)}`
+const releaseAdvice = (names: ReadonlyArray<string>, total?: number): string =>
+  `release names that no producer uses by creating and deleting their topics. The oldest are ${namesText(names, total)}`

@@ -142,6 +142,8 @@ describe("a name that the source owns", () => {
     m.topic("refunds")
     m.apply()
     m.untilStatus(/names of deleted mirror topics/)
+    autoCreate(m, "refunds")
+    m.pass(10_000)
     assert.isUndefined(m.endOf("refunds"))
     assert.deepEqual([create(m, "orders"), remove(m, "orders")], ["NONE", "NONE"])
     m.until("the new topic is copied", () => m.endOf("refunds") === 0)
