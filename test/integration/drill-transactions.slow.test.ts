@@ -1,5 +1,6 @@
 /**
  * Goal: the drill's processors verify transactions, find a wrong output, and say why they cannot run.
+ * The topics of its placements cannot be restored after the drill.
  * Method: three agents in this process. test/drill has the whole drill, with an outage.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -8,22 +9,21 @@ import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { makeProducer } from "#core/client/producer.ts"
 import { createTopic, latestOffset } from "#core/client/topics.ts"
 import { connectCluster } from "../../bin/commands/drill/load.ts"
+import { startPlacements } from "../../bin/commands/drill/placements.ts"
 import { findObstacle, startProcessors } from "../../bin/commands/drill/processors.ts"
 import { transactionProblemsOf } from "../../bin/commands/drill/report.ts"
+import { topicCreator } from "../../bin/commands/drill/topics.ts"
 import { untilEffect } from "../until.ts"
 import { startCluster } from "./cluster.ts"
 
 const WAIT_MS = 60_000
 
-const start = Effect.fnUntraced(function* (
-  settings: Readonly<Record<string, unknown>> = {},
-  startsAtOldestFormat = false
-) {
-  const { agents } = yield* startCluster({ settings, startsAtOldestFormat })
+const start = Effect.fnUntraced(function* (options: Parameters<typeof startCluster>[0] = {}) {
+  const { agents } = yield* startCluster(options)
   const regions = agents.map(({ region, port }) => ({ name: region, bootstrap: [{ host: "127.0.0.1", port }] }))
   const steady = yield* connectCluster(regions[0]!, { kind: "consumer" })
   const screen = { now: () => performance.now(), report: () => {} }
-  return { regions, steady, screen, input: "input", output: "output" }
+  return { log: agents[0]!.log, regions, steady, screen, input: "input", output: "output" }
 })
 
 describe("the transactional part of a drill", () => {
@@ -58,14 +58,37 @@ describe("the transactional part of a drill", () => {
 
   it.live("is not run below format level 5", () =>
     Effect.gen(function* () {
-      assert.match((yield* findObstacle(yield* start({}, true), 0))!, /has not reached format level 5/)
+      assert.match(
+        (yield* findObstacle(yield* start({ startsAtOldestFormat: true }), 0))!,
+        /has not reached format level 5/
+      )
     }).pipe(Effect.provide(TcpConnector.layer))
   )
 
   it.live("is not run without the permissions", () =>
     Effect.gen(function* () {
-      const options = yield* start({ "acl.mode": "enforce", "super.users": "User:admin" })
+      const options = yield* start({ settings: { "acl.mode": "enforce", "super.users": "User:admin" } })
       assert.match((yield* findObstacle(options, WAIT_MS))!, /needs Write .*TRANSACTIONAL_ID_AUTHORIZATION_FAILED/)
     }).pipe(Effect.provide(TcpConnector.layer))
   )
 })
+
+it.live("a drill leaves no restorable pinned topic, which would block the evacuation of its region", () =>
+  Effect.gen(function* () {
+    const { log, ...options } = yield* start({ hasGuests: true })
+    const create = topicCreator(Effect.succeed(options.steady))
+    const drill = { ...options, createTopic: create, topic: "drill", region: "us-west-2", recordsPerSecond: 30 }
+    const reports = yield* Effect.scoped(Effect.flatMap(startPlacements(drill), ({ finish }) => finish))
+    const tested = reports.map((report) => (report.wasRun ? report.placement : report.why))
+    assert.includeMembers(tested, ["local:us-west-2", "local:us-east-1"], tested.join("; "))
+    // A pinned topic with the default grace period stays restorable.
+    yield* Effect.scoped(create("control", { "meridian.placement": "local:us-west-2" }))
+    yield* log.barrier
+    const restorable = [...log.state.keptTopics.values()].filter(({ deletedAtMs, untilMs }) => untilMs > deletedAtMs)
+    assert.deepStrictEqual(
+      restorable.map(({ topic }) => topic.name),
+      ["control"]
+    )
+    for (const report of reports) if (report.wasRun) assert.isUndefined(log.state.topicByName(report.topic))
+  }).pipe(Effect.provide(TcpConnector.layer))
+)
