@@ -3,20 +3,35 @@
 import { assert, it, onTestFinished } from "vitest"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { createTopic } from "../goldens/format-1/history.ts"
-import { startMeridian } from "../unit/bin/meridian-process.ts"
+import { runMeridian, startMeridian } from "../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { until } from "../until.ts"
 import { readContents } from "./cluster-contents.ts"
 import { KafkaClient } from "./kafka-client.ts"
 import { beginTransaction, clusterCommand, endTransaction, produce } from "./requests.ts"
-import { startBy } from "./started-playground.ts"
+import { HOST, startBy } from "./started-playground.ts"
 
 const recordOf = (key: number, value: string | null) => ({
   records: [{ key: Buffer.from(`key ${key}`), value: value === null ? null : Buffer.from(value) }],
   timestampMs: Date.now()
 })
 
-it("a fresh playground has every feature, compacts, and applies retention", async () => {
+/** Scripts parse standard output, so the warning about a reused snapshot must go to standard error. */
+const assertSnapshotReuseIsReported = async (port: number): Promise<void> => {
+  const create = async () => {
+    const flags = ["--topic=async", "--json", `--bootstrap-server=${HOST}:${port}`]
+    const { exitCode, stdout, stderr } = await runMeridian("snapshot", "create", "daily", ...flags)
+    assert.strictEqual(exitCode, 0, stderr)
+    return { snapshot: JSON.parse(stdout), stderr }
+  }
+  const [first, second] = [await create(), await create()]
+  assert.include(first.snapshot, { name: "daily", isReused: false })
+  assert.notInclude(first.stderr, "daily")
+  assert.deepEqual(second.snapshot, { ...first.snapshot, isReused: true })
+  assert.include(second.stderr, 'snapshot "daily" already exists, and is unchanged')
+}
+
+it("a fresh playground has every feature, reports a reused snapshot, compacts, and applies retention", async () => {
   const port = Promise.withResolvers<number>()
   const starter = (...flags: ReadonlyArray<string>) => {
     port.resolve(Number(flags[flags.indexOf("--port-base") + 1]))
@@ -51,6 +66,7 @@ it("a fresh playground has every feature, compacts, and applies retention", asyn
   for (let offset = 0; offset < 40; offset++) {
     await produce(client, "compacted", recordOf(offset % 4, offset === 36 ? null : "value"))
   }
+  await assertSnapshotReuseIsReported(await port.promise)
   const read = async (topic: string) =>
     (await readContents(client, (name) => name === topic)).topics[topic]!.partitions[0]!
   const offsets = await until("the old values and the tombstone are removed", async () => {
