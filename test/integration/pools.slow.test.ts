@@ -2,13 +2,14 @@
  * Runs agent processes in pools while kafkajs produces and consumes, and then removes one pool after another. Clients must
  * use only serving agents, the sequencer must stay with its pool while that exists, and no record may be lost.
  */
-import { mkdirSync, writeFileSync } from "node:fs"
-import { join } from "node:path"
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type AgentFlags, startAgentProcess } from "../agent-process.ts"
 import { FIXED_MEMORY } from "../fixed-memory.ts"
 import { freePort } from "../free-ports.ts"
-import { runMeridian, startMeridianWith } from "../unit/bin/meridian-process.ts"
+import { bundle, runMeridian } from "../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { until } from "../until.ts"
 import { HOST } from "./started-playground.ts"
@@ -31,22 +32,22 @@ const writeTopology = (): string => {
   return join(dir, "topology.yaml")
 }
 
-const startAgent = async (config: string, name: string, flags: ReadonlyArray<string>, env = {}) => {
+const startAgent = async (config: string, name: string, flags: Omit<AgentFlags, "config">, env = {}) => {
   const [port, peerPort, httpPort] = [await freePort(), await freePort(), await freePort()]
-  const ports = [`--port=${port}`, `--peer-port=${peerPort}`, `--http-port=${httpPort}`]
-  const common = [`--config=${config}`, `--name=${name}`, `--host=${HOST}`, ...ports, ...FIXED_MEMORY]
-  const { child, output, ended } = startMeridianWith(env, "agent", ...common, ...flags)
+  const logFile = join(dirname(config), `${name}.log`)
+  const agent = startAgentProcess(bundle, { config, name, port, peerPort, httpPort, ...flags }, { logFile, env })
+  const log = (): string => readFileSync(logFile, "utf8")
   const stop = async (): Promise<void> => {
-    child.kill("SIGTERM")
-    await ended
+    agent.child.kill("SIGTERM")
+    await agent.exited
   }
   onTestFinished(stop)
   await until(
-    () => `${name} is ready: ${output().stderr}`,
-    () => output().stderr.includes("agent.ready")
+    () => `${name} is ready: ${log()}`,
+    () => log().includes("agent.ready")
   )
   const status = async (): Promise<ClusterStatus> => (await fetch(`http://${HOST}:${httpPort}/status`)).json()
-  return { address: `${HOST}:${port}`, status, stop, log: () => output().stderr }
+  return { address: `${HOST}:${port}`, status, stop, log }
 }
 
 const agentsOf = ({ regions }: ClusterStatus) => regions.flatMap(({ agents }) => agents)
@@ -54,11 +55,12 @@ const agentsOf = ({ regions }: ClusterStatus) => regions.flatMap(({ agents }) =>
 describe("agents in pools", () => {
   it("divide the work by role, and take over the roles of a pool that stops", async () => {
     const config = writeTopology()
-    const sequencer = await startAgent(config, "sequencer", ["--region=east"], { MERIDIAN_ROLES: "sequence" })
+    const sequencer = await startAgent(config, "sequencer", { region: "east" }, { MERIDIAN_ROLES: "sequence" })
+    const guestPort = `--guest-port=east=${await freePort()}`
     const [server, farServer, worker] = await Promise.all([
-      startAgent(config, "server", ["--region=east", "--roles=serve,background"]),
-      startAgent(config, "far-server", ["--region=west", "--roles=serve", `--guest-port=east=${await freePort()}`]),
-      startAgent(config, "worker", ["--region=cloud", "--roles=background"])
+      startAgent(config, "server", { region: "east", roles: "serve,background" }),
+      startAgent(config, "far-server", { region: "west", roles: "serve", more: [...FIXED_MEMORY, guestPort] }),
+      startAgent(config, "worker", { region: "cloud", roles: "background" })
     ])
     // The clients know only the address of an agent that does not serve.
     const client = await work([sequencer.address])

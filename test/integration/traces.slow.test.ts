@@ -1,13 +1,14 @@
 // Goal: an agent's traces show where a flush and a read spend their time and hold nothing of clients; a collector that hangs keeps
 // it neither from serving nor from stopping. Method: the real command, a real client, and a collector on loopback.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { onTestFinished } from "vitest"
+import { startAgentProcess } from "../agent-process.ts"
 import { kafkajsProduce, platformaticConsume } from "../peers/javascript-clients.ts"
 import { type Span, startCollector } from "../trace-collector.ts"
-import { startMeridianWith } from "../unit/bin/meridian-process.ts"
+import { bundle } from "../unit/bin/meridian-process.ts"
 import { freePort } from "../free-ports.ts"
 import { until } from "../until.ts"
 import { HOST } from "./started-playground.ts"
@@ -27,28 +28,26 @@ it("traces of flushes, reads and the database arrive, and a collector that hangs
   }
   writeFileSync(join(dir, "topology.json"), JSON.stringify(topology))
   const collector = await startCollector()
-  const [port, peerPort, httpPort] = [await freePort(), await freePort(), await freePort()].map(String)
-  const place = ["--config", join(dir, "topology.json"), "--region", "a", "--name", "one", "--host", HOST]
-  const ports = ["--port", port!, "--peer-port", peerPort!, "--http-port", httpPort!]
-  const agent = startMeridianWith(
-    {
+  const [port, peerPort, httpPort] = [await freePort(), await freePort(), await freePort()]
+  const flags = { config: join(dir, "topology.json"), region: "a", name: "one", port, peerPort, httpPort }
+  const logFile = join(dir, "agent.log")
+  const agent = startAgentProcess(bundle, flags, {
+    logFile,
+    env: {
       OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
       OTEL_EXPORTER_OTLP_PROTOCOL: "http/json",
       OTEL_EXPORTER_OTLP_TIMEOUT: "60000",
       OTEL_TRACES_SAMPLER: "always_on",
       OTEL_BSP_SCHEDULE_DELAY: "50",
       OTEL_SERVICE_NAME: "orders"
-    },
-    "agent",
-    ...place,
-    ...ports
-  )
+    }
+  })
   onTestFinished(async () => {
     agent.child.kill("SIGKILL")
-    await agent.ended
+    await agent.exited
     rmSync(dir, { recursive: true, force: true })
   })
-  await until("ready", () => agent.output().stderr.includes("agent.ready"))
+  await until("ready", () => readFileSync(logFile, "utf8").includes("agent.ready"))
   const task = { bootstrap: `${HOST}:${port}`, topic: "private-topic" }
   // The agent does not cache a written block of more than half its cache, so it has to read this record from a bucket.
   const records = [{ key: Buffer.from("private-key"), value: Buffer.alloc(CACHE_BYTES / 2, "private-value") }]
@@ -78,5 +77,5 @@ it("traces of flushes, reads and the database arrive, and a collector that hangs
   await kafkajsProduce({ ...task, records })
   agent.child.kill("SIGTERM")
   // An agent that waited for the request would be ended by its deadline, with 1.
-  assert.strictEqual((await agent.ended).exitCode, 0)
+  assert.strictEqual(await agent.exited, 0)
 })

@@ -1,8 +1,12 @@
 /** Runs `meridian …` as users do, through bin/run.mjs, and ends it whatever happens. For tests. */
 import { type ChildProcess, spawn } from "node:child_process"
+import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 
 export const repository = fileURLToPath(new URL("../../..", import.meta.url))
+
+/** The test commands build this file before they start any test. */
+export const bundle = join(repository, "dist", "meridian.mjs")
 
 export interface Ended {
   /** null where a signal ended it. */
