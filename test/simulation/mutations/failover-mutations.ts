@@ -1,4 +1,5 @@
 /** Mutations of who holds the log. */
+import { THROUGHOUT, withOnlyFaults, withScenario } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -37,7 +38,13 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/log/sequencer/lost-epochs.ts",
         find: "logLimits.sequencerHomeAfterMs * 2 ** this.countOf(session)",
         replace: "logLimits.sequencerHomeAfterMs"
-      }
+      },
+      // The only agent of the home region looks healthy, but cannot append.
+      withScenario({ agentsPerRegion: [1, 1, 1] }),
+      withOnlyFaults({
+        ...THROUGHOUT,
+        fault: { kind: "database-fails-agent", agent: "east-agent1", manner: "large-hang" }
+      })
     ],
     scenario: "failing",
     caughtBy: ["available"]

@@ -1,4 +1,5 @@
 /** Mutations of the concurrent and delegated writing of index pages. */
+import { AGENTS_LAG, WITHOUT_FAULTS, withScenario } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 const WINDOW_FLUSHER = "core/log/upkeep/window-flusher.ts"
@@ -40,6 +41,9 @@ export const FLUSH_MUTATIONS: ReadonlyArray<Mutation> = [
     "lagging-delegate-works",
     "a delegate performs a task although it has not applied the task's window",
     { file: TASK_SERVER, find: "    if (before !== undefined) return failed(before)\n", replace: "" },
-    { file: TASK_SERVER, find: "after === undefined ?", replace: "after !== null ?" }
+    { file: TASK_SERVER, find: "after === undefined ?", replace: "after !== null ?" },
+    AGENTS_LAG,
+    withScenario({ knobs: { logPollUpdatedMs: 3_000, delegatedRunsMin: 0 } }),
+    WITHOUT_FAULTS
   )
 ]

@@ -1,5 +1,6 @@
 /** Mutations of forwarded PUTs and early commands. */
-import { type Edit, type Mutation } from "./mutation.ts"
+import { amplifier, WITHOUT_FAULTS, withProducers } from "./amplifiers.ts"
+import { type Mutation } from "./mutation.ts"
 
 const HELD_COMMANDS = "core/log/sequencer/held-commands.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
@@ -11,26 +12,28 @@ const FORWARDER = "replication/forwarding/forwarder.ts"
  * the segments. They break no guarantee by themselves.
  */
 const IS_UNLUCKY = "/[01]$/.test"
-const COPY_FORGOTTEN: Edit = {
+const COPY_FORGOTTEN = amplifier({
   file: PUT_SERVER,
   find: "  if (set === undefined) return undefined\n",
   replace: `  if (set === undefined || ${IS_UNLUCKY}(segment.segmentId)) return undefined\n`
-}
-const WRITE_FAILS: Edit = {
+})
+const WRITE_FAILS = amplifier({
   file: FORWARDER,
   find: "onSuccess: ({ ackedBuckets }) => ackedBuckets,",
   replace: `onSuccess: ({ ackedBuckets }) => (${IS_UNLUCKY}(address.segmentId) ? undefined : ackedBuckets),`
-}
-const REPORT_LOST: Edit = {
+})
+const REPORT_LOST = amplifier({
   file: HELD_COMMANDS,
   find: "if (!held.isEarly ||",
   replace: `if (${IS_UNLUCKY}(segmentId) || !held.isEarly ||`
-}
-const HALF_ARE_DIRECT: Edit = {
+})
+const HALF_ARE_DIRECT = amplifier({
   file: FORWARDER,
   find: 'route?.link.state === "connected"',
   replace: 'route?.link.state === "connected" && /[0-7]$/.test(address.segmentId)'
-}
+})
+/** A producer whose agent forwards its PUTs, and has several of its segments in flight. */
+const BUSY_AND_REMOTE = { region: "eu-west-1", partitions: 1, pauseMs: 60, acks: -1 } as const
 
 export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -67,10 +70,11 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: HELD_COMMANDS, find: "!arrival.isEarly && !this.#lines.has(stream)", replace: "!arrival.isEarly" },
       COPY_FORGOTTEN,
       REPORT_LOST,
-      HALF_ARE_DIRECT
+      HALF_ARE_DIRECT,
+      WITHOUT_FAULTS,
+      withProducers({ ...BUSY_AND_REMOTE, isIdempotent: false, countsUnknown: false })
     ],
     scenario: "forwarding",
-    firstSeed: 10,
     caughtBy: ["fenced", "order"]
   },
   {
@@ -90,9 +94,14 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "early-command-fails-alone",
     doc: "the commits behind a segment whose write has failed are resent and committed",
-    edits: [{ file: SUBMITTER, find: "index >= from &&", replace: "index === from &&" }, COPY_FORGOTTEN, WRITE_FAILS],
+    edits: [
+      { file: SUBMITTER, find: "index >= from &&", replace: "index === from &&" },
+      COPY_FORGOTTEN,
+      WRITE_FAILS,
+      WITHOUT_FAULTS,
+      withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
+    ],
     scenario: "forwarding",
-    firstSeed: 8,
     caughtBy: ["fenced", "order"]
   },
   {

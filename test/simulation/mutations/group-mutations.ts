@@ -1,6 +1,8 @@
 /** Mutations of the coordinator of groups, of what is told of committed offsets, and of how the log keeps them. */
+import { amplifier, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
+const PLAN = "test/simulation/plan.ts"
 const ACTING = "core/coordinator/acting-coordinator.ts"
 
 export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -87,7 +89,15 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/groups/groups.ts",
         find: "    const errorCode = errorCodes.NOT_COORDINATOR\n",
         replace: "    const errorCode = errorCodes.UNKNOWN_SERVER_ERROR\n"
-      }
+      },
+      // The coordinator is replaced while the members of classic groups wait for their first rebalance.
+      amplifier({ file: PLAN, find: 'random.chance(0.5) ? "consumer" : "classic"', replace: '"classic"' }),
+      amplifier({
+        file: PLAN,
+        find: "groupInitialRebalanceDelayMs: 200",
+        replace: "groupInitialRebalanceDelayMs: 4_000"
+      }),
+      withOnlyFaults({ atMs: 1_000, durationMs: 2_500, fault: { kind: "freeze", agent: "@sequencer" } })
     ],
     scenario: "groups",
     caughtBy: ["group-goes-on"]

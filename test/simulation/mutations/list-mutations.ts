@@ -1,4 +1,5 @@
 /** Mutations of what sees to it that every segment is in memory or in a list. */
+import { amplifier, THROUGHOUT, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 const WINDOW_FLUSHER = "core/log/upkeep/window-flusher.ts"
@@ -31,7 +32,11 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
         file: WINDOW_LISTS,
         find: "  Effect.map(store.writeSegmentLists(batch), () => {\n",
         replace: "  Effect.map(((progress.last = batch.at(-1)), store.writeSegmentLists(batch)), () => {\n"
-      }
+      },
+      withOnlyFaults({
+        ...THROUGHOUT,
+        fault: { kind: "database-fault", fault: "refused", chance: 0.4, operations: ["writeSegmentLists"] }
+      })
     ],
     scenario: "database",
     caughtBy: ["listed"]
@@ -44,7 +49,13 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
         file: WINDOW_LISTS,
         find: "  if (after === 0 && last === undefined) yield listsBegin(shard)\n",
         replace: "  if (after >= 0 && last === undefined) yield listsBegin(shard)\n"
-      }
+      },
+      // In every seed, an older version has flushed the first window.
+      amplifier({
+        file: "test/simulation/outside/database.ts",
+        find: '"older program").chance(0.15)',
+        replace: '"older program").chance(1)'
+      })
     ],
     scenario: "calm",
     caughtBy: ["listed"]

@@ -1,5 +1,16 @@
 /** Mutations of write forwarding, promotion, the reverse feed, rollback and the translation of offsets. */
+import { amplifier, THROUGHOUT, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
+
+/** Half of the writes wait at the source, so that some are appended after a promotion has read the end offsets. */
+const DELAYED_WRITES = [
+  withOnlyFaults({ ...THROUGHOUT, fault: { kind: "source-fault", fault: "late", chance: 0.5 } }),
+  amplifier({
+    file: "test/simulation/outside/source/source-produce.ts",
+    find: "[100, 12_000]",
+    replace: "[2_000, 3_000]"
+  })
+]
 
 export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -10,9 +21,18 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/ownership/held-seal.ts",
         find: "yield* Effect.sleep(mirrorForwardLeaseMs * mirrorLeaseWaitFactor)",
         replace: ""
-      }
+      },
+      // An agent that has already applied the promotion would notice that the write is late.
+      { file: "replication/mirror/forward/stream.ts", find: ' && inLog !== "late"', replace: "" },
+      // The lease outlasts the delay.
+      amplifier({
+        file: "test/simulation/migration/plan.ts",
+        find: "mirrorQuietMs: 300,",
+        replace: "mirrorQuietMs: 300, mirrorForwardLeaseMs: 5_000, mirrorPromotionHoldMs: 9_000,"
+      }),
+      ...DELAYED_WRITES
     ],
-    scenario: "migration-switches",
+    scenario: "migration",
     firstSeed: 2,
     caughtBy: ["both-logs"]
   },
@@ -48,10 +68,10 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/forward/stream.ts",
         find: 'const fate = respondedAtMs < leaseEndMs && inLog !== "late" ?',
         replace: "const fate = leaseEndMs < Infinity ?"
-      }
+      },
+      ...DELAYED_WRITES
     ],
-    scenario: "migration-switches",
-    firstSeed: 2,
+    scenario: "migration",
     caughtBy: ["both-logs"]
   },
   {
@@ -90,10 +110,16 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/forward/stream.ts",
         find: "if (previous !== undefined && !this.#isKnownAtSource(write.batch.summary)) return undefined",
         replace: ""
-      }
+      },
+      // Producers restart often, and the source refuses many of their first batches.
+      amplifier({
+        file: "test/simulation/migration/applications.ts",
+        find: "RESTART_CHANCE = 0.02",
+        replace: "RESTART_CHANCE = 1"
+      }),
+      withOnlyFaults({ ...THROUGHOUT, fault: { kind: "source-fault", fault: "refused", chance: 0.4 } })
     ],
     scenario: "migration",
-    firstSeed: 13,
     caughtBy: ["fenced", "order", "both-logs"]
   },
   {
@@ -128,6 +154,13 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/log/sequencer/mirror-rules.ts",
         find: "return resumed.some((offset, index) => offset !== topic.partition(index)!.nextOffset)",
         replace: "return false"
+      },
+      // The wait before the hold leaves few records to feed, and the source's end offsets reveal a running feed.
+      { file: "replication/mirror/ownership/rollback.ts", find: " && (yield* awaitBacklog(state, fed))", replace: "" },
+      {
+        file: "replication/mirror/ownership/rollback.ts",
+        find: "if (unexpected.length > 0) return unexpected",
+        replace: ""
       }
     ],
     scenario: "migration",
@@ -140,7 +173,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "core/log/sequencer/mirror-rules.ts", find: '? "held" : "mirrored"', replace: '? undefined : "mirrored"' }
     ],
     scenario: "migration-switches",
-    firstSeed: 3,
+    firstSeed: 9,
     caughtBy: ["one-writer"]
   },
   {
@@ -232,7 +265,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "migration-switches",
-    firstSeed: 7,
+    firstSeed: 12,
     caughtBy: ["doubled"]
   },
   {

@@ -1,4 +1,5 @@
 /** Mutations of mirrors: of what copies, of what keeps copies apart from each other, and of who reads them. */
+import { SEGMENTS_FAIL, WITHOUT_FAULTS } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -23,7 +24,10 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/partition-copier.ts",
         find: "else this.#failure ??= why",
         replace: "else void why"
-      }
+      },
+      SEGMENTS_FAIL,
+      // A fault could restart the copier.
+      WITHOUT_FAULTS
     ],
     scenario: "mirror",
     caughtBy: ["liveness"]

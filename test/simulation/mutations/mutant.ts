@@ -1,6 +1,7 @@
 /**
  * `node mutant.ts NAME SEEDS` runs seeds with one mutation until a check fails, and prints the outcome. The exit code
- * is 0 if the mutation is caught.
+ * is 0 if the mutation is caught. With `--control` after these arguments, only the mutation's amplifiers are applied, and
+ * the exit code is 0 if all seeds pass.
  *
  * The edits are applied while Node loads the modules, so no file is copied or changed. The static imports of this
  * program must therefore not load the product or the simulation.
@@ -10,31 +11,59 @@ import { setImmediate } from "node:timers/promises"
 import { type Mutation } from "./mutation.ts"
 import { MUTATIONS } from "./mutations.ts"
 import { readMutatedSources } from "./mutated-sources.ts"
-import { judgeFailure, type Outcome } from "./outcome.ts"
+import { judgeFailure } from "./outcome.ts"
 
-const applyEdits = ({ edits }: Mutation): void => {
+/** Loads the simulation with the edits. Throws if an edit has no effect, which would look like a surviving mutation. */
+const loadWithEdits = async (edits: Mutation["edits"]): Promise<void> => {
   const sources = readMutatedSources(edits)
+  const unedited = new Set(sources.keys())
   registerHooks({
     load: (url, context, nextLoad) => {
       const loaded = nextLoad(url, context)
+      unedited.delete(url)
       return sources.has(url) ? { ...loaded, source: sources.get(url)! } : loaded
     }
   })
+  await import("../simulation.ts")
+  if (unedited.size > 0)
+    throw new Error(`these files were loaded too early, or not at all: ${[...unedited].join(", ")}`)
 }
 
-const search = async (mutation: Mutation, seedsMax: number): Promise<Outcome> => {
+const findFailure = async ({ scenario, features, firstSeed = 1 }: Mutation, seedsMax: number) => {
   const { run } = await import("../simulation.ts")
   const { findSeedWith } = await import("../swarm/plan.ts")
-  const { name, scenario, features, firstSeed = 1 } = mutation
   Error.stackTraceLimit = 0
   for (let attempt = 1, seed = firstSeed; attempt <= seedsMax; attempt++, seed++) {
     if (features !== undefined) seed = findSeedWith(features, seed)
     const { failure } = run({ seed, scenario, trace: "none" })
-    if (failure !== undefined) return judgeFailure(mutation, failure, { seed, attempt })
+    if (failure !== undefined) return { failure, seed, attempt }
     // The buffer pool now reclaims the leases of killed agents.
     await setImmediate()
   }
-  return { isCaught: false, text: `FAILED ${name} survives ${seedsMax} seeds of ${scenario}\n` }
+  return undefined
+}
+
+const report = (isSuccess: boolean, text: string): void => {
+  process.stdout.write(text)
+  process.exitCode = isSuccess ? 0 : 1
+}
+
+const runMutant = async (mutation: Mutation, seedsMax: number): Promise<void> => {
+  const { name, scenario, edits } = mutation
+  await loadWithEdits(edits)
+  const found = await findFailure(mutation, seedsMax)
+  if (found === undefined) return report(false, `FAILED ${name} survives ${seedsMax} seeds of ${scenario}\n`)
+  const { isCaught, text } = judgeFailure(mutation, found.failure, found)
+  report(isCaught, text)
+}
+
+const runControl = async (mutation: Mutation, seedsMax: number): Promise<void> => {
+  const { name, edits } = mutation
+  await loadWithEdits(edits.filter(({ isAmplifier }) => isAmplifier))
+  const found = await findFailure(mutation, seedsMax)
+  if (found === undefined) return report(true, `the control of ${name} passes\n`)
+  const { check, message, facts } = found.failure
+  report(false, `FAILED the control of ${name}, ${check}: ${message} ${JSON.stringify(facts)} (seed ${found.seed})\n`)
 }
 
 // The process exits with its parent, but the channel does not keep it alive.
@@ -44,7 +73,4 @@ process.channel?.unref()
 const mutation = MUTATIONS.find(({ name }) => name === process.argv[2])!
 // Node uses a cached module only if its source is the same.
 enableCompileCache()
-applyEdits(mutation)
-const { isCaught, text } = await search(mutation, Number(process.argv[3]))
-process.stdout.write(text)
-process.exitCode = isCaught ? 0 : 1
+await (process.argv[4] === "--control" ? runControl : runMutant)(mutation, Number(process.argv[3]))

@@ -17,6 +17,8 @@ export interface Edit {
   /** Occurs exactly once. */
   readonly find: string
   readonly replace: string
+  /** The edit is not a bug. It only makes a situation frequent (amplifiers.ts). */
+  readonly isAmplifier?: true
 }
 
 export interface Mutation {

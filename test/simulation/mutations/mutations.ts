@@ -1,4 +1,13 @@
 /** The mutations, by the promise that they break. */
+import {
+  AGENTS_LAG,
+  amplifier,
+  SEGMENTS_FAIL,
+  THROUGHOUT,
+  withOnlyFaults,
+  withProducers,
+  withScenario
+} from "./amplifiers.ts"
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts"
 import { REWRITE_MUTATIONS } from "./rewrite-mutations.ts"
 import { GARBAGE_COLLECTION_MUTATIONS } from "./garbage-collection-mutations.ts"
@@ -35,6 +44,21 @@ const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 const RUN_READER = "core/fetch/run-reader.ts"
 const CACHED_BLOCK = "core/fetch/cached-block.ts"
+
+/**
+ * Each producer sends two batches `gapMs` apart, and then restarts. A segment fails after about 100 ms, and its producer
+ * reads the error 100 ms later.
+ */
+const failFirstBatches = (gapMs: number): Mutation["edits"] => [
+  SEGMENTS_FAIL,
+  withScenario({ activeMs: [15_000, 15_000], settings: { flushIntervalMs: 5, putBudgetPerSecond: 0 } }),
+  withProducers({ isIdempotent: true, acks: -1, countsUnknown: true, restartChance: 1, partitions: 1 }),
+  amplifier({
+    file: "test/simulation/workload/producer.ts",
+    find: "if (actor.random.chance(0.6)) nextBatchMs = world.nowMs + actor.random.between(0, 2 * options.pauseMs)",
+    replace: `nextBatchMs = world.nowMs + (waiting === 0 ? ${gapMs} : 700)`
+  })
+]
 
 export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -82,10 +106,30 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: LOG_TAIL,
         find: 'slot.nonce !== row.nonce ? "lost" : applied.standing',
         replace: "applied.standing"
-      }
+      },
+      // The sequencer is replaced while its append is unresolved, and one agent cannot reach its successor.
+      withScenario({ agentsPerRegion: [1, 1, 1], awaitsAllAgents: true }),
+      withOnlyFaults(
+        {
+          ...THROUGHOUT,
+          fault: {
+            kind: "cut",
+            from: { place: "west-agent1" },
+            to: { place: "eu-agent1" },
+            ways: "both",
+            resetShare: 0
+          }
+        },
+        {
+          atMs: 1_000,
+          durationMs: 6_000,
+          fault: { kind: "database-fails-agent", agent: "@sequencer", manner: "large-hang" }
+        }
+      )
     ],
-    scenario: "kills",
-    caughtBy: ["acknowledged-before-log", "healthy"]
+    scenario: "takeover",
+    // The old sequencer acknowledges its row, and sends it to the other agents.
+    caughtBy: ["acknowledged-before-log", "healthy", "high-watermark"]
   },
   {
     name: "indefinite-append-fails",
@@ -135,9 +179,10 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: SEGMENT_LANE,
         find: "  state.metrics.counters.segmentsFailed++\n  failFollowers(state, segment)\n",
         replace: "  state.metrics.counters.segmentsFailed++\n"
-      }
+      },
+      ...failFirstBatches(30)
     ],
-    scenario: "buckets",
+    scenario: "calm",
     caughtBy: ["fenced"]
   },
   {
@@ -155,9 +200,10 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/produce/lost-batches.ts",
         find: "    this.#lost.set(key, isEarlier ? { producerEpoch, baseSequence, atMs } : { ...known, atMs })\n",
         replace: ""
-      }
+      },
+      ...failFirstBatches(150)
     ],
-    scenario: "buckets",
+    scenario: "calm",
     caughtBy: ["fenced"]
   },
   {
@@ -168,7 +214,11 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/agent/handlers/01-fetch.ts",
         find: "  return resolved.every(isWanted)\n",
         replace: "  return resolved.length > 0\n"
-      }
+      },
+      AGENTS_LAG,
+      // Consumers move to another agent after every fetch.
+      amplifier({ file: "test/simulation/workload/fetcher.ts", find: "random.chance(0.02)", replace: "true" }),
+      withScenario({ awaitsAllAgents: true, knobs: { logPollUpdatedMs: 3_000 } })
     ],
     scenario: "calm",
     caughtBy: ["visible-at-once"]
@@ -355,9 +405,12 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/quorum/segment-reader.ts",
         find: "    .map((candidate) => candidate.state)\n",
         replace: "    .map((candidate) => candidate.state)\n    .slice(0, 1)\n"
-      }
+      },
+      // Otherwise the consumer's retry would go to another bucket.
+      { file: "replication/quorum/segment-reader.ts", find: "left.place - right.place || ", replace: "" }
     ],
-    scenario: "buckets",
+    // Repair restores a missing copy, but not one that tiering has deleted.
+    scenario: "zones",
     caughtBy: ["acknowledged-lost"]
   },
   {
@@ -402,9 +455,15 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/log/sequencer/segment-back-pressure.ts",
         find: "return this.state.residentRuns > this.refuseAbove()",
         replace: "return this.state.residentRuns < 0"
-      }
+      },
+      withScenario({ activeMs: [12_000, 12_000] }),
+      withProducers({ pauseMs: 100 }),
+      withOnlyFaults({
+        ...THROUGHOUT,
+        fault: { kind: "database-fault", fault: "refused", chance: 1, operations: ["writeIndexPages"] }
+      })
     ],
-    scenario: "long",
+    scenario: "database",
     caughtBy: ["bounded"]
   },
   {

@@ -1,4 +1,5 @@
 /** Mutations of what compares the log with the buckets, and deletes. */
+import { amplifier, THROUGHOUT, withOnlyFaults } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 const EXPECTATIONS = "replication/scrub/expectations.ts"
@@ -68,11 +69,11 @@ export const SCRUB_MUTATIONS: ReadonlyArray<Mutation> = [
         find: "  const second = yield* verifyCopy(target, segment)\n",
         replace: "  const second = first\n"
       },
-      {
-        file: "replication/scrub/background-scrub.ts",
-        find: "  deepRate: undefined,",
-        replace: "  deepRate: scrub.engine.rate,"
-      }
+      amplifier({ file: BACKGROUND_SCRUB, find: "  deepRate: undefined,", replace: "  deepRate: scrub.engine.rate," }),
+      withOnlyFaults({
+        ...THROUGHOUT,
+        fault: { kind: "bucket-fault", bucket: "us-east-1", fault: "corrupt", chance: 0.5 }
+      })
     ],
     scenario: "scrub",
     caughtBy: ["referred-kept"]
