@@ -161,7 +161,13 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "replication/mirror/ownership/rollback.ts",
         find: "if (unexpected.length > 0) return unexpected",
         replace: ""
-      }
+      },
+      // The source is slow to append the records of the feed.
+      amplifier({
+        file: "test/simulation/outside/source/source-produce.ts",
+        find: "  const write = {",
+        replace: '  if (clientId.endsWith("-feed")) yield* Effect.sleep(300)\n  const write = {'
+      })
     ],
     scenario: "migration",
     caughtBy: ["both-logs"]

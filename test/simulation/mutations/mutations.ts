@@ -218,9 +218,12 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       AGENTS_LAG,
       // Consumers move to another agent after every fetch.
       amplifier({ file: "test/simulation/workload/fetcher.ts", find: "random.chance(0.02)", replace: "true" }),
-      withScenario({ awaitsAllAgents: true, knobs: { logPollUpdatedMs: 3_000 } })
+      withScenario({ awaitsAllAgents: true, activeMs: [20_000, 20_000], knobs: { logPollUpdatedMs: 3_000 } }),
+      // An agent that commits segments does not lag.
+      withProducers({ region: "us-east-1" })
     ],
     scenario: "calm",
+    firstSeed: 2,
     caughtBy: ["visible-at-once"]
   },
   {
