@@ -1,13 +1,5 @@
 /** The mutations, by the promise that they break. */
-import {
-  AGENTS_LAG,
-  amplifier,
-  SEGMENTS_FAIL,
-  THROUGHOUT,
-  withOnlyFaults,
-  withProducers,
-  withScenario
-} from "./amplifiers.ts"
+import { AGENTS_LAG, amplifier, THROUGHOUT, withOnlyFaults, withProducers, withScenario } from "./amplifiers.ts"
 import { CLOCK_MUTATIONS } from "./clock-mutations.ts"
 import { REWRITE_MUTATIONS } from "./rewrite-mutations.ts"
 import { GARBAGE_COLLECTION_MUTATIONS } from "./garbage-collection-mutations.ts"
@@ -15,6 +7,7 @@ import { COMPACTION_MUTATIONS } from "./compaction-mutations.ts"
 import { FORWARDING_MUTATIONS } from "./forwarding-mutations.ts"
 import { GROUP_MUTATIONS } from "./group-mutations.ts"
 import { FLUSH_MUTATIONS } from "./flush-mutations.ts"
+import { LANE_MUTATIONS } from "./lane-mutations.ts"
 import { LIST_MUTATIONS } from "./list-mutations.ts"
 import { LOG_START_MUTATIONS } from "./log-start-mutations.ts"
 import { MIRROR_MUTATIONS } from "./mirror-mutations.ts"
@@ -40,25 +33,9 @@ const SLOT_WRITER = "core/log/tail/slot-writer.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
 const SEGMENT_RULES = "core/log/sequencer/segment-rules.ts"
 const LOG_TAIL = "core/log/tail/log-tail.ts"
-const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 const RUN_READER = "core/fetch/run-reader.ts"
 const CACHED_BLOCK = "core/fetch/cached-block.ts"
-
-/**
- * Each producer sends two batches `gapMs` apart, and then restarts. A segment fails after about 100 ms, and its producer
- * reads the error 100 ms later.
- */
-const failFirstBatches = (gapMs: number): Mutation["edits"] => [
-  SEGMENTS_FAIL,
-  withScenario({ activeMs: [15_000, 15_000], settings: { flushIntervalMs: 5, putBudgetPerSecond: 0 } }),
-  withProducers({ isIdempotent: true, acks: -1, countsUnknown: true, restartChance: 1, partitions: 1 }),
-  amplifier({
-    file: "test/simulation/workload/producer.ts",
-    find: "if (actor.random.chance(0.6)) nextBatchMs = world.nowMs + actor.random.between(0, 2 * options.pauseMs)",
-    replace: `nextBatchMs = world.nowMs + (waiting === 0 ? ${gapMs} : 700)`
-  })
-]
 
 export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -170,41 +147,6 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "calm",
     caughtBy: ["durable-before-log"]
-  },
-  {
-    name: "followers-not-doomed",
-    doc: "what was handed in behind a lost batch of the same producer is committed",
-    edits: [
-      {
-        file: SEGMENT_LANE,
-        find: "  state.metrics.counters.segmentsFailed++\n  failFollowers(state, segment)\n",
-        replace: "  state.metrics.counters.segmentsFailed++\n"
-      },
-      ...failFirstBatches(30)
-    ],
-    scenario: "calm",
-    caughtBy: ["fenced"]
-  },
-  {
-    name: "commit-order",
-    doc: "segments are committed in the order in which buckets answer",
-    edits: [{ file: SEGMENT_LANE, find: "  yield* Deferred.await(previous)\n", replace: "" }],
-    scenario: "buckets",
-    caughtBy: ["fenced", "order"]
-  },
-  {
-    name: "lost-first-batch-forgotten",
-    doc: "what arrives behind a new producer's lost first batch is taken for its first one",
-    edits: [
-      {
-        file: "core/produce/lost-batches.ts",
-        find: "    this.#lost.set(key, isEarlier ? { producerEpoch, baseSequence, atMs } : { ...known, atMs })\n",
-        replace: ""
-      },
-      ...failFirstBatches(150)
-    ],
-    scenario: "calm",
-    caughtBy: ["fenced"]
   },
   {
     name: "out-of-range-from-memory",
@@ -509,6 +451,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     scenario: "calm",
     caughtBy: ["paged"]
   },
+  ...LANE_MUTATIONS,
   ...SEQUENCE_MUTATIONS,
   ...BUFFER_MUTATIONS,
   ...CLOCK_MUTATIONS,
