@@ -1,7 +1,8 @@
 /**
- * An amplifier is an edit that makes a rare situation frequent, so that most seeds catch a mutation [pure].
+ * An amplifier is an edit that makes a rare situation frequent, or removes a redundant guard, so that most seeds catch a
+ * mutation [pure].
  *
- * Amplifiers must break no guarantee by themselves. `mutant.ts --control` verifies that.
+ * Amplifiers must break no guarantee by themselves. mutant.ts verifies that with the seed that has caught the mutation.
  */
 import type { Schedule } from "../faults/fault.ts"
 import type { Scenario } from "../faults/scenario.ts"

@@ -23,7 +23,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: ""
       },
       // An agent that has already applied the promotion would notice that the write is late.
-      { file: "replication/mirror/forward/stream.ts", find: ' && inLog !== "late"', replace: "" },
+      amplifier({ file: "replication/mirror/forward/stream.ts", find: ' && inLog !== "late"', replace: "" }),
       // The lease outlasts the delay.
       amplifier({
         file: "test/simulation/migration/plan.ts",
@@ -156,12 +156,16 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "return false"
       },
       // The wait before the hold leaves few records to feed, and the source's end offsets reveal a running feed.
-      { file: "replication/mirror/ownership/rollback.ts", find: " && (yield* awaitBacklog(state, fed))", replace: "" },
-      {
+      amplifier({
+        file: "replication/mirror/ownership/rollback.ts",
+        find: " && (yield* awaitBacklog(state, fed))",
+        replace: ""
+      }),
+      amplifier({
         file: "replication/mirror/ownership/rollback.ts",
         find: "if (unexpected.length > 0) return unexpected",
         replace: ""
-      },
+      }),
       // The source is slow to append the records of the feed.
       amplifier({
         file: "test/simulation/outside/source/source-produce.ts",

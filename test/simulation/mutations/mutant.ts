@@ -1,11 +1,14 @@
 /**
  * `node mutant.ts NAME SEEDS` runs seeds with one mutation until a check fails, and prints the outcome. The exit code
- * is 0 if the mutation is caught. With `--control` after these arguments, only the mutation's amplifiers are applied, and
- * the exit code is 0 if all seeds pass.
+ * is 0 if the mutation is caught.
+ *
+ * A mutation with amplifiers counts as caught only if its *control* passes: the same seed, with only the amplifiers.
+ * `node mutant.ts NAME --control SEED` runs a control.
  *
  * The edits are applied while Node loads the modules, so no file is copied or changed. The static imports of this
  * program must therefore not load the product or the simulation.
  */
+import { spawnSync } from "node:child_process"
 import { enableCompileCache, registerHooks } from "node:module"
 import { setImmediate } from "node:timers/promises"
 import { type Mutation } from "./mutation.ts"
@@ -54,13 +57,21 @@ const runMutant = async (mutation: Mutation, seedsMax: number): Promise<void> =>
   const found = await findFailure(mutation, seedsMax)
   if (found === undefined) return report(false, `FAILED ${name} survives ${seedsMax} seeds of ${scenario}\n`)
   const { isCaught, text } = judgeFailure(mutation, found.failure, found)
+  const needsControl = isCaught && edits.some(({ isAmplifier }) => isAmplifier)
+  if (needsControl && !passesControl(name, found.seed)) return report(false, `FAILED ${name} fails without its bug\n`)
   report(isCaught, text)
 }
 
-const runControl = async (mutation: Mutation, seedsMax: number): Promise<void> => {
+/** The control needs its own process, because this one has loaded the bug. */
+const passesControl = (name: string, seed: number): boolean => {
+  const args = [...process.execArgv, import.meta.filename, name, "--control", String(seed)]
+  return spawnSync(process.execPath, args, { stdio: ["ignore", "inherit", "inherit"] }).status === 0
+}
+
+const runControl = async (mutation: Mutation, seed: number): Promise<void> => {
   const { name, edits } = mutation
   await loadWithEdits(edits.filter(({ isAmplifier }) => isAmplifier))
-  const found = await findFailure(mutation, seedsMax)
+  const found = await findFailure({ ...mutation, firstSeed: seed }, 1)
   if (found === undefined) return report(true, `the control of ${name} passes\n`)
   const { check, message, facts } = found.failure
   report(false, `FAILED the control of ${name}, ${check}: ${message} ${JSON.stringify(facts)} (seed ${found.seed})\n`)
@@ -73,4 +84,4 @@ process.channel?.unref()
 const mutation = MUTATIONS.find(({ name }) => name === process.argv[2])!
 // Node uses a cached module only if its source is the same.
 enableCompileCache()
-await (process.argv[4] === "--control" ? runControl : runMutant)(mutation, Number(process.argv[3]))
+await (process.argv[3] === "--control" ? runControl : runMutant)(mutation, Number(process.argv.at(-1)))

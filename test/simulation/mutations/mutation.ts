@@ -17,7 +17,7 @@ export interface Edit {
   /** Occurs exactly once. */
   readonly find: string
   readonly replace: string
-  /** The edit is not a bug. It only makes a situation frequent (amplifiers.ts). */
+  /** The edit is not a bug. It only helps the seeds to reach the bug (amplifiers.ts). */
   readonly isAmplifier?: true
 }
 

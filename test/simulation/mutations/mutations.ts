@@ -352,7 +352,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "    .map((candidate) => candidate.state)\n    .slice(0, 1)\n"
       },
       // Otherwise the consumer's retry would go to another bucket.
-      { file: "replication/quorum/segment-reader.ts", find: "left.place - right.place || ", replace: "" }
+      amplifier({ file: "replication/quorum/segment-reader.ts", find: "left.place - right.place || ", replace: "" })
     ],
     // Repair restores a missing copy, but not one that tiering has deleted.
     scenario: "zones",
