@@ -118,9 +118,12 @@ export class Losses {
   }
 
   /** Is called with the list of offsets that `meridian region abandon` gives up. */
-  checkAbandonment({ topics }: Abandonment): void {
-    const { model, coverage } = this.#swarm
-    const surviving = this.#findSurviving()
+  checkAbandonment({ region, topics }: Abandonment): void {
+    const { model, coverage, cluster, plan } = this.#swarm
+    // The command cannot distinguish a region that a fault makes unreachable from a lost one.
+    const isHasty = region !== cluster.lostRegion
+    if (isHasty) this.#swarm.count("abandonments of a region that is not lost")
+    const surviving = this.#findSurviving(isHasty && plan.faults.length > 0 ? region : undefined)
     const listed = topics.flatMap(({ topicId, ranges }) =>
       ranges.flatMap(({ partition, baseOffset, nextOffset }) =>
         model.stored({ topicId, partition }).filter(({ offset }) => baseOffset <= offset && offset < nextOffset)

@@ -105,6 +105,11 @@ const ACTIONS: Partial<Record<Feature, Action>> = {
   "new-topic": addTopic,
   drain: takeOut("drain"),
   evacuate: takeOut("evacuate"),
+  "hasty-abandon": Effect.fnUntraced(function* (user) {
+    const { random, swarm } = user
+    swarm.coverage.observe("hasty-abandon")
+    yield* send(user, "region abandon", { region: random.chance(0.7) ? swarm.plan.region : random.pick(REGIONS) })
+  }),
   move: Effect.fnUntraced(function* (user) {
     const { random, swarm } = user
     const configs = drawPlacementConfigs(random, swarm.plan)

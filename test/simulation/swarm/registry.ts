@@ -67,6 +67,7 @@ export const FEATURES = {
   "recreated-source-topic": ofTopic(0.15, "mirror"),
   "wrong-source": ofCluster(0.15, "mirror"),
   "older-file": ofCluster(0.2, "mirror"),
+  "hasty-abandon": ofCluster(0.25),
 
   // Faults, and disasters with their runbooks.
   "agent-faults": ofCluster(0.3),
