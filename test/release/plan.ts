@@ -4,8 +4,8 @@
  * The first seed is a hash of the commit, so every commit gets fresh seeds. After a failure, the count of consecutive
  * seeds restarts at the failed batch. Running the test again therefore cannot avoid a seed that fails.
  *
- * The seeds of `swarm` must also exercise every pair of features. No shard knows the results of another, so the last
- * shard runs all of those seeds.
+ * The seeds of `swarm` must also exercise every pair of features, and every simulated command and log effect. No shard
+ * knows the results of another, so the last shard runs all of those seeds.
  */
 import { createHash } from "node:crypto"
 import { type Result } from "./journal.ts"
@@ -100,11 +100,11 @@ export function consecutiveSeeds(plan: Plan, results: readonly Result[], series:
   return { from, count }
 }
 
-/** Returns the pairs of features that no batch since the last failure has exercised. There must be such a batch. */
-export function uncoveredPairs(plan: Plan, results: readonly Result[], series: Series): string[] {
+/** Returns the pairs, commands and effects that no batch since the last failure has exercised. There must be such a batch. */
+export function findUncovered(plan: Plan, results: readonly Result[], series: Series): string[] {
   const attempts = attemptsOf(plan, results, series.name)
   const passes = attempts.slice(attempts.findLastIndex(({ outcome }) => outcome !== "passed") + 1)
-  return [...passes.map((pass) => new Set(pass.uncoveredPairs)).reduce((left, pairs) => left.intersection(pairs))]
+  return [...passes.map((pass) => new Set(pass.uncovered)).reduce((left, right) => left.intersection(right))]
 }
 
 /** Failed and skipped steps run again, because the machine may now have what they need. */

@@ -5,7 +5,7 @@
  */
 import { findHint } from "../simulation/mutations/outcome.ts"
 import { mutantArgsOf } from "../simulation/mutations/run-mutations.ts"
-import { parseUncoveredPairs } from "../simulation/swarm/coverage.ts"
+import { parseUncovered } from "../simulation/swarm/coverage.ts"
 import { findSkips, findUnexpectedSkips } from "../skips.mjs"
 import { releaseLimits } from "./limits.ts"
 
@@ -29,8 +29,8 @@ export interface Step {
   readonly deadlineMs: number
   /** The line with which the runner reports success. */
   readonly success: RegExp
-  /** If true, the runner must also report the pairs of features that it has not exercised. */
-  readonly reportsPairs?: boolean
+  /** If true, the runner must also report what its seeds have not exercised. */
+  readonly reportsCoverage?: boolean
 }
 
 export interface Execution {
@@ -43,7 +43,7 @@ export interface Verdict {
   readonly outcome: "passed" | "failed" | "skipped"
   /** The reasons for a failure. For the other outcomes, the allowed skips. */
   readonly notes: readonly string[]
-  readonly uncoveredPairs?: readonly string[] | undefined
+  readonly uncovered?: readonly string[] | undefined
   /** The advice for a mutation whose `firstSeed` is out of date. */
   readonly hint?: string | undefined
 }
@@ -94,7 +94,7 @@ export const seedStep = (name: string, scenario: string, seeds: SeedRange): Step
   ],
   deadlineMs: releaseLimits.simulationDeadlineMs,
   success: new RegExp(`^${seeds.count} of ${seeds.count} seeds in `, "m"),
-  reportsPairs: scenario === SWARM
+  reportsCoverage: scenario === SWARM
 })
 
 /** Returns how many steps run at once. A mutation uses one core. Other steps use all cores, or depend on real time. */
@@ -111,10 +111,10 @@ export function judge(step: Step, { exit, output }: Execution): Verdict {
   const unexpected: string[] = findUnexpectedSkips(output)
   if (unexpected.length > 0) return { outcome: "failed", notes: unexpected.map((skip) => `unexpected skip: ${skip}`) }
   const notes: string[] = findSkips(output)
-  const uncoveredPairs = parseUncoveredPairs(output)
-  if (step.reportsPairs && uncoveredPairs === undefined)
-    return { outcome: "failed", notes: ["the runner did not report its pairs of features"] }
-  if (step.success.test(output)) return { outcome: "passed", notes, uncoveredPairs, hint: findHint(output) }
+  const uncovered = parseUncovered(output)
+  if (step.reportsCoverage && uncovered === undefined)
+    return { outcome: "failed", notes: ["the runner did not report its coverage"] }
+  if (step.success.test(output)) return { outcome: "passed", notes, uncovered, hint: findHint(output) }
   if (notes.length > 0 && /^0 passed, 0 failed, 1 skipped$/m.test(output)) return { outcome: "skipped", notes }
   return { outcome: "failed", notes: ["the runner exited with 0, but did not report a pass"] }
 }

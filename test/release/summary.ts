@@ -1,7 +1,7 @@
 /** The final report, which covers all runs of the commit [pure]. */
 import { type Result } from "./journal.ts"
 import { releaseLimits } from "./limits.ts"
-import { attemptsOf, consecutiveSeeds, type Plan, uncoveredPairs } from "./plan.ts"
+import { attemptsOf, consecutiveSeeds, findUncovered, type Plan } from "./plan.ts"
 import { SWARM, titleOf } from "./step.ts"
 
 export interface Summary {
@@ -23,12 +23,12 @@ export function summarize(plan: Plan, results: readonly Result[]): Summary {
       `${count} of ${series.required} consecutive seeds passed, from ${from} (${series.scenario})`
     )
     if (series.scenario !== SWARM || count < releaseLimits.seeds) continue
-    const uncovered = uncoveredPairs(plan, results, series)
+    const uncovered = findUncovered(plan, results, series)
     outcomes.push(uncovered.length === 0 ? "passed" : "failed")
     lines.push(
       uncovered.length === 0
-        ? "the seeds exercised every pair of features"
-        : `FAIL no seed exercised ${uncovered.join(", ")}: raise --seeds to continue, or make these pairs more likely`
+        ? "the seeds exercised every pair of features, and every simulated command and log effect"
+        : `FAIL no seed exercised ${uncovered.join(", ")}: raise --seeds to continue, or make them more likely`
     )
   }
   const countOf = (outcome: Result["outcome"]): number => outcomes.filter((each) => each === outcome).length

@@ -3,7 +3,7 @@
  * Method: observations are recorded directly, and the report is read.
  */
 import { assert, it } from "vitest"
-import { Coverage, parseUncoveredPairs, SwarmTotals } from "./coverage.ts"
+import { Coverage, parseUncovered, SwarmTotals } from "./coverage.ts"
 
 it("pairs two features of topics only if they have affected the same topic", () => {
   const coverage = new Coverage()
@@ -24,6 +24,8 @@ it("lists the pairs and commands that no seed has exercised, and those that none
   assert.include(text, "  mirror promote\n")
   assert.notInclude(text, "mirror apply")
   assert.match(text, /not simulated:[^]*playground/)
-  assert.includeMembers([...parseUncoveredPairs(text)!], ["local + inline", "region-loss + restore"])
-  assert.isUndefined(parseUncoveredPairs(text.slice(0, 1_000)))
+  const uncovered = [...parseUncovered(text)!]
+  assert.includeMembers(uncovered, ["local + inline", "region-loss + restore", "mirror promote", "feed-advanced"])
+  assert.notInclude(uncovered, "mirror apply")
+  assert.isUndefined(parseUncovered(text.slice(0, 1_000)))
 })

@@ -39,6 +39,9 @@ export class Coverage {
 }
 
 const SEEDS_SHOWN = 8
+const UNCOVERED_PAIRS = "uncovered pairs"
+const UNUSED_COMMANDS = "commands that never succeeded"
+const UNUSED_EFFECTS = "log effects that never occurred"
 
 export class SwarmTotals {
   readonly #pairs = new Set<string>()
@@ -59,11 +62,11 @@ export class SwarmTotals {
     return [
       `swarm: ${this.#pairs.size} of ${PAIRS.length} pairs of features were exercised\n`,
       section(
-        "uncovered pairs",
+        UNCOVERED_PAIRS,
         Array.from(uncovered, ([one, pairs]) => `${one} + ${pairs.map(([, other]) => other).join(", ")}`)
       ),
-      section("commands that never succeeded", this.#unused(COMMANDS)),
-      section("log effects that never occurred", this.#unused(EFFECTS)),
+      section(UNUSED_COMMANDS, this.#unused(COMMANDS)),
+      section(UNUSED_EFFECTS, this.#unused(EFFECTS)),
       section("not simulated", gapLines()),
       section(
         "broken promises, by number of seeds",
@@ -82,14 +85,23 @@ export class SwarmTotals {
   }
 }
 
-/** Reads the output of `SwarmTotals`. Returns undefined if the list is missing or incomplete. */
-export const parseUncoveredPairs = (output: string): ReadonlyArray<string> | undefined => {
-  const [, covered, all, lines = ""] =
-    /^swarm: (\d+) of (\d+) pairs .*\n(?:uncovered pairs:\n((?: {2}.*\n)+))?/m.exec(output) ?? []
-  const pairs = [...lines.matchAll(/(\S+ \+ )(.*)/g)].flatMap(([, one, others]) =>
-    others!.split(", ").map((other) => one + other)
-  )
-  return pairs.length === Number(all) - Number(covered) ? pairs : undefined
+/**
+ * Reads the output of `SwarmTotals`, and returns the pairs, commands and effects that no seed has exercised. Returns
+ * undefined if the list of pairs is missing or incomplete.
+ */
+export const parseUncovered = (output: string): ReadonlyArray<string> | undefined => {
+  const [, covered, all] = /^swarm: (\d+) of (\d+) pairs /m.exec(output) ?? []
+  const pairs = parseSection(output, UNCOVERED_PAIRS).flatMap((line) => {
+    const [one, others = ""] = line.split(" + ")
+    return others.split(", ").map((other) => `${one} + ${other}`)
+  })
+  if (pairs.length !== Number(all) - Number(covered)) return undefined
+  return [...pairs, ...parseSection(output, UNUSED_COMMANDS), ...parseSection(output, UNUSED_EFFECTS)]
+}
+
+const parseSection = (output: string, heading: string): ReadonlyArray<string> => {
+  const [, lines = ""] = new RegExp(`^${heading}:\n((?: {2}.*\n)+)`, "m").exec(output) ?? []
+  return Array.from(lines.matchAll(/\S.*/g), ([line]) => line)
 }
 
 const gapLines = (): ReadonlyArray<string> => {
