@@ -6,8 +6,8 @@ const config = "test/vitest.config.ts"
 const testsDeadlineMs = 3_600_000
 
 /**
- * The slow tests that CI omits. Their code rarely changes, and tests in CI cover its normal operation. Any other slow
- * test, including a new one, runs in CI.
+ * The slow tests that CI omits to stay within its time limit. Tests in CI cover the normal operation of the same code.
+ * Any other slow test, including a new one, runs in CI.
  */
 const STABLE_FILES = [
   "contract/metadata-store-sqlite",
