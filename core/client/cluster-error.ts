@@ -8,6 +8,8 @@ export class ClusterError extends Schema.TaggedError<ClusterError>()("ClusterErr
     "Unreachable",
     /** A broker failed the request, but it may succeed later or on another broker. */
     "Unavailable",
+    /** A broker returned a damaged or unknown batch. A retry helps unless the broker has stored it that way. */
+    "InvalidBatch",
     /** A broker rejected the request with a permanent error. */
     "Refused",
     /** The operation did not succeed before its deadline. */
@@ -23,7 +25,7 @@ export class ClusterError extends Schema.TaggedError<ClusterError>()("ClusterErr
   cause: Schema.Defect()
 }) {
   get isRetryable(): boolean {
-    return this.reason === "Unreachable" || this.reason === "Unavailable"
+    return this.reason === "Unreachable" || this.reason === "Unavailable" || this.reason === "InvalidBatch"
   }
   override get message(): string {
     return `${this.operation}: ${this.reason} (${this.outcome}): ${causeText(this.cause)}`

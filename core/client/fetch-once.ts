@@ -6,7 +6,7 @@ import { Effect } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster } from "./cluster.ts"
-import { type ClusterError } from "./cluster-error.ts"
+import { ClusterError } from "./cluster-error.ts"
 import { atLeaders, refusalOf, unavailable } from "./leaders.ts"
 import { clientLimits } from "./limits.ts"
 import { type PartitionOffset } from "./list-offsets.ts"
@@ -69,7 +69,9 @@ export const fetchOnce = (
         const refusal = errorCode === errorCodes.OFFSET_OUT_OF_RANGE ? undefined : refusalOf(errorCode, operation)
         if (refusal !== undefined) return yield* refusal
         const { batches, nextOffset, problem } = takeValidBatches(records ?? Buffer.alloc(0), start.offset)
-        if (problem !== undefined) return yield* unavailable(operation, problem)
+        if (problem !== undefined) {
+          return yield* new ClusterError({ reason: "InvalidBatch", outcome: "definite", operation, cause: problem })
+        }
         const hasOpenTransaction = lastStableOffset >= 0 && lastStableOffset < highWatermark
         const visible = isReadCommitted ? committedBatches(batches, response.abortedTransactions ?? []) : batches
         found.push({ ...start, batches: visible, nextOffset, hasOpenTransaction })

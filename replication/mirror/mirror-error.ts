@@ -5,12 +5,20 @@
 import { Effect, Schema } from "effect"
 import { ClientError } from "#core/client/client-error.ts"
 import { ClusterError } from "#core/client/cluster-error.ts"
+import { IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { ConnectError } from "#core/ports/connector.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
+import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Outcome } from "#core/protocol/outcome.ts"
 
 export class MirrorError extends Schema.TaggedError<MirrorError>()("MirrorError", { message: Schema.String }) {}
+
+/** Records or a page of an offset map are missing, or cannot be decoded. */
+export class DataUnreadable extends Schema.TaggedError<DataUnreadable>()("DataUnreadable", {
+  message: Schema.String
+}) {}
 
 /**
  * A `MirrorError`, or an error from the source, the log or a bucket. A mirror reports all of them in the same way, and
@@ -20,8 +28,13 @@ export interface Failure {
   readonly message: string
 }
 
-export const isSourceFailure = (failure: Failure): boolean =>
-  failure instanceof ClusterError || failure instanceof ClientError
+/** Returns whether a read failed because of the stored data, and not because the database or the source is unavailable. */
+export const isUnreadable = (failure: unknown): boolean => {
+  if (failure instanceof ClusterError) return failure.reason === "InvalidBatch" || isUnreadable(failure.cause)
+  if (failure instanceof IndexPageUnreadable) return failure.reason !== "Unavailable" || isUnreadable(failure.cause)
+  if (failure instanceof MetadataError) return failure.reason === "Corrupt"
+  return failure instanceof SegmentUnreadable || failure instanceof DataUnreadable
+}
 
 /**
  * Returns the message to show. For an error from the source, that is only the root cause, without the retries that wrap

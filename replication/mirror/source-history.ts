@@ -17,7 +17,7 @@ import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PromotedPartition } from "./carry-over/late-ranges.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type Failure, MirrorError } from "./mirror-error.ts"
+import { DataUnreadable, type Failure, MirrorError } from "./mirror-error.ts"
 import { foreignReadProblem } from "./mirror-placement.ts"
 import { type OpenMirror } from "./mirror-services.ts"
 import { divergedText, sourceNameOf, sourcePlaceOf, startOffsetsOf } from "./mirrored-topic.ts"
@@ -126,10 +126,11 @@ const compareStarts = Effect.fnUntraced(function* (
   return "unknown"
 })
 
-const visitRecords = (batches: Buffer, visit: (record: RecordCursor) => void): Effect.Effect<void, MirrorError> =>
+const visitRecords = (batches: Buffer, visit: (record: RecordCursor) => void): Effect.Effect<void, DataUnreadable> =>
   Effect.try({
     try: () => eachCommittedRecord(batches, constTrue, visit),
-    catch: (cause) => new MirrorError({ message: `the records cannot be compared with the source's: ${String(cause)}` })
+    catch: (cause) =>
+      new DataUnreadable({ message: `the records cannot be compared with the source's: ${String(cause)}` })
   })
 
 /** Fails if the source no longer has the topic that was promoted. Call it after reading by name. */

@@ -13,7 +13,7 @@ import { fullPagesOf, type OffsetMap } from "#core/log/state/offset-maps.ts"
 import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
 import { deletePagesBefore, writePages } from "#core/log/tail/bulk-pages.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, MirrorError } from "../mirror-error.ts"
+import { DataUnreadable, type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 
 export type MapServices = Pick<MirrorServices, "log" | "store">
@@ -51,8 +51,8 @@ const readPage = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Jumps, Failure> {
   const query = { kind: "offset", offset: number } as const
   const row = yield* store.findIndexPage({ ...jumpPageKeyOf(topicId, partition), query }, "background")
-  const unreadable = (why: unknown): MirrorError =>
-    new MirrorError({
+  const unreadable = (why: unknown): DataUnreadable =>
+    new DataUnreadable({
       message: `page ${number} of the offset map of partition ${partition} of topic ${topicId} cannot be read: ${String(why)}`
     })
   if (row?.baseOffset !== number) return yield* unreadable("the database does not have it")

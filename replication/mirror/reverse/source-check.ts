@@ -6,7 +6,6 @@
  * an earlier attempt or another agent, so the position advances by their records. All other batches are foreign.
  */
 import { Effect, Semaphore } from "effect"
-import { not } from "effect/Predicate"
 import { type View } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { leaderIn } from "#core/client/leaders.ts"
@@ -20,7 +19,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes, errorName, isRetriable } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, failureText, isSourceFailure, MirrorError } from "../mirror-error.ts"
+import { type Failure, failureText, isUnreadable, MirrorError } from "../mirror-error.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { compareOldest } from "../source-history.ts"
 import { confirmSourceTopic } from "../source-identity.ts"
@@ -181,9 +180,16 @@ const hasOtherRecords = Effect.fnUntraced(function* (
   // An empty partition has nothing to compare, so it depends on another partition, and on that one's leader.
   const sample = [state, ...state.topic.partitions].find((each) => mirrorStartOf(each) < endOf(each))
   if (sample === undefined) return false
+  // The caller checks only this partition's end offset, and a recreated topic may have no records to compare.
+  if (sample !== state) {
+    const { sourceOffset } = feedProgressOf(checking.log.state, sample)!
+    const place = { topic: sourceTopic, partition: sample.partition }
+    if ((yield* offsetAt(checking.source, place, "latest", mirrorLimits.mirrorQueryMs)) < sourceOffset) return true
+  }
   const verdict = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
   // Unreadable old records must not block the feed, and with it a rollback. The end offset is still compared.
-  return (yield* Effect.catchIf(verdict, not(isSourceFailure), () => Effect.succeed("unknown"))) === "other"
+  // Any other failure must be retried, because a partition that is in sync is not compared again.
+  return (yield* Effect.catchIf(verdict, isUnreadable, () => Effect.succeed("unknown"))) === "other"
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

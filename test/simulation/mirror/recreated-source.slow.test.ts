@@ -2,7 +2,7 @@
  * Goal: no part of a mirror takes a recreated source topic for the original.
  * Method: the topic is replaced between two requests. It keeps its leader and its epoch, so only its id or its records reveal the change.
  */
-import { assert, describe, it, onTestFinished } from "vitest"
+import { assert, describe, it, onTestFinished, vi } from "vitest"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -240,37 +240,55 @@ describe("a source without topic ids", () => {
     m.untilStatus(/because the source has recreated/)
   })
 
-  it("does not resume the feed of an empty partition if another partition shows the recreation", () => {
+  it("does not resume the feed into a recreated topic while the database fails to return an index page", () => {
+    const { m, recreate, topic } = setUp({ reverse: true })
+    m.ask("promote", AT_ONCE)
+    const faults = vi
+      .spyOn(m.cluster.database.faults, "draw")
+      .mockImplementation((_, { operation }) => (/^(find|read)IndexPage/.test(operation) ? "refused" : undefined))
+    m.whilePaused(() => {
+      m.until("the runs are in an index page", () => topic.partitions[0].residentOffset === 3)
+      recreate(3)
+    })
+    m.produce("orders")
+    m.pass(3_000)
+    assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 3)
+    faults.mockRestore()
+    m.untilStatus(/because the source has recreated/)
+  })
+
+  it.each([3, 0])("does not resume the feed of an empty partition if another is recreated with %i records", (count) => {
     const m = new ScriptedMirror()
     m.source.hasTopicIds = false
     const [{ leader }] = m.topic("other")
-    const create = () => {
+    const create = (records: number) => {
       const [empty, used] = m.topic("orders", 2)
       empty.leader = used.leader = leader
-      m.write(used, 3)
+      m.write(used, records)
     }
     m.until("the cluster can forward", () => m.state.formatLevel >= 5)
-    create()
+    create(3)
     m.apply({ reverse: true })
     m.untilCopied()
     m.ask("promote", AT_ONCE)
-    m.whilePaused(create)
+    m.whilePaused(() => create(count))
     assert.strictEqual(m.produce("orders").error, "NONE")
-    m.untilStatus(/because the source has recreated/)
     m.pass(10_000)
     assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 0)
+    m.untilStatus(/because the source has recreated/)
   })
 
-  it("resumes the feed if the oldest records cannot be decoded", () => {
+  it.each([true, false])("resumes the feed if the oldest records cannot be decoded (valid CRC: %s)", (hasValidCrc) => {
     const { m, orders } = setUp({ reverse: true })
     m.ask("promote", AT_ONCE)
     m.whilePaused(() => {
       const bytes = Buffer.from(orders.batches[0].bytes).fill(0xff, 61)
-      bytes.writeUInt32BE(crc32c(bytes.subarray(21)), 17)
+      if (hasValidCrc) bytes.writeUInt32BE(crc32c(bytes.subarray(21)), 17)
       orders.batches[0].bytes = bytes
     })
     m.produce("orders")
     m.until("the record is fed", () => orders.nextOffset === 4)
+    assert.strictEqual(rollBack(m).exitCode, 0)
   })
 
   it("resumes the feed if the source has given the fed records its own timestamps", () => {

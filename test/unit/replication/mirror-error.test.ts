@@ -1,8 +1,15 @@
-/** Goal: the fix for a failed TLS handshake names fields that a mirror's document has. */
+/**
+ * Goal: the fix for a failed TLS handshake names fields that a mirror's document has, and an outage is not taken for
+ * unreadable data.
+ */
 import { assert, it } from "@effect/vitest"
 import { ClientError } from "#core/client/client-error.ts"
+import { unavailable } from "#core/client/leaders.ts"
+import { IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { ConnectError } from "#core/ports/connector.ts"
-import { failureText } from "#replication/mirror/mirror-error.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
+import { SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { failureText, isUnreadable, MirrorError } from "#replication/mirror/mirror-error.ts"
 
 it.each([
   ["add it to tls.ca", "add it to source.security.ca"],
@@ -30,4 +37,23 @@ it("names an unreachable broker once, with the reason in words", () => {
     cause
   })
   assert.strictEqual(failureText(error), "cannot connect to the source's broker old:9092: connection refused")
+})
+
+const databaseError = (reason: MetadataError["reason"]) =>
+  new MetadataError({ reason, outcome: "definite", operation: "findIndexPage", cause: "" })
+
+const pageError = (reason: IndexPageUnreadable["reason"], cause?: MetadataError) =>
+  new IndexPageUnreadable({ reason, topicId: "orders", partition: 0, offset: 0, cause })
+
+it.each([
+  ["a damaged index page", true, pageError("Damaged")],
+  ["a missing index page", true, pageError("Missing")],
+  ["a corrupt database row", true, pageError("Unavailable", databaseError("Corrupt"))],
+  ["a segment that no bucket returns", true, new SegmentUnreadable({ segmentId: "old", failures: [] })],
+  ["a timeout of an index page", false, pageError("Unavailable", databaseError("TimedOut"))],
+  ["an unavailable database", false, databaseError("Unavailable")],
+  ["an unavailable source", false, unavailable("Fetch", "the partition has no leader")],
+  ["any other failure", false, new MirrorError({ message: "try again" })]
+])("takes %s for unreadable data: %s", (_, expected, failure) => {
+  assert.strictEqual(isUnreadable(failure), expected)
 })
