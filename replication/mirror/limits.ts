@@ -163,7 +163,10 @@ export const mirrorLimits = {
   /** How long a failed OffsetCommit request is expected at the source, and the number of such offsets that are tracked. */
   mirrorUnconfirmedCommitMs: 300_000,
   mirrorUnconfirmedCommitsMax: 50_000,
-  /** The number of offsets whose last comparison with the source a controller keeps, and its own commits for each. */
+  /**
+   * The number of offsets whose last comparison with the source a controller keeps, and its own commits for each. An
+   * agent remembers its first read of equally many offsets (offsets/durable-markers.ts).
+   */
   mirrorComparedOffsetsMax: 100_000,
   mirrorSentOffsetsKept: 16,
   /** The number of offsets in one command that marks them as fed. The metadata of each can have 4 KiB. */

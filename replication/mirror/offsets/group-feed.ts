@@ -27,15 +27,14 @@ import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
 import { isIncluded } from "../topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
-import { awaitDurableMarkers, findDurableUntilMs } from "./durable-markers.ts"
+import { awaitDurableMarkers, findDurableSeq, noteRead, type ReadOffset } from "./durable-markers.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
 import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
 import { groupPartitionKeyOf, type UnconfirmedCommits } from "./unconfirmed-commits.ts"
 
 /** A committed offset in this cluster. */
-export interface LocalOffset extends PartitionOffset {
-  readonly groupId: string
+export interface LocalOffset extends PartitionOffset, ReadOffset {
   readonly state: PartitionState
 }
 
@@ -65,18 +64,22 @@ export const localOffsetsOf = (
 ): ReadonlyArray<{ readonly group: GroupRecord; readonly offsets: ReadonlyArray<LocalOffset> }> => {
   const byId = new Map(topics.filter((topic) => isTwoWay(log.state, topic)).map((topic) => [topic.topicId, topic]))
   const topicIds: ReadonlySet<Uuid> = new Set(byId.keys())
+  const readAtSeq = log.state.seq
   return (topicIds.size === 0 ? [] : [...log.state.groups()])
     .filter(({ groupId, offsets }) => offsets.hasAnyOf(topicIds) && isIncluded(document.groups, groupId))
     .map((group) => ({
       group,
       offsets: [...group.offsets].flatMap((each) => {
         const state = byId.get(each.topicId)?.partitions[each.partition]
-        return state === undefined || each.offset < 0 ? [] : [{ ...each, groupId: group.groupId, state }]
+        return state === undefined || each.offset < 0 ? [] : [{ ...each, groupId: group.groupId, state, readAtSeq }]
       })
     }))
 }
 
-/** Feeds all offsets that were committed before the call, and returns the state of each group, sorted by id. */
+/**
+ * Tries once to feed the offsets that were committed before the call, and returns the state of each group, sorted by id.
+ * A group is `waiting` if an offset cannot be fed yet, for example because an earlier marker is not in the buckets.
+ */
 export const feedGroups = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   topics: ReadonlyArray<TopicState>,
@@ -86,7 +89,8 @@ export const feedGroups = Effect.fnUntraced(function* (
   yield* mirror.log.ownBarrier
   const groups = localOffsetsOf(mirror, topics)
   const due = groups.flatMap(({ offsets }) => offsets.filter(isOwnedHere))
-  // The newest offset of a busy group always has unpacked markers before it. A command cannot wait, because it holds writes.
+  // The newest offset of a busy group always has unpacked markers before it, so the controller, which alone has `order`,
+  // waits for their pack. A rollback leaves such offsets to the controller, because one of its calls runs while writes are held.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
   const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
   const latest = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
@@ -158,7 +162,7 @@ export const feedOffsets = Effect.fnUntraced(function* (
     due.map(({ state }) => state.topic)
   )
   const sendAll = (offsets: ReadonlyArray<LocalOffset>, known: Round["before"]) => {
-    const round = { before: known, after: provisional, recreated, durableUntilMs: findDurableUntilMs(mirror.log.state) }
+    const round = { before: known, after: provisional, recreated, durableSeq: findDurableSeq(mirror.log.state) }
     return forEachGroup(offsets, (groupId, own) => sendGroup(mirror, groupId, own, round))
   }
   const outcomes = yield* sendAll(due, before)
@@ -179,7 +183,7 @@ const overtakenBy = ({ log }: OpenMirror, { local, stored }: Outcome): LocalOffs
   const current = log.state.group(local.groupId)?.offsets.get(local.topicId, local.partition)
   if (current === undefined || current.offset < 0 || (stored === undefined && isOwnedHere(current))) return undefined
   const isSame = stored === "final" && current.offset === local.offset && current.metadata === local.metadata
-  return isSame ? undefined : { ...local, ...current }
+  return isSame ? undefined : { ...local, ...current, readAtSeq: log.state.seq }
 }
 
 /** Makes the source the owner of these offsets, except for those that a client has committed again. */
@@ -205,7 +209,7 @@ export const passToSource = (
   )
 
 interface Round {
-  readonly durableUntilMs: number
+  readonly durableSeq: number
   readonly recreated: ReadonlySet<TopicState>
   readonly before: ReadonlyMap<string, number>
   readonly after: ProvisionalOffsets
@@ -233,7 +237,7 @@ const sendGroup = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   groupId: string,
   own: ReadonlyArray<LocalOffset>,
-  { before, after, recreated, durableUntilMs }: Round
+  { before, after, recreated, durableSeq }: Round
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, source, unconfirmed, order } = mirror
   const outcomes: Array<Outcome> = []
@@ -248,7 +252,7 @@ const sendGroup = Effect.fnUntraced(function* (
       outcomes.push(waiting(local, "does not apply at the source, because the partition has diverged, or may have"))
       continue
     }
-    if (isOwnedHere(local) && local.committedAtMs >= durableUntilMs) {
+    if (isOwnedHere(local) && noteRead(log.state, local) > durableSeq) {
       outcomes.push(postponed(mirror, local, "waits until the markers of earlier transactions are in the buckets"))
       continue
     }

@@ -68,9 +68,10 @@ const findSuperseded = Effect.fnUntraced(function* (
       if (state === undefined || hasDiverged(log.state, state)) continue
       const { topicId } = state.topic
       const local = log.state.group(groupId)?.offsets.get(topicId, partition)
+      const readAtSeq = log.state.seq
       const latest = yield* findLatestCommit(mirror, { groupId, state }, { there, readAtMs })
       if (latest === "source" && local !== undefined && isOwnedHere(local))
-        superseded.push({ ...local, groupId, topicId, partition, state })
+        superseded.push({ ...local, groupId, topicId, partition, state, readAtSeq })
     }
   }
   return superseded

@@ -5,6 +5,7 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { memberKey } from "#core/groups/consumer/consumer-group.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
 import { promotionOf } from "#core/log/state/topic-ownership.ts"
 import { buildPack } from "#core/log/upkeep/pack-builder.ts"
 import { packIdOf } from "#core/segment/pack-id.ts"
@@ -14,8 +15,8 @@ import { renewCommittedOffsets, syncGroups } from "#replication/mirror/mirror-gr
 import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
 import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
 import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
-import { TOPIC } from "../log/log-builders.ts"
-import { GROUP, producerOf } from "../log/transaction-driver.ts"
+import { applyEffects, TOPIC } from "../log/log-builders.ts"
+import { GROUP, offsetOf, producerOf } from "../log/transaction-driver.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"
 import { World } from "./offsets-world.ts"
 
@@ -45,6 +46,11 @@ const buildNextPack = ({ state, nowMs }: World) => {
   return { pack: { ...pack, ackedBuckets: [] }, chunks }
 }
 
+const deferPack = (world: World): void => {
+  const { pack, chunks } = buildNextPack(world)
+  world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
+}
+
 /** Returns the offsets after both directions have run twice. */
 const sync = async (world: World) => {
   for (let round = 0; round < 2; round++) {
@@ -62,17 +68,36 @@ describe("a group that runs in this cluster", () => {
     assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
   })
 
-  it("waits for a deferred pack only with the offsets that follow its first marker", async () => {
+  it("waits for a deferred pack only with the offsets that it did not see before the first marker", async () => {
     const world = shifted()
     world.commit(3)
+    world.source.isDenied = true
+    assert.equal(await world.feedOffsets(), "failed")
+    world.source.isDenied = false
     endTransaction(world)
-    const { pack, chunks } = buildNextPack(world)
-    world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
+    deferPack(world)
     assert.deepEqual(await sync(world), [3, 3])
     world.commit(5)
     assert.deepEqual(await sync(world), [5, 3])
     world.state.unpacked.deferred.clear()
     assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it.for(["unpacked", "deferred"])("waits for an earlier %s marker after the clock is set back", async (kind) => {
+    const world = shifted()
+    // A command does not wait for the packer.
+    Object.assign(world.mirror, { order: undefined })
+    endTransaction(world)
+    if (kind === "deferred") deferPack(world)
+    const { state } = world
+    const commit = { kind: "commit-offsets", epoch: state.epoch, groupId: GROUP, offsets: [offsetOf(5)] } as const
+    applyEffects(state, decide(state, [commit], { nowMs: world.nowMs, databaseMs: world.nowMs - 60_000 }).effects)
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["waiting", 5, undefined])
+    if (kind === "deferred") state.unpacked.deferred.clear()
+    else world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    // A later marker does not delay the offset.
+    endTransaction(world)
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 5, 5])
   })
 
   it("does not send an offset that is reset while it waits for a marker", async () => {
