@@ -4,6 +4,8 @@
  *
  * Invariant: such a batch is acknowledged only if the sequencer has appended it, or its records have been read back. A
  * forwarded batch is always read back, because the source's response does not show whether it took it for a duplicate.
+ *
+ * The same read confirms a passed result (`PassedResult` in core/produce/write-forwarding.ts), whatever the producer's id.
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
@@ -67,6 +69,8 @@ export const makeSharedIds = (state: LogState, region: string, clientOf: ClientO
 const makeConfirm = (region: string, clientOf: ClientOf): SharedIds["confirm"] =>
   Effect.fnUntraced(function* (services, partition, retry, outcome) {
     if ("_tag" in outcome) return outcome
+    // The mirror will not copy an offset that it has passed, so finding the batch at the source would prove nothing.
+    // This cluster must already have the batch, even if the source did not report a duplicate.
     const mustBeHere: boolean = isPassed(outcome)
     if (isUnproven(outcome) && !mustBeHere) {
       const { mirror, ...place } = outcome.atSource

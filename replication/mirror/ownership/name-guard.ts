@@ -95,10 +95,11 @@ const checkClaim = Effect.fnUntraced(function* (
     const isShared = isUnfinished && document.forward === true
     return isShared && creation === "automatic" ? notAutomatic(name, mirror) : undefined
   }
-  // A retired pin stays retired. As a reservation, it would count as this mirror's last copy, and override other pins.
   if (
     creation !== "validation" &&
+    // Above the limit of reservations, the name stays unreserved. The creation is still refused.
     reservedNamesProblem(log.state, name) === undefined &&
+    // A retired pin stays retired. As a reservation, it would count as this mirror's last copy, and override other pins.
     inheritedPlacementOf(log.state, name) === undefined &&
     reservationOf(log.state, name) === undefined &&
     log.state.topicByName(name) === undefined
