@@ -62,8 +62,8 @@ export class QuorumStatus extends Context.Service<
     readonly counters: QuorumCounters
     readonly buckets: () => ReadonlyArray<BucketStatus>
     /**
-     * Returns whether the set has healthy buckets in enough distinct failure domains for a write. Returns false for an
-     * unknown set.
+     * Returns whether the set has healthy buckets in enough distinct failure domains for a write. A stalled bucket
+     * does not count. Returns false for an unknown set.
      */
     readonly isWritable: (bucketSet: string) => boolean
     /** Returns whether a background PUT may go to the bucket, because it is healthy or is due for another attempt. */
@@ -119,14 +119,17 @@ export const make = Effect.fnUntraced(function* (
     hedgeDelayMs: readHedgeDelayMs,
     scope
   })
+  const isStalled = (state: BucketState): boolean =>
+    writer.isSaturated(state) && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs
   const status = QuorumStatus.of({
     counters,
-    buckets: () =>
-      Array.from(states.values(), (state) => statusOf(state, writer.isSaturated(state), monotonicMsOf(clock))),
+    buckets: () => Array.from(states.values(), (state) => statusOf(state, isStalled(state))),
     isWritable: (bucketSet) => {
       const set = sets.get(bucketSet)
       if (set === undefined) return false
-      const healthyMembers = set.members.filter((member) => member.state.putHealth.status === "healthy")
+      const healthyMembers = set.members.filter(
+        ({ state }) => state.putHealth.status === "healthy" && !isStalled(state)
+      )
       return new Set(healthyMembers.map((member) => member.domain)).size >= set.declared.writes
     },
     mayPut: (bucket) => {
@@ -151,7 +154,7 @@ export const make = Effect.fnUntraced(function* (
   return Context.make(SegmentStore, store).pipe(Context.add(QuorumStatus, status))
 })
 
-const statusOf = (state: BucketState, isSaturated: boolean, nowMs: number): BucketStatus => ({
+const statusOf = (state: BucketState, isStalled: boolean): BucketStatus => ({
   name: state.bucket.name,
   region: state.bucket.region,
   zone: state.bucket.zone,
@@ -159,7 +162,7 @@ const statusOf = (state: BucketState, isSaturated: boolean, nowMs: number): Buck
   reads: state.getHealth.status,
   putMs: state.putMs,
   unfinishedPuts: state.unfinishedPuts,
-  isStalled: isSaturated && nowMs - state.putStartedAtMs > limits.bucketSlowMs,
+  isStalled,
   lateBytes: state.lateBytes,
   suspendedSinceMs: state.suspendedSinceMs,
   failure: state.failure,

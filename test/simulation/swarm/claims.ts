@@ -66,6 +66,8 @@ export const testClaims = Effect.fnUntraced(function* (user: SwarmUser) {
 
 /** The command must name the sequencer, the end of the log, and every running agent. */
 const refuteMetadataStatus = Effect.fnUntraced(function* ({ swarm: { cluster, model, coverage }, client }: SwarmUser) {
+  // A fenced agent has no membership. Hung PUTs can keep it fenced for a minute after the faults have healed.
+  while (cluster.agents.some(({ running }) => running?.isFenced())) yield* Effect.sleep(RETRY_MS)
   const seqBefore = model.state.seq
   const store = cluster.database.storeOf(client.process)
   const text = yield* Effect.orElseSucceed(statusText(store, { cluster: "simulated", home: REGIONS[0] }), String)

@@ -182,6 +182,23 @@ describe("an agent that writes", () => {
     })
   )
 
+  it.effect("does not rely on a bucket that accepts test writes while hung PUTs make segments skip it", () =>
+    Effect.gen(function* () {
+      const { world, check } = yield* start
+      const endHang = world.buckets[2]!.plan.add({ operation: "put", fault: { kind: "hang", when: "before" } })
+      for (let count = 0; count < limits.putsInFlightPerBucket; count++) yield* Effect.orDie(write(world))
+      endHang()
+      forbid(world, 0)
+      yield* TestClock.adjust(limits.bucketSlowMs + 1)
+      assert.isFalse(yield* Effect.isSuccess(write(world)))
+      yield* TestClock.adjust(quorumLimits.writeCheckMs)
+      assert.deepStrictEqual([check.isWriting(), check.isWritable("local=r3")], [false, false])
+      yield* TestClock.adjust(limits.putStuckMs)
+      assert.isTrue(check.isWriting())
+      assert.isTrue(yield* Effect.isSuccess(write(world)))
+    })
+  )
+
   it.effect("knows within seconds that they do not", () =>
     Effect.gen(function* () {
       const { world, check } = yield* start
