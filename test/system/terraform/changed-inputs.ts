@@ -1,10 +1,8 @@
 /** Each input of the module is changed in turn, after an apply: no plan touches a bucket, and what would have to is refused. */
 import { strict as assert } from "node:assert"
-import { readFileSync } from "node:fs"
-import { join } from "node:path"
 import { TEST_AUTHORITY } from "../../certificates.ts"
 import { ACCOUNT } from "../../peers/moto/moto.ts"
-import { terraformSources, wordsOf } from "../../peers/terraform/terraform.ts"
+import { wordsOf } from "../../peers/terraform/terraform.ts"
 import { DATABASE_URL, type Example } from "./example.ts"
 
 const regions = {
@@ -50,6 +48,7 @@ const planned: readonly object[] = [
   { agent_cpu: 2048, agent_memory: 4096, cpu_target_percent: 25 },
   { sidecars: [JSON.stringify({ name: "collector", image: "collector:1" })], log_retention_days: 7 },
   { pools: { workers: { roles: ["background"], max: 8 } } },
+  { agent_groups: { analytics: { read_only: true } } },
   { agent_policy_arns: { more: `arn:aws:iam::${ACCOUNT}:policy/more` } },
   { tags: { team: "streams" } }
 ]
@@ -64,12 +63,9 @@ const refused: ReadonlyArray<readonly [string, object]> = [
   ["Instance cannot be destroyed", { regions: { ...twoRegions, ...sydney } }]
 ]
 
-export async function changeEachInput(example: Example, say: (line: string) => void): Promise<void> {
-  const variables = readFileSync(join(terraformSources, "modules/meridian/variables.tf"), "utf8")
-  const changed = new Set([...planned, ...refused.map(([, inputs]) => inputs)].flatMap(Object.keys))
-  const unchanged = [...variables.matchAll(/^variable "(\w+)"/gm)].filter(([, name]) => !changed.has(name!))
-  assert.deepEqual(unchanged.map(String), [], "every input has a case")
+export const CHANGED_INPUTS = new Set([...planned, ...refused.map(([, inputs]) => inputs)].flatMap(Object.keys))
 
+export async function changeEachInput(example: Example, say: (line: string) => void): Promise<void> {
   for (const inputs of planned) {
     example.override(inputs)
     const changes = await example.changes("-refresh=false")
@@ -85,7 +81,7 @@ export async function changeEachInput(example: Example, say: (line: string) => v
     const words = wordsOf(await example.run(["plan", "-refresh=false"], [1]))
     assert(words.includes(sentence), `${Object.keys(inputs).join()} is not told "${sentence}": ${words.slice(-2_000)}`)
   }
-  say(`${changed.size} inputs changed in ${planned.length + refused.length} plans: no bucket is replaced`)
+  say(`${CHANGED_INPUTS.size} inputs changed in ${planned.length + refused.length} plans: no bucket is replaced`)
 
   example.override({ regions: { ...regions, ...sydney } })
   const elsewhere = (await example.changes("-refresh=false")).filter(
