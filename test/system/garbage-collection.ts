@@ -80,6 +80,8 @@ async function collectGarbage(
   const sample = packageRecordSample(3_000)
   for (const [topic, records] of Object.entries({ stays: sample, mistake: sample, short: packageRecords() })) {
     await cluster.createTopic(topic, 4)
+    // Small topics with the same retention are merged into one segment, which would keep the deleted topic's bytes.
+    if (topic === "stays") await configure(topic, "retention.ms", "-1")
     await kcatProduce({ bootstrap, topic, records, compression: "none", deadlineMs })
   }
   const writtenBytes = largestBucket(cluster.dir)
