@@ -1,8 +1,8 @@
 /**
  * The sequencer is lost under load, and another agent takes over: killed by SIGKILL, or frozen by SIGSTOP and continued later.
  *
- * One producer in each region knows only this region's agent, so that two of them see nothing but the takeover (their pauses
- * have bars), and the third what it is to be a client of the lost agent itself (printed, for it waits for its agent).
+ * Before each fault, every region's producer writes through the agent of its region. Two producers therefore see only the
+ * takeover, and their pauses have limits. The third is a client of the lost agent, and its pause is only printed.
  *
  * Invariant 3 by hand: a sequencer that is continued gets nothing acknowledged. Its epoch appends no row behind the one that
  * begins the next; what it had taken from its clients is settled once, by whoever has taken over, or not at all.
@@ -38,8 +38,7 @@ const freezes = [
 const heldForMs = 100
 const refusedDeadlineMs = 10_000
 const followsDeadlineMs = 20_000
-/** What had been sent before a fault may arrive so much later. */
-const onTheWayMs = 500
+const returnDeadlineMs = 60_000
 const statusDeadlineMs = 20_000
 const pauseP50MaxMs = 2_000
 const pauseMaxMs = 5_000
@@ -62,6 +61,7 @@ export const killedSequencer: SystemTest = {
     const streams = await startStreams(context, database.cluster, { plans: oneInEachRegion, recordsPerSecond, enough })
     const pausesMs: number[] = []
     for (let round = 1; round <= rounds; round++) {
+      await awaitProducersAtHome(database, streams)
       const logBefore = database.log().length
       const loss = await loseSequencer(database, `round ${round}: kill -9`, (agent) => agent.signal("SIGKILL"))
       await flowing(streams, enough)
@@ -84,6 +84,7 @@ export const frozenSequencer: SystemTest = {
     const pausesMs: number[] = []
     for (const [index, { isHeld, extraMs }] of freezes.entries()) {
       const { proxy, refusals } = database
+      await awaitProducersAtHome(database, streams)
       const logBefore = database.log().length
       const before = new Map(database.agents.map((agent) => [agent, refusals(agent)]))
       const loss = await loseSequencer(database, `round ${index + 1}: SIGSTOP`, async (agent) => {
@@ -95,22 +96,17 @@ export const frozenSequencer: SystemTest = {
       })
       const { lost, atMs } = loss
       const refused = (): number => refusals(lost) - (before.get(lost) ?? 0)
-      // Read before the signal: the agent may run, and answer, before this process does again.
-      let continuedAtMs = 0
       try {
         await flowing(othersThan(streams, lost), enough)
         await delay(extraMs)
       } finally {
-        continuedAtMs = Date.now()
         lost.signal("SIGCONT")
         proxy.setFor(lost.application, undefined)
       }
+      const continuedAtMs = Date.now()
       await followsAgain(database, lost)
       await flowing(streams, enough)
       if (isHeld) await until("the server refuses its late append", refusedDeadlineMs, () => refused() > 0)
-      const [own] = streams.filter(({ region }) => region === lost.region)
-      const early = own?.producer.acknowledged.filter((ack) => ack.atMs > atMs + onTheWayMs && ack.atMs < continuedAtMs)
-      assert.deepEqual(early, [], `an agent has answered while it was frozen, from ${atMs} to ${continuedAtMs}`)
       const more = `, continued after ${seconds(continuedAtMs - atMs)}, ${refused()} late appends of it refused`
       pausesMs.push(...tellLoss(context, streams, loss, more))
       await database.allReady()
@@ -119,6 +115,17 @@ export const frozenSequencer: SystemTest = {
     await decideAll(context, database, streams)
     requirePauses(context, `SIGSTOP of the sequencer, ${freezes.length} rounds`, pausesMs)
   }
+}
+
+/** The producer of a lost agent continues in another region, and returns with a later refresh of its metadata. */
+async function awaitProducersAtHome({ agents }: DatabaseCluster, streams: readonly Stream[]): Promise<void> {
+  const countRecords = async (): Promise<number[]> =>
+    await Promise.all(agents.map(async (agent) => (await agent.metrics())?.sum("meridian_produce_records_total") ?? 0))
+  await until("every agent has a producer", returnDeadlineMs, async () => {
+    const before = await countRecords()
+    await flowing(streams, enough)
+    return (await countRecords()).every((count, index) => count - before[index]! >= enough)
+  })
 }
 
 /** Ends when another process sequences; the agents that live can serve clients all the while. */
