@@ -35,7 +35,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/log/sequencer/decide.ts", find: "vacateName(context, topic)", replace: "" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
-    firstSeed: 7770,
+    firstSeed: 9618,
     caughtBy: ["resident"]
   }
 ]
