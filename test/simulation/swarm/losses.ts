@@ -12,6 +12,9 @@ import type { Swarm } from "./swarm.ts"
 
 type Abandonment = Extract<LogEffect, { kind: "region-abandoned" }>["abandonment"]
 
+/** The faults that can keep an agent from a bucket. */
+const CUTS_OFF: ReadonlySet<string> = new Set(["region-dark", "cut", "isolate", "bucket-away", "bucket-fault"])
+
 export class Losses {
   /** The records that the status has declared safe from the loss of the region. */
   declaredSafe: ReadonlySet<SentRecord> = new Set()
@@ -120,10 +123,11 @@ export class Losses {
   /** Is called with the list of offsets that `meridian region abandon` gives up. */
   checkAbandonment({ region, topics }: Abandonment): void {
     const { model, coverage, cluster, plan } = this.#swarm
-    // The command cannot distinguish a region that a fault makes unreachable from a lost one.
     const isHasty = region !== cluster.lostRegion
+    // The command cannot distinguish a region whose bucket a fault makes unreachable from a lost one.
+    const mayBeUnreachable = plan.faults.some(({ schedule }) => schedule.some(({ fault }) => CUTS_OFF.has(fault.kind)))
     if (isHasty) this.#swarm.count("abandonments of a region that is not lost")
-    const surviving = this.#findSurviving(isHasty && plan.faults.length > 0 ? region : undefined)
+    const surviving = this.#findSurviving(isHasty && mayBeUnreachable ? region : undefined)
     const listed = topics.flatMap(({ topicId, ranges }) =>
       ranges.flatMap(({ partition, baseOffset, nextOffset }) =>
         model.stored({ topicId, partition }).filter(({ offset }) => baseOffset <= offset && offset < nextOffset)
