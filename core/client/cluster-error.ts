@@ -8,7 +8,7 @@ export class ClusterError extends Schema.TaggedError<ClusterError>()("ClusterErr
     "Unreachable",
     /** A broker failed the request, but it may succeed later or on another broker. */
     "Unavailable",
-    /** A broker returned a damaged or unknown batch. A retry helps unless the broker has stored it that way. */
+    /** A broker returned a damaged or unknown batch. A retry helps unless the stored batch is itself invalid. */
     "InvalidBatch",
     /** A broker rejected the request with a permanent error. */
     "Refused",

@@ -28,7 +28,10 @@ export interface Failure {
   readonly message: string
 }
 
-/** Returns whether a read failed because of the stored data, and not because the database or the source is unavailable. */
+/**
+ * Returns whether a read failed because of the stored data, and not because the database or the source is unavailable.
+ * A segment also counts as unreadable while none of its buckets responds.
+ */
 export const isUnreadable = (failure: unknown): boolean => {
   if (failure instanceof ClusterError) return failure.reason === "InvalidBatch" || isUnreadable(failure.cause)
   if (failure instanceof IndexPageUnreadable) return failure.reason !== "Unavailable" || isUnreadable(failure.cause)

@@ -89,8 +89,8 @@ export const feedGroups = Effect.fnUntraced(function* (
   yield* mirror.log.ownBarrier
   const groups = localOffsetsOf(mirror, topics)
   const due = groups.flatMap(({ offsets }) => offsets.filter(isOwnedHere))
-  // The newest offset of a busy group always has unpacked markers before it, so the controller, which alone has `order`,
-  // waits for their pack. A rollback leaves such offsets to the controller, because one of its calls runs while writes are held.
+  // The newest offset of a busy group always has unpacked markers before it, so the controller waits for their pack.
+  // A rollback, which has no `order`, must not wait, because it may be holding writes.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror.log.state)
   const checked = yield* forEachGroup(due, (groupId, own) => checkOrder(mirror, groupId, own))
   const latest = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))

@@ -180,16 +180,15 @@ const hasOtherRecords = Effect.fnUntraced(function* (
   // An empty partition has nothing to compare, so it depends on another partition, and on that one's leader.
   const sample = [state, ...state.topic.partitions].find((each) => mirrorStartOf(each) < endOf(each))
   if (sample === undefined) return false
-  // The caller checks only this partition's end offset, and a recreated topic may have no records to compare.
-  if (sample !== state) {
-    const { sourceOffset } = feedProgressOf(checking.log.state, sample)!
-    const place = { topic: sourceTopic, partition: sample.partition }
-    if ((yield* offsetAt(checking.source, place, "latest", mirrorLimits.mirrorQueryMs)) < sourceOffset) return true
-  }
-  const verdict = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
+  const compare = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
   // Unreadable old records must not block the feed, and with it a rollback. The end offset is still compared.
   // Any other failure must be retried, because a partition that is in sync is not compared again.
-  return (yield* Effect.catchIf(verdict, isUnreadable, () => Effect.succeed("unknown"))) === "other"
+  const verdict = yield* Effect.catchIf(compare, isUnreadable, () => Effect.succeed("unknown"))
+  if (verdict !== "unknown" || sample === state) return verdict === "other"
+  // A recreated topic may have no records to compare, and the caller checks only this partition's end offset.
+  const { sourceOffset } = feedProgressOf(checking.log.state, sample)!
+  const place = { topic: sourceTopic, partition: sample.partition }
+  return (yield* offsetAt(checking.source, place, "latest", mirrorLimits.mirrorQueryMs)) < sourceOffset
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

@@ -257,25 +257,39 @@ describe("a source without topic ids", () => {
     m.untilStatus(/because the source has recreated/)
   })
 
-  it.each([3, 0])("does not resume the feed of an empty partition if another is recreated with %i records", (count) => {
+  /** Promotes a topic whose partition 0 is empty, and whose partition 1 has a batch for each of three records. */
+  const promoteWithEmptyPartition = () => {
     const m = new ScriptedMirror()
     m.source.hasTopicIds = false
     const [{ leader }] = m.topic("other")
     const create = (records: number) => {
       const [empty, used] = m.topic("orders", 2)
       empty.leader = used.leader = leader
-      m.write(used, records)
+      for (let count = 0; count < records; count++) m.write(used, 1)
+      return { empty, used }
     }
     m.until("the cluster can forward", () => m.state.formatLevel >= 5)
-    create(3)
+    const partitions = create(3)
     m.apply({ reverse: true })
     m.untilCopied()
     m.ask("promote", AT_ONCE)
+    return { m, create, ...partitions }
+  }
+
+  it.each([3, 0])("does not resume the feed of an empty partition if another is recreated with %i records", (count) => {
+    const { m, create } = promoteWithEmptyPartition()
     m.whilePaused(() => create(count))
     assert.strictEqual(m.produce("orders").error, "NONE")
     m.pass(10_000)
     assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 0)
     m.untilStatus(/because the source has recreated/)
+  })
+
+  it("resumes the feed of an empty partition if another is only truncated", () => {
+    const { m, empty, used } = promoteWithEmptyPartition()
+    m.whilePaused(() => used.truncate(2))
+    m.produce("orders")
+    m.until("the record is fed", () => empty.nextOffset === 1)
   })
 
   it.each([true, false])("resumes the feed if the oldest records cannot be decoded (valid CRC: %s)", (hasValidCrc) => {
