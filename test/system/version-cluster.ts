@@ -150,7 +150,9 @@ async function makeLauncher(
     writeConfig(name, parts)
     const { port, peerPort, httpPort } = portsOf(place)
     const own = { config: configOf(name), region: regions[place.region]!, name, host, roles: parts.roles }
-    const flags = { ...own, port, peerPort, httpPort, logFormat: "pretty", more: [] } as const
+    // The database has no standby, which would make the cluster degraded. The releases do not know this setting.
+    const more = version === "present" ? ["--setting", "metadata.standby.required=false"] : []
+    const flags = { ...own, port, peerPort, httpPort, logFormat: "pretty", more } as const
     const running = startAgentProcess(programs[version], flags, { logFile: logOf(name) })
     context.onEnd(async () => await stop(running))
     return running
