@@ -6,6 +6,7 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { placementOf } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { INLINE } from "../checkers/timeline.ts"
+import type { Fault } from "../faults/fault.ts"
 import type { Stored } from "./model.ts"
 import { nameOf, namesIn, type SentRecord } from "./records.ts"
 import type { Swarm } from "./swarm.ts"
@@ -13,7 +14,7 @@ import type { Swarm } from "./swarm.ts"
 type Abandonment = Extract<LogEffect, { kind: "region-abandoned" }>["abandonment"]
 
 /** The faults that can keep an agent from a bucket. */
-const CUTS_OFF: ReadonlySet<string> = new Set(["region-dark", "cut", "isolate", "bucket-away", "bucket-fault"])
+const CUTS_OFF: ReadonlySet<Fault["kind"]> = new Set(["region-dark", "cut", "isolate", "bucket-away", "bucket-fault"])
 
 export class Losses {
   /** The records that the status has declared safe from the loss of the region. */

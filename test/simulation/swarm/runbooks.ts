@@ -41,7 +41,9 @@ export const loseRegion = (swarm: Swarm): void => {
   const unanswered = swarm.processes.filter(() => random.chance(0.5))
   const cuts = unanswered.map(({ name: place }) => cluster.links.cut({ from: { region }, to: { place } }))
   swarm.pass(random.between(0, 1_000))
-  const [seq, records] = [model.configuredSeq, model.stored().map(({ record }) => record)]
+  const seq = model.configuredSeq
+  // The forecast is about the topics that exist. An operator can still undelete a pinned topic afterwards.
+  const records = model.stored().flatMap(({ record, topicId }) => (model.state.topicById(topicId) ? [record] : []))
   const isCurrent = model.isAppliedEverywhere(seq)
   swarm.complete(
     "the forecast",
