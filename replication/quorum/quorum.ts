@@ -44,7 +44,7 @@ export interface BucketStatus {
   /** The average PUT latency, or undefined before the first PUT. */
   readonly putMs: number | undefined
   readonly unfinishedPuts: number
-  /** Whether hung PUTs fill the bucket's limit. Writes then skip the bucket, even if it is not suspended. */
+  /** Whether hung PUTs fill a limit on their number or bytes. Writes then skip the bucket, even if it is not suspended. */
   readonly isStalled: boolean
   readonly lateBytes: number
   /** The time at which the bucket was suspended for writes. */
@@ -120,7 +120,7 @@ export const make = Effect.fnUntraced(function* (
     scope
   })
   const isStalled = (state: BucketState): boolean =>
-    writer.isSaturated(state) && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs
+    writer.isOverloaded(state) && monotonicMsOf(clock) - state.putStartedAtMs > limits.bucketSlowMs
   const status = QuorumStatus.of({
     counters,
     buckets: () => Array.from(states.values(), (state) => statusOf(state, isStalled(state))),

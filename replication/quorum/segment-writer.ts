@@ -66,15 +66,15 @@ interface WriterOptions {
 }
 
 interface SegmentWriter extends Pick<SegmentStore["Service"], "write"> {
-  /** Returns whether writes skip the bucket because of its unfinished PUTs. */
-  readonly isSaturated: (state: BucketState) => boolean
+  /** Returns whether a full segment would skip the bucket, because of the number or the size of its unfinished PUTs. */
+  readonly isOverloaded: (state: BucketState) => boolean
 }
 
 export const makeWriter = (options: WriterOptions): SegmentWriter => {
   const writer: Writer = { ...options, late: new Set(), early: new Set() }
   return {
     write: (address, chunks, writeOptions = {}) => write(writer, address, chunks, writeOptions),
-    isSaturated: (state) => isSaturated(writer, state)
+    isOverloaded: (state) => overloadReason(writer, state, limits.segmentBytes) !== undefined
   }
 }
 
@@ -225,11 +225,10 @@ const planCopies = (writer: Writer, work: Write, set: BucketSet, nowMs: number):
 
 const SUSPENDED = "skipped: the bucket is suspended after earlier failures"
 
-const isSaturated = ({ putsPerBucket, early }: Writer, state: BucketState): boolean =>
-  state.unfinishedPuts >= putsPerBucket + early.size
-
 const overloadReason = (writer: Writer, state: BucketState, byteLength: number): string | undefined => {
-  if (isSaturated(writer, state)) return `skipped: ${state.unfinishedPuts} PUTs are still unfinished`
+  const { unfinishedPuts } = state
+  if (unfinishedPuts >= writer.putsPerBucket + writer.early.size)
+    return `skipped: ${unfinishedPuts} PUTs are still unfinished`
   const late = lateReason(writer, state, byteLength)
   if (late === undefined) return undefined
   // Only the late copies of failed writes can block this copy. Late copies of acknowledged segments would be evicted to

@@ -352,8 +352,11 @@ describe("a bucket that hangs", () => {
         const error = yield* Effect.flip(world.store.write(yield* makeAddress, [megabytes]))
         assert.match(error.message, /b2: skipped: late copies hold \d+ bytes; b3: skipped: late copies/)
         assert.strictEqual(counters.lateCopiesAbandoned, 0)
+        const stalls = () => world.status.buckets().map(({ isStalled }) => isStalled)
+        assert.deepStrictEqual(stalls(), [false, true, true])
         yield* TestClock.adjust(limits.putStuckMs)
         assert.strictEqual(counters.lateBytes, 0)
+        assert.deepStrictEqual(stalls(), [false, false, false])
       })
   )
 
