@@ -9,9 +9,9 @@ import { Effect, Semaphore } from "effect"
 import { type View } from "#core/client/cluster.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { leaderIn } from "#core/client/leaders.ts"
-import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { fetchLeaderEpoch, listOffsetsAt } from "#core/client/list-offsets.ts"
 import { createPartitions, offsetAt } from "#core/client/topics.ts"
-import { type FeedPosition } from "#core/log/format/feed.ts"
+import { type FeedPosition, type FeedStop } from "#core/log/format/feed.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
@@ -31,7 +31,7 @@ import { feedLimits } from "./limits.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
 import { removedText, scanSource } from "./source-scan.ts"
 import { producersText } from "../problems.ts"
-import { recreatedStop, refusalText } from "./stop-text.ts"
+import { recreatedOrTruncatedStop, recreatedStop, refusalText } from "./stop-text.ts"
 
 type Partitions = ReadonlyArray<FedPartition>
 
@@ -147,8 +147,8 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs)
   const ends = offsetsByPlace(found)
   const compare = Effect.fnUntraced(function* (partition: FedPartition, index: number) {
-    if (index < mirrorLimits.mirrorFeedHistoriesMax && (yield* hasOtherRecords(checking, partition)))
-      return partition.doubt(recreatedStop(partition.place.topic), nowMs())
+    const stop = index < mirrorLimits.mirrorFeedHistoriesMax ? yield* findRecreation(checking, partition) : undefined
+    if (stop !== undefined) return partition.doubt(stop, nowMs())
     const { place, position, sent } = partition
     const end = ends.get(placeText(place)) ?? -1
     // The end offset may be older than a batch that was sent meanwhile.
@@ -169,26 +169,35 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   )
 })
 
-/** Without a topic id, a feed that starts or resumes must recognize the source's topic by its records. */
-const hasOtherRecords = Effect.fnUntraced(function* (
+/**
+ * Without a topic id, a feed that starts or resumes must recognize the source's topic by its records. Returns the reason
+ * to stop if the source seems to have another topic of that name.
+ */
+const findRecreation = Effect.fnUntraced(function* (
   checking: Checking,
   { promotion: { sourceTopic, sourceTopicId }, route, foreign, state }: FedPartition
-): Effect.fn.Return<boolean, Failure> {
-  if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return false
+): Effect.fn.Return<FeedStop | undefined, Failure> {
+  if (sourceTopicId !== undefined || route !== undefined || foreign.length > 0) return undefined
   // The offset map covers only the progress that the log state has.
   const endOf = (each: PartitionState): number => feedProgressOf(checking.log.state, each)?.offset ?? 0
   // An empty partition has nothing to compare, so it depends on another partition, and on that one's leader.
   const sample = [state, ...state.topic.partitions].find((each) => mirrorStartOf(each) < endOf(each))
-  if (sample === undefined) return false
-  const compare = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset: endOf(sample) }))
+  if (sample === undefined) return undefined
+  // The feed can end during the comparison, and the log state then forgets its progress.
+  const { offset: endOffset, sourceOffset } = feedProgressOf(checking.log.state, sample)!
+  const compare = checking.scans.withPermit(compareOldest(checking, sample, { sourceTopic, endOffset }))
   // Unreadable old records must not block the feed, and with it a rollback. The end offset is still compared.
   // Any other failure must be retried, because a partition that is in sync is not compared again.
   const verdict = yield* Effect.catchIf(compare, isUnreadable, () => Effect.succeed("unknown"))
-  if (verdict !== "unknown" || sample === state) return verdict === "other"
-  // A recreated topic may have no records to compare, and the caller checks only this partition's end offset.
-  const { sourceOffset } = feedProgressOf(checking.log.state, sample)!
+  if (verdict === "other") return recreatedStop(sourceTopic)
+  // The caller checks the end offset of its own partition only.
+  if (sample === state) return undefined
+  const [{ source }, { mirrorQueryMs }] = [checking, mirrorLimits]
   const place = { topic: sourceTopic, partition: sample.partition }
-  return (yield* offsetAt(checking.source, place, "latest", mirrorLimits.mirrorQueryMs)) < sourceOffset
+  if ((yield* offsetAt(source, place, "latest", mirrorQueryMs)) >= sourceOffset) return undefined
+  // Only a new leader truncates. A recreated topic can start with the same records, if it is loaded again.
+  if ((yield* fetchLeaderEpoch(source, place, mirrorQueryMs)) === 0) return recreatedStop(sourceTopic)
+  return verdict === "same" ? undefined : recreatedOrTruncatedStop(place)
 })
 
 /** Moves the position towards the source's end offset. It gives up if the partition is reset meanwhile. */

@@ -1,4 +1,5 @@
 /** Explains why the feed of a partition has stopped, and how to fix it [pure]. */
+import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type FeedProgress, type FeedStop } from "#core/log/format/feed.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
@@ -7,6 +8,12 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 const RECREATED = "the source has recreated the topic"
 
 export const recreatedStop = (topic: string): FeedStop => ({ kind: "diverged", detail: `${RECREATED} ${topic}` })
+
+/** The feed treats this case as a recreation, because it cannot exclude one. */
+export const recreatedOrTruncatedStop = ({ topic, partition }: PartitionPlace): FeedStop => ({
+  kind: "diverged",
+  detail: `${RECREATED} ${topic}, or has truncated its partition ${partition}`
+})
 
 export const isRecreatedStop = (stop: FeedStop | undefined): boolean =>
   stop?.kind === "diverged" && stop.detail.startsWith(RECREATED)

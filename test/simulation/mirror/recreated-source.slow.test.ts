@@ -285,6 +285,27 @@ describe("a source without topic ids", () => {
     m.untilStatus(/because the source has recreated/)
   })
 
+  it("does not resume the feed of an empty partition if another is recreated with only its first batch", () => {
+    const { m, create, used } = promoteWithEmptyPartition()
+    const [first] = used.batches
+    m.whilePaused(() => {
+      const reloaded = create(1).used
+      reloaded.batches[0] = first
+      reloaded.leaderEpoch = 0
+    })
+    m.produce("orders")
+    m.untilStatus(/because the source has recreated the topic orders(?!, or)/)
+    assert.strictEqual(m.source.topics.get("orders").partitions[0].nextOffset, 0)
+  })
+
+  it("reports both causes if another partition has lost all records that could be compared", () => {
+    const { m, empty, used } = promoteWithEmptyPartition()
+    m.whilePaused(() => used.truncate(0))
+    m.produce("orders")
+    m.untilStatus(/has recreated the topic orders, or has truncated its partition 1/)
+    assert.strictEqual(empty.nextOffset, 0)
+  })
+
   it("resumes the feed of an empty partition if another is only truncated", () => {
     const { m, empty, used } = promoteWithEmptyPartition()
     m.whilePaused(() => used.truncate(2))
