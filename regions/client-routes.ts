@@ -1,5 +1,5 @@
 /**
- * Chooses the leaders for one client [pure]. See docs/decisions/0047-leaders-for-each-client.md.
+ * Chooses the leaders for one client [pure]. See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
  * 1. The candidates are the brokers that serve the topic to the client's listener (client-view.ts), narrowed to those
  *    that suit the client. If a client needs a single leader, its unpinned topics follow one of its pinned topics.

@@ -3,7 +3,7 @@
  *
  * An agent refuses a schema that is newer than it knows. So a new migration must not run while any agent of an earlier
  * release is left in the cluster. Each migration therefore waits until the log has reached the migration's format
- * level, which shows that all agents have been upgraded (docs/decisions/0024). The sequencer records the format level
+ * level, which shows that all agents have been upgraded (docs/internals/decisions/0024). The sequencer records the format level
  * in the database, and the migration is applied when the next agent starts. The code must work both with and without
  * the migration.
  */

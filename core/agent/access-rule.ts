@@ -1,4 +1,4 @@
-/** The access rule of an API. Every handler declares one (handler.ts), and docs/authorization.md lists them. */
+/** The access rule of an API. Every handler declares one (handler.ts), and docs/reference/permissions.md#what-each-api-needs lists them. */
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"

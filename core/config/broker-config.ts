@@ -3,7 +3,7 @@
  *
  * Static configs are an agent's settings and facts such as its id, under Kafka's name if there is one. Dynamic configs
  * are mostly defaults for topics and groups. As in Kafka, they are set for the whole cluster (broker "") or for one
- * agent. Some configs are stored without any effect, because tools set them (docs/kafka-compatibility.md). Other Kafka
+ * agent. Some configs are stored without any effect, because tools set them (docs/reference/kafka-compatibility.md). Other Kafka
  * configs are not returned.
  */
 import { limits } from "#core/model/limits.ts"

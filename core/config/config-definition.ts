@@ -35,7 +35,7 @@ export interface DynamicConfig extends Omit<ConfigDefinition, "defaultValue"> {
   readonly defaultValue?: string
   /** The older Kafka config, in another unit, that provides the default. */
   readonly behind?: { readonly name: string; readonly value: string }
-  /** The config is stored and returned, but has no effect. docs/kafka-compatibility.md explains why. */
+  /** The config is stored and returned, but has no effect. docs/reference/kafka-compatibility.md explains why. */
   readonly isWithoutEffect?: true
   /**
    * Marks a security config that has no effect. DescribeConfigs returns the agent's actual value, never the stored one.

@@ -2,7 +2,7 @@
  * All group configs of Kafka 4.3 [pure].
  *
  * Only the configs of consumer groups (KIP-848) have an effect. The configs of share groups and streams groups are only
- * stored (docs/kafka-compatibility.md).
+ * stored (docs/reference/kafka-compatibility.md).
  */
 import {
   brokerSynonyms,
@@ -23,7 +23,7 @@ interface GroupConfig extends ConfigDefinition {
   readonly maxName?: string
   /** The interval or timeout of a consumer group that this config sets. */
   readonly time?: ConsumerGroupTime
-  /** The config is stored and returned, but has no effect. docs/kafka-compatibility.md explains why. */
+  /** The config is stored and returned, but has no effect. docs/reference/kafka-compatibility.md explains why. */
   readonly isWithoutEffect?: true
 }
 

@@ -2,7 +2,7 @@
  * Broker configs that have no effect, but are accepted and stored because tools and playbooks set them [pure].
  *
  * Types, defaults, ranges and messages match Kafka 4.3, so Meridian rejects the same invalid values.
- * docs/kafka-compatibility.md explains why each config has no effect.
+ * docs/reference/kafka-compatibility.md explains why each config has no effect.
  */
 import {
   atLeast,

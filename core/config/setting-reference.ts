@@ -1,5 +1,5 @@
 /**
- * Describes a setting for the reference [pure]. `meridian config`, docs/settings.md and Terraform all use this
+ * Describes a setting for the reference [pure]. `meridian config`, docs/reference/settings.md and Terraform all use this
  * description.
  */
 import { FLUSH_DEFAULTS } from "./bucket-class.ts"

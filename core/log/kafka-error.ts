@@ -9,7 +9,7 @@ const BY_BATCH_RESULT: Readonly<Record<BatchResult, number>> = {
   accepted: errorCodes.NONE,
   // Kafka 4 reports a duplicate as a success with the original offset.
   duplicate: errorCodes.NONE,
-  // Clients treat this as a success without an offset (docs/decisions/0015).
+  // Clients treat this as a success without an offset (docs/internals/decisions/0015).
   duplicateWithoutOffset: errorCodes.DUPLICATE_SEQUENCE_NUMBER,
   outOfOrderSequence: errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER,
   invalidProducerEpoch: errorCodes.INVALID_PRODUCER_EPOCH,

@@ -1,5 +1,5 @@
 /**
- * Leader epochs [pure]. See docs/decisions/0047-leaders-for-each-client.md.
+ * Leader epochs [pure]. See docs/internals/decisions/0047-leaders-for-each-client.md.
  *
  * Kafka's leader epoch has two uses: it identifies a branch of the log, and it lets clients order Metadata responses.
  * Meridian's log has one branch, so batches and offsets always have `LOG_EPOCH`. The epoch in Metadata only has to make

@@ -1,4 +1,4 @@
-/** Sends forwarded PUTs to another agent, and handles the forwarded PUTs of other agents (docs/decisions/0041). */
+/** Sends forwarded PUTs to another agent, and handles the forwarded PUTs of other agents (docs/internals/decisions/0041). */
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type ForwardedPut, type ForwardedPuts } from "#core/ports/forwarded-puts.ts"

@@ -1,5 +1,5 @@
 /**
- * Refuses new producers from a principal that has reached `max.producers.per.principal` [pure] (docs/decisions/0029).
+ * Refuses new producers from a principal that has reached `max.producers.per.principal` [pure] (docs/internals/decisions/0029).
  *
  * The limit is checked at a producer's first batch for a partition, not at InitProducerId. There are two reasons: a
  * producer id uses no memory until that batch, and a client can invent an id without calling InitProducerId. The count

@@ -58,7 +58,7 @@ export const compileDecoder = (at: MessageVersion): Decoder => {
     `return ${value}`,
     `}`
   ].join("\n")
-  // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/decisions/0001
+  // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/internals/decisions/0001
   return new Function("helpers", "C", code)(makeHelpers(at), text.constants) as Decoder
 }
 

@@ -64,7 +64,7 @@ export const compileEncoder = (at: MessageVersion, scratch: EncoderScratch): Enc
     `return o`,
     `} }`
   ].join("\n")
-  // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/decisions/0001
+  // oxlint-disable-next-line typescript/no-implied-eval -- code made of our own tables alone: docs/internals/decisions/0001
   return new Function("helpers", code)(encoderHelpers(at, scratch)) as Encoder
 }
 

@@ -2,7 +2,7 @@
  * The limits that a growing cluster can reach [pure].
  *
  * This table is the source of the metric `meridian_limit_usage_ratio`, of the limits in the cluster status, and of the
- * table in docs/sizing.md. The code that enforces a limit reports its usage with `trackLimit` (limit-usage.ts). The
+ * table in docs/reference/limits.md#monitored-limits. The code that enforces a limit reports its usage with `trackLimit` (limit-usage.ts). The
  * names are label values and JSON values, so they never change after a release.
  */
 import { logLimits } from "#core/log/limits.ts"

@@ -4,7 +4,7 @@
  *     yield* logEvent("bucket.suspended", { bucket, why })
  *
  * The tables in events/ give each name a level and a text. Users' alerts and our tests match on the name, so a released name never
- * changes. The text may be improved at any time. docs/log-events.md is generated from the tables.
+ * changes. The text may be improved at any time. docs/reference/log-events.md is generated from the tables.
  */
 import { Effect } from "effect"
 import { AGENT_EVENTS } from "./events/agent.ts"

@@ -5,7 +5,7 @@
  * never on the path of a record. Callbacks read the observed values during a scrape. Histograms are recorded once per
  * request, flush or statement, never per record.
  *
- * A name ends with its unit. Prometheus adds `_total` to counters. docs/metrics.md lists all metrics, and a test
+ * A name ends with its unit. Prometheus adds `_total` to counters. docs/reference/metrics.md lists all metrics, and a test
  * compares it with these tables.
  *
  * This file must not import the SDK or an exporter. The agent provides the MeterProvider.

@@ -308,7 +308,7 @@ export interface TopicStatus extends Traffic {
   readonly state?: TopicCondition
 }
 
-/** What clients can do with a topic. docs/placement.md describes the states. */
+/** What clients can do with a topic. docs/reference/placements.md#topic-states describes the states. */
 export type TopicCondition =
   | "available"
   | "records-lost"

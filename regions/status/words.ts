@@ -144,7 +144,7 @@ export const percentText = (ratio: number): string => `${Math.round(ratio * 100)
 /** The alert MeridianLimitNear has the same threshold. */
 export const isNear = (usage: number): boolean => usage >= 0.8
 
-/** Below this usage a limit needs no action (docs/sizing.md), so its fix is not shown. */
+/** Below this usage a limit needs no action (docs/sizing.md#find-the-nearest-limit), so its fix is not shown. */
 const ADVISED_USAGE = 0.6
 
 /** Describes the nearest limit, then its fix if one is due, and then what is unknown and could therefore be nearer. */

@@ -1,6 +1,6 @@
 /**
  * Restores lost runs from their old copies (restorable-runs.ts). The command writes the output of a move plan itself,
- * and the rewrite leaders seal and swap that plan like any other (docs/decisions/0031). A generation grows without
+ * and the rewrite leaders seal and swap that plan like any other (docs/internals/decisions/0031). A generation grows without
  * holes, so the plans also rewrite the runs between the restorable ones.
  *
  * Invariants:

@@ -1,6 +1,6 @@
 /**
  * Saves an agent outside the sequencer's region one round trip between regions for each small segment
- * (docs/decisions/0041).
+ * (docs/internals/decisions/0041).
  *
  *     direct      author ── PUT ──▶ bucket ── ack ──▶ author ── command ──▶ sequencer
  *     forwarded   author ── segment, then command ──▶ sequencer's agent ── PUT ──▶ bucket ── ack ──▶ sequencer

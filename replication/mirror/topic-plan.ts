@@ -73,7 +73,7 @@ const conflictOf = (
 
 /** Even an empty topic must not simply be deleted, because a producer can write to it at any moment. */
 const ordinaryTopicText = ({ name }: TopicState): string =>
-  `this cluster already has an ordinary topic ${name}, so each cluster accepts records that the other lacks: to keep both topics, add it to topics.rename; for other options, see "Topic names" in docs/mirror-reference.md`
+  `this cluster already has an ordinary topic ${name}, so each cluster accepts records that the other lacks: to keep both topics, add it to topics.rename; for other options, see "Topic names" in docs/reference/mirrors.md`
 
 export const sameNameText = (name: string, other: string): string =>
   `${name} is already the mirror topic of ${other}: ${OTHER_NAME}`

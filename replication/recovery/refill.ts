@@ -1,6 +1,6 @@
 /**
  * Restores the unreadable offsets that survey.ts has found, with rewrites that the recovery performs itself
- * (docs/decisions/0031). The batches come from merged or compacted segments of the lost log. Offsets that are in none
+ * (docs/internals/decisions/0031). The batches come from merged or compacted segments of the lost log. Offsets that are in none
  * of those segments become a gap, like the gaps that compaction leaves, so that consumers can continue.
  *
  * Invariants:

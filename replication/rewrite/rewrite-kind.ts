@@ -1,6 +1,6 @@
 /**
  * The interface through which merging, compaction and moves plug into the shared rewrite mechanism.
- * docs/decisions/0031 describes a rewrite's plan and its steps.
+ * docs/internals/decisions/0031 describes a rewrite's plan and its steps.
  */
 import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"

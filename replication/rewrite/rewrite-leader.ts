@@ -1,5 +1,5 @@
 /**
- * Advances open rewrite plans through their steps: `sealed`, `swapped` and `ended` (docs/decisions/0031). Each plan
+ * Advances open rewrite plans through their steps: `sealed`, `swapped` and `ended` (docs/internals/decisions/0031). Each plan
  * belongs to one of the leaders, which advances its plans side by side. A leader keeps no state that a successor needs,
  * and the log rejects every outdated step, so two leaders of one plan do no harm.
  *

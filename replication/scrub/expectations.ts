@@ -1,6 +1,6 @@
 /**
  * Determines which segments should exist in a range of creation times, and up to which time all other segments are
- * orphans (docs/decisions/0018). A creation time is closed when no segment of that time can be committed any more, and
+ * orphans (docs/internals/decisions/0018). A creation time is closed when no segment of that time can be committed any more, and
  * all its committed segments are in the segment lists.
  *
  * Invariants:

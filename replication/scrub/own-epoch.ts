@@ -1,6 +1,6 @@
 /**
  * Determines which orphans may be deleted without an operator's confirmation [pure]: those that were created more than
- * the orphan horizon after the log's current epoch started (docs/decisions/0018).
+ * the orphan horizon after the log's current epoch started (docs/internals/decisions/0018).
  *
  * A database that was restored from a backup lacks everything committed since the backup, and the restore guard may not
  * cover the last minute. But any sequencer that continues on that database starts a new epoch. A single process appends

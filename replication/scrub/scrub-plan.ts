@@ -7,7 +7,7 @@
  * Invariants:
  * - An expected segment is never an orphan, whatever its creation time.
  * - An object is an orphan only if its key is a segment key of this set, it is not expected, and it was created at or
- *   before `orphansToMs`. Up to that time, every segment that can ever be referenced is known (docs/decisions/0018).
+ *   before `orphansToMs`. Up to that time, every segment that can ever be referenced is known (docs/internals/decisions/0018).
  */
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"

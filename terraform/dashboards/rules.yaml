@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used in {{ $labels.region }}"
           description: >-
-            `meridian status` names the agent and the fix. The table of limits in docs/sizing.md says what happens when the limit is
+            `meridian status` names the agent and the fix. The table of limits in docs/reference/limits.md#monitored-limits says what happens when the limit is
             reached.
 
       - alert: MeridianConnectionsRefused

@@ -1,5 +1,5 @@
 /**
- * Goal: the commands of docs/mirror.md work as they are written, and the page's example of a plan is real.
+ * Goal: the commands of docs/migration.md work as they are written, and the page's example of a plan is real.
  * Method: two playgrounds, one of which is the source. The test runs the commands of each section, and moves its own
  * clients as the section describes. Only the `source` of the mirror file is replaced.
  */
@@ -11,7 +11,7 @@ import { until } from "../until.ts"
 import { mirrorOf, readUntilLast, type Started, startWith } from "./mirrored-playgrounds.ts"
 import { HOST } from "./started-playground.ts"
 
-const PAGE = readPage("mirror.md")
+const PAGE = readPage("migration.md")
 
 /** Returns the runbook of a cluster. `unused` has the headings of the sections whose commands have not run yet. */
 const openRunbook = (cluster: Started) => {
@@ -106,15 +106,15 @@ it("moves applications, rolls back and finishes with the commands of the runbook
   await moved.send("promoted")
   await untilCommitted(source, 3)
   await untilPlan(/orders +fed back +0 +- +0 +1 +end the feed/)
-  assert.lengthOf((await run("Transactions, Kafka Streams and Kafka Connect")).match(/is writable here/g), 3)
+  assert.lengthOf((await run("Move transactional, Streams and Connect applications")).match(/is writable here/g), 3)
 
   await atSource.send("late")
   await untilPlan(
     /what blocks the rollback:\n {2}orders: the reverse feed has stopped[^]*carry-over old --topic orders/
   )
-  assert.match(await run("Late writers"), /orders\/0: 1 record carried over/)
+  assert.match(await run("Carry over late records"), /orders\/0: 1 record carried over/)
 
-  assert.match(await run("The way back"), /orders is a mirror topic again/)
+  assert.match(await run("Roll back to the source"), /orders is a mirror topic again/)
   await untilPlan(/orders +rolled back/)
   await moved.send("last")
   const expected = ["direct", "forwarded", "promoted", "late", "last"]

@@ -1,5 +1,5 @@
 /**
- * The commands of docs/backup.md, taken from the page and run as they stand there, around a playground on a real PostgreSQL.
+ * The commands of docs/disasters.md, taken from the page and run as they stand there, around a playground on a real PostgreSQL.
  *
  * Records are written before and after the backup. Then database and agents are lost together, so that nobody has seen the loss.
  */
@@ -20,7 +20,7 @@ export const backupPage: SystemTest = {
   needs: ["kcat", "postgresql", "meridian"],
   deadlineMs: 400_000,
   run: async ({ dir, onEnd, startCluster }) => {
-    const [backUp, tryIt, restore, recover, check, ...more] = shellBlocksOf(readPage("backup.md"))
+    const [backUp, tryIt, restore, recover, check, ...more] = shellBlocksOf(readPage("disasters.md"))
     assert.deepEqual(more, [])
     const server = await startPostgres({ logFile: join(dir, "postgres.log") })
     onEnd(server.stop)

@@ -1,7 +1,7 @@
 /**
  * What Prometheus is told: throughput by topic and lag by group, in every region; and nothing that its own lint complains of but
  * names in milliseconds, which are older and stay. A real Prometheus scrapes the cluster, and answers the queries of the dashboards
- * and of docs/metrics.md. The alerts fire when they should (alert-cases.ts).
+ * and of docs/reference/metrics.md. The alerts fire when they should (alert-cases.ts).
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -121,9 +121,9 @@ async function commit(bootstrap: string): Promise<void> {
 }
 
 function documentedQueries(): readonly string[] {
-  const page = readFileSync(new URL("../../docs/metrics.md", import.meta.url), "utf8")
+  const page = readFileSync(new URL("../../docs/reference/metrics.md", import.meta.url), "utf8")
   const blocks = [...page.matchAll(/```promql\n(.*?)```/gs)].map(([, block]) => block!)
   const queries = blocks.flatMap((block) => block.split(/\n\s*\n/)).map((query) => query.replace(/^#.*\n/gm, "").trim())
-  assert(queries.length > 0, "docs/metrics.md has queries")
+  assert(queries.length > 0, "docs/reference/metrics.md has queries")
   return queries
 }

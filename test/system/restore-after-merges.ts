@@ -1,5 +1,5 @@
 /**
- * The steps of docs/backup.md on SQLite, after merging and compaction: once with a backup that is younger than the delay of
+ * The steps of docs/disasters.md on SQLite, after merging and compaction: once with a backup that is younger than the delay of
  * freeing, and once with one whose segments are freed. What takes the product minutes takes seconds here.
  */
 import { strict as assert } from "node:assert"

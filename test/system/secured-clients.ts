@@ -98,7 +98,7 @@ export const securedClients: SystemTest = {
     }
 
     await cluster.killRegion(0)
-    // kafkajs does not always find another region, with or without security (docs/operations.md).
+    // kafkajs does not always find another region, with or without security (docs/clients.md#configure-kafkajs).
     await goOn(
       "without the first region",
       working.filter(({ library }) => library !== "kafkajs")

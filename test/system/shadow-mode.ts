@@ -1,5 +1,5 @@
 /**
- * A cluster is switched to ACLs as docs/authorization.md says: Java clients work in shadow mode, the commands that
+ * A cluster is switched to ACLs as docs/security.md#enable-acls-on-a-running-cluster says: Java clients work in shadow mode, the commands that
  * `meridian acls denials` prints are run by Kafka's own tool, and with them enforced the same clients still work, and nothing else does.
  */
 import { strict as assert } from "node:assert"

@@ -1,5 +1,5 @@
 /**
- * The drill's test of the other placements (docs/placement.md). Each gets a topic with the same clients and checks as
+ * The drill's test of the other placements (docs/topics.md). Each gets a topic with the same clients and checks as
  * the drill's main topic, which has the placement `quorum`.
  *
  * The region is restored afterwards, so no placement may lose a record. The placements differ in how long their clients pause.

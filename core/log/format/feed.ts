@@ -1,6 +1,6 @@
 /**
  * The command and the effect that store the progress of a mirror's reverse feed, and their encoding [pure]. They
- * require format level 5. See docs/decisions/0045-reverse-feed.md, and entry.ts for the notation.
+ * require format level 5. See docs/internals/decisions/0045-reverse-feed.md, and entry.ts for the notation.
  *
  *     advance-feed, feed-advanced  [topic id (16 bytes), partition, progress, [offset, source offset], bytes]
  *     progress                     term, revision, offset, source offset, records, optional stop (kind u8, detail),

@@ -1,6 +1,6 @@
 /**
  * The commands and effects that maintain the offset maps of mirrors (state/offset-maps.ts), and their encoding [pure].
- * They require format level 5. See docs/decisions/0045-reverse-feed.md, and entry.ts for the notation.
+ * They require format level 5. See docs/internals/decisions/0045-reverse-feed.md, and entry.ts for the notation.
  *
  *     page-jumps, jumps-paged  [topic id (16 bytes), partition, first page, next page]
  *     mark-fed-offsets         [group id, [topic id (16 bytes), partition, offset, commit time]]

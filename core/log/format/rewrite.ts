@@ -1,6 +1,6 @@
 /**
  * A rewrite copies stored records into new segments, which then replace the old ones [pure]. Merging, compaction and
- * moves are rewrites (docs/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
+ * moves are rewrites (docs/internals/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
  * segments, which are called "outputs". All steps of a rewrite use the same command kind and the same effect kind.
  */
 import { type RunRef } from "./run-ref.ts"

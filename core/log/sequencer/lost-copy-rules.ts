@@ -1,6 +1,6 @@
 /**
  * Keeps the sequencer from acknowledging anything on the strength of a copy that may be lost [pure]. It is part of
- * decide.ts (docs/decisions/0056).
+ * decide.ts (docs/internals/decisions/0056).
  *
  * A duplicate appends nothing, so its acknowledgement vouches for the original's bytes. The sequencer cannot know
  * whether a region is lost, so it requires that the original is as durable as the retry:

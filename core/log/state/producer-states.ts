@@ -1,7 +1,7 @@
 /**
  * The state of an idempotent producer in one partition, and the rules for its sequences [pure]. The state has the
  * epoch, the last five batches (KIP-98), and the number of sequences accepted in the epoch. With that count, the
- * partition recognizes older duplicates too (docs/decisions/0015).
+ * partition recognizes older duplicates too (docs/internals/decisions/0015).
  */
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "#core/log/limits.ts"

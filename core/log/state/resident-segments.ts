@@ -19,7 +19,7 @@ export interface ResidentSegments {
   /**
    * The segment lists in the database are complete up to this creation time: they contain every such segment that the
    * log refers to, now or later. A later commit of a segment that was created at or before this time is rejected as
-   * `tooLate` (docs/decisions/0014).
+   * `tooLate` (docs/internals/decisions/0014).
    */
   readonly closedThroughMs: number
   readonly segments: ReadonlyMap<Uuid, SegmentRef>

@@ -1,6 +1,6 @@
 /**
  * The snapshots in a log state [pure]. A snapshot is the offset range of every partition of some topics, at one point
- * of the log (docs/decisions/0043-snapshots.md).
+ * of the log (docs/internals/decisions/0043-snapshots.md).
  *
  * No transaction may have records on both sides of that point, and transactions that overlap continuously never leave
  * such a point. A snapshot is therefore *pending* first. While it is pending, the sequencer holds back transactions

@@ -12,7 +12,7 @@
  *
  * If the database's clock jumps, either the old or the new time is wrong. The new time is trusted if this machine's
  * wall clock agrees with it, or once the database's clock has been stable for 10 minutes. A short clock error therefore
- * never reaches an entry, and a long error ends as soon as the database is correct again (docs/decisions/0014).
+ * never reaches an entry, and a long error ends as soon as the database is correct again (docs/internals/decisions/0014).
  *
  * The database reads its clock at some point between the request and the response. A sample therefore gives only a
  * range for the difference between the database's clock and the monotonic clock. If the previous estimate is within

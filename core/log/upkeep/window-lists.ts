@@ -1,7 +1,7 @@
 /**
  * Writes the segment lists for one window, which is a range of log entries that the index flusher flushes together. The
  * lists contain every segment that the window's runs refer to, and the new segments of the rewrites that were sealed in
- * the window. There is one list for each combination of bucket set and creation period (docs/decisions/0013).
+ * the window. There is one list for each combination of bucket set and creation period (docs/internals/decisions/0013).
  *
  * Invariant: once an `indexed` effect for seq S has been applied, the lists contain every segment that the entries up
  * to S refer to, except the segments of topics that were purged before that effect was appended. This holds for two

@@ -40,5 +40,5 @@ export const pinConflictProblem = (
   inherited: ReadonlyArray<string>
 ): string | undefined =>
   inherited.length > 1 && settings?.[PLACEMENT_CONFIG] === undefined
-    ? `its deleted copies have conflicting pins (${inherited.join(", ")}): set settings.${PLACEMENT_CONFIG} in the mirror file, or see "Topic names" in docs/mirror-reference.md`
+    ? `its deleted copies have conflicting pins (${inherited.join(", ")}): set settings.${PLACEMENT_CONFIG} in the mirror file, or see "Topic names" in docs/reference/mirrors.md`
     : undefined

@@ -1,4 +1,4 @@
-# The agent groups of each region, and their bootstrap names (docs/agent-groups.md). Nothing here changes the topology or the production
+# The agent groups of each region, and their bootstrap names (docs/analytics.md#add-an-agent-group). Nothing here changes the topology or the production
 # agents' task definitions, so adding or removing an agent group restarts no other agent.
 locals {
   agent_groups = {

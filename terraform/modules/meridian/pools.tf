@@ -1,4 +1,4 @@
-# The pools of each region, and the roles that remain for its serving agents (docs/roles.md).
+# The pools of each region, and the roles that remain for its serving agents (docs/reference/roles.md).
 
 locals {
   pools = {

@@ -1,4 +1,4 @@
-# The topology file (docs/configuration.md). It is identical in every region, and contains secrets only by reference.
+# The topology file (docs/reference/configuration.md). It is identical in every region, and contains secrets only by reference.
 
 locals {
   has_tls = length(setsubtract(var.login_methods, ["plaintext"])) > 0

@@ -186,7 +186,7 @@ variable "secondary_region" {
 }
 
 variable "state" {
-  description = "The part of the cluster that this Terraform state manages: `all`, `global`, or the name of a region. See [One state for each region](../../../docs/deploy-aws.md#one-state-for-each-region)."
+  description = "The part of the cluster that this Terraform state manages: `all`, `global`, or the name of a region. See [One state for each region](../../../docs/deployment.md#use-one-terraform-state-for-each-region)."
   type        = string
   default     = "all"
   nullable    = false
@@ -291,7 +291,7 @@ variable "cockroachdb" {
 }
 
 variable "existing_database_url" {
-  description = "The URL of [your own database](../../../docs/databases.md), without the password: `postgres://meridian@HOST/meridian?sslmode=verify-full`. The database must survive the loss of a region."
+  description = "The URL of [your own database](../../../docs/deployment.md#choose-and-prepare-the-database), without the password: `postgres://meridian@HOST/meridian?sslmode=verify-full`. The database must survive the loss of a region."
   type        = string
   default     = null
 
@@ -345,7 +345,7 @@ variable "login_methods" {
 }
 
 variable "cloud_map" {
-  description = "Whether [guest clients bootstrap](../../../docs/deploy-aws.md#bootstrap-addresses) through Cloud Map, which depends on us-east-1, instead of the load balancer. If null, Cloud Map is used only if the number of login methods times the number of regions exceeds five."
+  description = "Whether [guest clients bootstrap](../../../docs/reference/aws.md#bootstrap-addresses) through Cloud Map, which depends on us-east-1, instead of the load balancer. If null, Cloud Map is used only if the number of login methods times the number of regions exceeds five."
   type        = bool
   default     = null
 
@@ -398,7 +398,7 @@ variable "secrets_version" {
 }
 
 variable "require_http_token" {
-  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/deploy-aws.md#the-http-token). Null means true, except for [older clusters](../../../docs/deploy-aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether the status page and `/metrics` require [the HTTP token](../../../docs/reference/aws.md#the-http-token). Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }
@@ -468,7 +468,7 @@ variable "peering" {
 }
 
 variable "nat_gateways" {
-  description = "Whether new networks get a NAT gateway in each zone, to reach other clouds and registries. S3 traffic does not use the gateways. Read [the guide](../../../docs/deploy-aws.md#outbound-connections) before you change this later."
+  description = "Whether new networks get a NAT gateway in each zone, to reach other clouds and registries. S3 traffic does not use the gateways. Read [the guide](../../../docs/reference/aws.md#outbound-connections) before you change this later."
   type        = bool
   default     = false
   nullable    = false
@@ -489,14 +489,14 @@ variable "interface_endpoints" {
 # --- agents ----------------------------------------------------------------------------------------------------------
 
 variable "settings" {
-  description = "The agents' [settings](../../../docs/settings.md). By default, `super.users` is `User:admin`, the budgets and caches follow `agent_memory`, and `acl.mode` is `enforce` unless there is a plaintext listener."
+  description = "The agents' [settings](../../../docs/reference/settings.md). By default, `super.users` is `User:admin`, the budgets and caches follow `agent_memory`, and `acl.mode` is `enforce` unless there is a plaintext listener."
   type        = map(string)
   default     = {}
   nullable    = false
 
   validation {
     condition     = length(setsubtract(keys(var.settings), keys(local.known_settings))) == 0
-    error_message = "There is no setting ${join(" or ", setsubtract(keys(var.settings), keys(local.known_settings)))}. See docs/settings.md, or meridian config --help."
+    error_message = "There is no setting ${join(" or ", setsubtract(keys(var.settings), keys(local.known_settings)))}. See docs/reference/settings.md, or meridian config --help."
   }
 
   validation {
@@ -541,7 +541,7 @@ variable "architecture" {
 }
 
 variable "agent_cpu" {
-  description = "The CPU units of each agent; 1024 units are one vCPU. If null, it is 2048 on Fargate, or 1024 on EC2 or if `agent_memory` is set. See [sizing](../../../docs/sizing.md#agents)."
+  description = "The CPU units of each agent; 1024 units are one vCPU. If null, it is 2048 on Fargate, or 1024 on EC2 or if `agent_memory` is set. See [sizing](../../../docs/sizing.md#size-the-agents)."
   type        = number
   default     = null
 
@@ -715,7 +715,7 @@ variable "log_retention_days" {
 }
 
 variable "check_quotas" {
-  description = "Whether each plan reads the regions' vCPU quotas and warns if they are too low. Null means true, except for [older clusters](../../../docs/deploy-aws.md#clusters-from-an-earlier-version-of-the-module)."
+  description = "Whether each plan reads the regions' vCPU quotas and warns if they are too low. Null means true, except for [older clusters](../../../docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module)."
   type        = bool
   default     = null
 }

@@ -72,7 +72,7 @@ export const MESSAGE_COST: UnitCost = { mebibyteMs: 1.1, requestMs: 0.07, runMs:
 /**
  * The cost of the database driver for the calling agent, and the time that the server needs besides the round trips.
  * A request is a statement, and a run is a row. The costs of rows and bytes were measured with index pages of 250 bytes
- * and 13 kB on PostgreSQL 15 (docs/benchmarks.md). The costs of a statement are assumed.
+ * and 13 kB on PostgreSQL 15 (docs/reference/measurements.md). The costs of a statement are assumed.
  */
 export const DRIVER_COST: UnitCost = { mebibyteMs: 7, requestMs: 0.15, runMs: 0.005 }
 export const SERVER_TIME = {
@@ -87,7 +87,7 @@ export const BUCKET_TIME = {
   delete: { mebibyteMs: 0, requestMs: 500, runMs: 0 }
 } as const satisfies Record<string, UnitCost>
 
-/** The time until the database accepts writes again after its region is lost (docs/benchmarks.md, "Loss of a region"). */
+/** The assumed time until the database accepts writes again after its region is lost. */
 export const DATABASE_FAILOVER_MS = 11_000
 
 /** The assumed time until an operator has evacuated a lost region. Garbage collection deletes nothing until then. */

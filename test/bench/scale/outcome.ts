@@ -26,7 +26,7 @@ export interface Outcome {
 
 export type Message = { readonly seconds: number } | { readonly outcome: Outcome }
 
-/** See "One agent" in docs/benchmarks.md. */
+/** See "One agent" in docs/reference/measurements.md. */
 const IDLE_AGENT_BYTES = 210 * MiB
 
 const simulate = (scenario: Scenario, onProgress: (seconds: number) => void): Outcome => {

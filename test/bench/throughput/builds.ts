@@ -1,5 +1,5 @@
 /** The versions of Meridian that a run measures: the working tree, and the commits that `--commit` names. */
-import { readFileSync } from "node:fs"
+import { globSync, readFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { run } from "../../peers/child-process.ts"
 import { releasedSources } from "../../peers/released-meridian.ts"
@@ -33,7 +33,9 @@ export async function prepareBuilds(revisions: readonly string[], given: readonl
     const args = ["rev-parse", "--verify", "--end-of-options", `${revision}^{commit}`]
     const commit = (await run("git", args, { cwd: root, deadlineMs: 10_000 })).stdout.toString().trim()
     const sources = await releasedSources(commit)
-    const documented = readFileSync(join(sources, "docs", "settings.md"), "utf8")
+    // The page is in docs/reference from 0.4.0 on.
+    const [page] = globSync("docs/**/settings.md", { cwd: sources })
+    const documented = readFileSync(join(sources, page!), "utf8")
     const known = settings.filter((each) => documented.includes(`| \`${nameOf(each)}\` |`))
     builds.push({ name: commit.slice(0, 7), root: sources, flags: flagsOf(known) })
   }

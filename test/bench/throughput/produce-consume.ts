@@ -2,7 +2,7 @@
  * Measures throughput and the servers' CPU time for each MB, with a client that is cheap enough to leave them the machine.
  *
  * comparison.ts compares a playground with one and with three Kafka nodes. production.ts measures one agent with TLS,
- * compressed batches and HTTPS buckets. docs/benchmarks.md describes the method, the flags and the columns.
+ * compressed batches and HTTPS buckets. test/bench/README.md describes the method, the flags and the columns.
  */
 import { kafkaMissing } from "../../peers/apache-kafka/installation.ts"
 import { franzGoMissing } from "../../peers/franz-go/franz-go.ts"

@@ -122,7 +122,7 @@ const inWritten: ReadonlyArray<Allowed> = [
     where: /^Produce v\d+ idempotent \d+, (half of the second|its other half|older than five batches)\/.*\/errorCode/,
     reason:
       "Kafka says OUT_OF_ORDER_SEQUENCE_NUMBER of what was accepted, but is none of the last five batches, and ends the " +
-      "producer; we say DUPLICATE_SEQUENCE_NUMBER, a success without an offset (docs/decisions/0015)"
+      "producer; we say DUPLICATE_SEQUENCE_NUMBER, a success without an offset (docs/internals/decisions/0015)"
   },
   {
     where: /^Produce v\d+ (of no bytes|result: ).*\/logStartOffset/,

@@ -31,7 +31,7 @@ export interface NumberedClient {
    * found another. Some connect to the same one again first.
    */
   readonly timeoutsWhenFrozen: number
-  /** A short request timeout. It is at least as long as the one that docs/operations.md advises. */
+  /** A short request timeout. It is at least as long as the one that docs/clients.md#set-timeouts-for-failover advises. */
   readonly advisedTimeoutMs: number
   /** It may forget all agents but its bootstrap servers, so one of these has to be in another region. */
   readonly forgetsAgents?: true

@@ -1,7 +1,7 @@
 /**
  * The client libraries of the outage test (test/system/outages), each behind a small program that executes commands.
  *
- * The programs contain no workload, only calls of their library and the settings that docs/operations.md recommends. A program
+ * The programs contain no workload, only calls of their library and the settings that docs/clients.md#set-timeouts-for-failover recommends. A program
  * reads lines of the form `ACTOR COMMAND ARGUMENT…`, and responds to each with `ACTOR ok` or `ACTOR error MESSAGE`. An actor is
  * one producer or consumer. Actors run concurrently, and each has one command at a time.
  *
@@ -13,7 +13,7 @@
  *     consume BOOTSTRAP GROUP TOPIC,…         prints `ACTOR read TOPIC PARTITION OFFSET VALUE` for each committed record
  *
  * `consume` responds only if the consumer fails. The libraries log to standard error. If the environment has `UPGRADING`, a
- * program adds the settings that docs/upgrades.md recommends while agents of 0.3.0 are running.
+ * program adds the settings that docs/reference/versions.md recommends while agents of 0.3.0 are running.
  */
 import { join } from "node:path"
 import { buildGoProgram } from "../go.ts"

@@ -1,6 +1,6 @@
 /**
  * PostgreSQL that fails over by itself: each host has a server under Patroni and a member of etcd, configured as in
- * docs/databases.md. It belongs in a network of its own (../own-network.ts), whose end stops all of these processes.
+ * docs/deployment.md#set-up-postgresql-with-patroni. It belongs in a network of its own (../own-network.ts), whose end stops all of these processes.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

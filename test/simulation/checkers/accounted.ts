@@ -88,7 +88,7 @@ export class Accounting {
     }
   }
 
-  /** Checks that the recovery restores no record of an idempotent producer twice, apart from the cases in docs/backup.md. */
+  /** Checks that the recovery restores no record of an idempotent producer twice, apart from the cases in docs/reference/recovery.md#duplicates-and-order. */
   checkDoubles({ away }: Transcript, gone: ReadonlySet<string>): void {
     const { world, plan, acknowledgements } = this.#simulation
     const producers = new Set(plan.producers.filter((each) => each.repeatsRecords).map(({ index }) => String(index)))

@@ -2,7 +2,7 @@
  * Checks that records are stored as their topic's placement requires: when they are committed (invariant 2), and at the
  * end of the run, when the data that was written before a change must have been moved.
  *
- * The rules of docs/placement.md are restated here, independently of the product.
+ * The rules of docs/topics.md are restated here, independently of the product.
  */
 import { type CommittedRun, type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
 import { type InlineCommitted } from "#core/log/format/inline.ts"

@@ -1,5 +1,5 @@
 /**
- * Decides which records a disaster may take, by the rules of docs/placement.md and docs/backup.md. An operator's consent
+ * Decides which records a disaster may take, by the rules of docs/topics.md and docs/reference/recovery.md. An operator's consent
  * excuses only what was really lost, so the model searches the surviving buckets itself.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"

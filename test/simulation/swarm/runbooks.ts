@@ -1,4 +1,4 @@
-/** The disasters of `swarm`, and the steps that docs/disasters.md and docs/backup.md prescribe after them. */
+/** The disasters of `swarm`, and the steps that docs/disasters.md and docs/reference/recovery.md prescribe after them. */
 import { Effect } from "effect"
 import { vacanciesOf } from "#core/log/state/reserved-names.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"

@@ -146,7 +146,7 @@ export class StreamsApplication {
       `processing.guarantee=${this.name}`,
       "consumer.isolation.level=read_committed",
       "commit.interval.ms=1000",
-      // A purge at the source can overtake the mirror, which then reports lost records (docs/mirror.md).
+      // A purge at the source can overtake the mirror, which then reports lost records (docs/migration.md).
       ...(side.name === "Kafka" ? [`repartition.purge.interval.ms=${Number.MAX_SAFE_INTEGER}`] : []),
       ...javaSettingsOf(side)
     ]

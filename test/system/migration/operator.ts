@@ -1,4 +1,4 @@
-/** Performs the single steps of a migration as docs/mirror.md describes them, and waits for their effects on the applications. */
+/** Performs the single steps of a migration as docs/migration.md describes them, and waits for their effects on the applications. */
 import { strict as assert } from "node:assert"
 import { until } from "../../until.ts"
 import { type Cluster } from "../harness.ts"

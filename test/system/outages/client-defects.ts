@@ -1,6 +1,6 @@
 /**
  * The pauses and errors that defects of client libraries cause. Add a row only if Apache Kafka shows the problem too,
- * and describe it in docs/outages.md. No row excuses a violation that ledger.ts finds.
+ * and describe it in docs/reference/client-failover.md#client-defects. No row excuses a violation that ledger.ts finds.
  */
 import { type FaultName } from "./faults.ts"
 import { type Activity } from "./workload.ts"

@@ -25,7 +25,7 @@ const PORTS = { kafka: 9092, guests: 9192, http: 8080, bucket: 9000 }
 const DEADLINE_MS = 180_000
 const HTTP_DEADLINE_MS = 10_000
 const POLL_MS = 500
-/** docs/upgrades.md recommends this pause between two agents. */
+/** docs/reference/versions.md recommends this pause between two agents. */
 const UPGRADE_PAUSE_MS = 5_000
 
 const guestPortOf = (region: Region): number => PORTS.guests + REGIONS.indexOf(region)

@@ -79,7 +79,7 @@ async function firstRecord(): Promise<void> {
   say(`another setting, after a region was scaled to 10: ${await example.apply()}`)
   assert.equal((await serviceOf(account, west, CLUSTER)).desiredCount, 10)
 
-  // As docs/deploy-aws.md has these two.
+  // As docs/deployment.md has these two.
   account.refuse(east)
   example.override({ settings: { "num.partitions": 24 } })
   const target = `-target=module.meridian.module.agents["${west}"]`

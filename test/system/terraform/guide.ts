@@ -1,4 +1,4 @@
-/** Checks the commands in docs/deploy-aws.md that need a real account, as far as the modules' sources allow. */
+/** Checks the commands in docs/deployment.md that need a real account, as far as the modules' sources allow. */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -7,7 +7,7 @@ import { terraformSources } from "../../peers/terraform/terraform.ts"
 const read = (path: string): string => readFileSync(join(terraformSources, path), "utf8")
 
 export function checkGuide(): void {
-  const guide = read("../docs/deploy-aws.md")
+  const guide = read("../docs/deployment.md")
   const beforeApply = guide.slice(0, guide.indexOf("\nterraform apply\n"))
   const quotaCodes = read("modules/meridian/quotas.tf").match(/L-[0-9A-F]{8}/g)!
   for (const step of [...quotaCodes, "create-service-linked-role", "--provenance=false", "Cluster Creator"]) {
@@ -21,5 +21,5 @@ export function checkGuide(): void {
   }
 
   assert.match(guide, /^### Backups$/m)
-  assert(read("../docs/go-live.md").includes("deploy-aws.md#backups"), "the go-live list links to the backup advice")
+  assert(guide.includes("](#backups)"), "the go-live list links to the backup advice")
 }

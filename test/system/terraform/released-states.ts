@@ -46,7 +46,7 @@ export async function upgradeSingleState(tools: Tools): Promise<void> {
   tools.say("one apply moves guests to the load balancer, and deletes only task definitions and Cloud Map")
 }
 
-/** Follows docs/deploy-aws.md, with one of the regions. */
+/** Follows docs/reference/aws.md#clusters-from-an-earlier-version-of-the-module, with one of the regions. */
 export async function upgradeSeparateStates(tools: Tools): Promise<void> {
   const [global, region] = (await applyReleased(tools, FORMAT_4_COMMIT, ["global", west])) as [Example, Example]
   const apply = async (example: Example, state: string, deleted: readonly string[]): Promise<string> => {

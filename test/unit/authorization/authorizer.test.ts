@@ -170,7 +170,7 @@ describe("ACLs", () => {
   })
 
   it("are documented for every API", () => {
-    const page = readFileSync(new URL("../../../docs/authorization.md", import.meta.url), "utf8")
+    const page = readFileSync(new URL("../../../docs/reference/permissions.md", import.meta.url), "utf8")
     const table = page.split("\n## ").find((section) => section.startsWith("What each API needs"))!
     assert.includeMembers(
       table.split(/\W+/),

@@ -39,7 +39,7 @@ describe("the launcher", () => {
   })
 
   it("accepts the versions that the documentation lists", () => {
-    assert.include(read("docs/operations.md"), TESTED_TEXT)
+    assert.include(read("docs/reference/versions.md"), TESTED_TEXT)
   })
 })
 

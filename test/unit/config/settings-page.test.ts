@@ -1,5 +1,5 @@
 /**
- * Goal: docs/settings.md and Terraform's list of settings match the code. Method: both are generated from the table of
+ * Goal: docs/reference/settings.md and Terraform's list of settings match the code. Method: both are generated from the table of
  * settings and compared with the files. With MERIDIAN_WRITE_DOCS=1 the files are written instead.
  */
 import { readFileSync, writeFileSync } from "node:fs"
@@ -29,9 +29,9 @@ it("every setting is in one section", () => {
   )
 })
 
-it("docs/settings.md has the table of each section", () => {
+it("docs/reference/settings.md has the table of each section", () => {
   const titles = new Set<string>()
-  keptEqual("docs/settings.md", (page) =>
+  keptEqual("docs/reference/settings.md", (page) =>
     page.replaceAll(/(<!-- settings: (.+) -->\n)[^]*?(?=<!-- \/settings -->)/g, (_, marker: string, title: string) => {
       titles.add(title)
       const rows = Object.values(SETTING_SECTIONS[title] ?? {}).map(rowOf)

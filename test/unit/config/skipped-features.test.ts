@@ -1,5 +1,5 @@
 /**
- * Goal: docs/kafka-compatibility.md says which configs have no effect, and why. Method: its tables name just the
+ * Goal: docs/reference/kafka-compatibility.md says which configs have no effect, and why. Method: its tables name just the
  * configs that the tables of the program mark so.
  */
 import { readFileSync } from "node:fs"
@@ -8,7 +8,7 @@ import { DYNAMIC_CONFIGS } from "#core/config/broker-config.ts"
 import { GROUP_CONFIGS } from "#core/config/group-config.ts"
 import { TOPIC_CONFIGS } from "#core/config/topic-config.ts"
 
-const page = readFileSync(new URL("../../../docs/kafka-compatibility.md", import.meta.url), "utf8")
+const page = readFileSync(new URL("../../../docs/reference/kafka-compatibility.md", import.meta.url), "utf8")
 
 const namesIn = (table: string): ReadonlyArray<string> => {
   const text = page.split(`<!-- ${table} -->\n`)[1]?.split("\n\n")[0] ?? ""

@@ -11,8 +11,8 @@ import { assert, it } from "vitest"
 import { packageRoot, version } from "../../../bin/version.ts"
 
 const ROOT = fileURLToPath(packageRoot)
-const PAGES = globSync(["README.md", "docs/*.md", "terraform/**/README.md"], { cwd: ROOT })
-const GUIDE = "docs/deploy-aws.md"
+const PAGES = globSync(["README.md", "docs/**/*.md", "terraform/**/README.md"], { cwd: ROOT })
+const GUIDE = "docs/deployment.md"
 const CIDR = /(\d+\.\d+\.\d+\.\d+\/\d+)/g
 
 const read = (path: string): string => readFileSync(join(ROOT, path), "utf8")
@@ -56,8 +56,9 @@ it("the AWS guide requests the vCPUs that a deployment with the module's default
   const [cpuUnits] = findAll(read("terraform/modules/meridian/agent-size.tf"), /agent_cpu += .* \? (\d+) :/g)
   // During a deployment, each agent runs beside its replacement.
   const vcpus = (2 * Number(agentsMax) * Number(cpuUnits)) / 1024
+  const pages = read(GUIDE) + read("docs/reference/aws.md")
   for (const mention of [/--desired-value (\d+)/g, /needs (\d+) vCPUs/g, /^\| `fargate` .*vCPU.* (\d+) \|$/gm]) {
-    assert.deepEqual(findAll(read(GUIDE), mention).map(Number), [vcpus], String(mention))
+    assert.deepEqual(findAll(pages, mention).map(Number), [vcpus], String(mention))
   }
 })
 

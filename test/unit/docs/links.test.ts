@@ -93,8 +93,15 @@ describe("the README", () => {
     )
   })
 
-  it("links to every page of the manual, and stays short", () => {
+  it("links to every task page, and stays short", () => {
     assert.includeMembers(linksOf("README.md"), globSync("docs/*.md", { cwd: root }))
     assert.isAtMost(read("README.md").length, README_CHARACTERS_MAX)
+  })
+})
+
+describe("the index of the manual", () => {
+  it("links to every page", () => {
+    const pages = globSync(["docs/*.md", "docs/*/*.md"], { cwd: root })
+    assert.includeMembers(["docs/README.md", ...linksOf("docs/README.md")], pages)
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Goal: the lint enforces the import rules that docs/architecture.md states, and keeps all simulated code deterministic.
+ * Goal: the lint enforces the import rules that docs/internals/architecture.md states, and keeps all simulated code deterministic.
  * Method: the real linter and its real configuration, on probe files at the product's paths in a temporary directory.
  */
 import { spawnSync } from "node:child_process"
@@ -33,7 +33,7 @@ const isInside = (path: string, folder: string): boolean => `${path}/`.startsWit
 
 describe("the table Parts", () => {
   const codeIn = (cell: string) => Array.from(cell.matchAll(/`([^`]+)`/g), ([, name]) => name!)
-  const section = read("docs/architecture.md").split("\n## Parts\n")[1]!.split("\n## ")[0]!
+  const section = read("docs/internals/architecture.md").split("\n## Parts\n")[1]!.split("\n## ")[0]!
   /** For each folder, the folders that it may import. */
   const allowed = new Map(
     Array.from(section.matchAll(/^\| (`[^|]+) \| [^|]+ \| ([^|]+) \|$/gm)).flatMap(([, first, last]) =>

@@ -1,4 +1,4 @@
-/** Tests how an agent samples the usage of its limits, and that docs/sizing.md lists all of them. */
+/** Tests how an agent samples the usage of its limits, and that docs/reference/limits.md lists all of them. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
 import { CAPACITY_LIMITS } from "#core/telemetry/capacity-limits.ts"
@@ -37,16 +37,17 @@ describe("the usage of a limit", () => {
   })
 })
 
-it("docs/sizing.md has the table of limits", () => {
+it("docs/reference/limits.md has the table of limits", () => {
   const rows = Object.entries(CAPACITY_LIMITS).map(([name, { title, value, effect, fix }]) => {
     const code = fix.replaceAll(/--roles \w+|max_connections|\w+(?:\.\w+)+/g, "`$&`")
     return `| \`${name}\` | ${title} | ${value} | ${effect} | ${code[0]!.toUpperCase()}${code.slice(1)} |\n`
   })
   const table = `| \`limit\` | resource | value | at the limit | fix |\n|---|---|---|---|---|\n${rows.join("")}`
-  const file = new URL("../../../docs/sizing.md", import.meta.url)
+  const file = new URL("../../../docs/reference/limits.md", import.meta.url)
   const present = readFileSync(file, "utf8")
   const made = present.replace(/(?<=<!-- limits -->\n)[^]*?(?=<!-- \/limits -->)/, () => table)
   assert.include(made, table)
   if (process.env["MERIDIAN_WRITE_DOCS"] !== undefined) writeFileSync(file, made)
-  else assert.strictEqual(present, made, "docs/sizing.md is outdated: run this test with MERIDIAN_WRITE_DOCS=1")
+  else
+    assert.strictEqual(present, made, "docs/reference/limits.md is outdated: run this test with MERIDIAN_WRITE_DOCS=1")
 })

@@ -1,6 +1,6 @@
 /**
  * Goal: the product logs only events from the tables, and the reference page lists them all.
- * Method: the tables are compared with the source text and with docs/log-events.md.
+ * Method: the tables are compared with the source text and with docs/reference/log-events.md.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -75,8 +75,8 @@ describe("log events", () => {
     )
   })
 
-  it("are all listed in docs/log-events.md", () => {
-    const file = join(ROOT, "docs/log-events.md")
+  it("are all listed in docs/reference/log-events.md", () => {
+    const file = join(ROOT, "docs/reference/log-events.md")
     const [before, listed, after] = readFileSync(file, "utf8").split(/<!-- \/?events -->\n/)
     if (process.env["MERIDIAN_WRITE_DOCS"] !== undefined) {
       writeFileSync(file, `${before}<!-- events -->\n${reference()}\n<!-- /events -->\n${after}`)

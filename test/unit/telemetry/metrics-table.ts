@@ -1,4 +1,4 @@
-/** The list of all metrics as Markdown. A test keeps docs/metrics.md equal to it. */
+/** The list of all metrics as Markdown. A test keeps docs/reference/metrics.md equal to it. */
 import { shownAs } from "#core/telemetry/metric-spec.ts"
 import { COUNTERS, HISTOGRAMS, OBSERVED } from "#core/telemetry/metrics.ts"
 

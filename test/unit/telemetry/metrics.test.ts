@@ -144,8 +144,8 @@ describe("metrics", () => {
     assert.include(TOPIC_METRICS.consumerGroupLag.doc, programLimits.groupLagSeriesMax.toLocaleString("en"))
   })
 
-  it("docs/metrics.md lists exactly the metrics that exist", () => {
-    const file = fileURLToPath(new URL("../../../docs/metrics.md", import.meta.url))
+  it("docs/reference/metrics.md lists exactly the metrics that exist", () => {
+    const file = fileURLToPath(new URL("../../../docs/reference/metrics.md", import.meta.url))
     const text = readFileSync(file, "utf8")
     const [before, listed, after] = text.split(/<!-- \/?metrics -->\n/)
     if (process.env["MERIDIAN_WRITE_DOCS"] !== undefined) {

@@ -1,5 +1,5 @@
 /**
- * Goal: a right topology means what docs/configuration.md says.
+ * Goal: a right topology means what docs/reference/configuration.md says.
  * Method: one document, changed in the place that a case is about.
  */
 import { readFileSync } from "node:fs"
@@ -13,7 +13,7 @@ import { fileBucketUrl, parseBucketUrl, sqliteUrl } from "#regions/topology/url.
 import { RIGHT, topologyOf, withChange } from "../topology-document.ts"
 
 describe("a topology", () => {
-  it("has every default that docs/configuration.md promises", () => {
+  it("has every default that docs/reference/configuration.md promises", () => {
     const topology = topologyOf(JSON.stringify(RIGHT))
     assert.deepStrictEqual(topology.regions[1], { name: "us-west-2", zones: [] })
     assert.deepStrictEqual(topology.buckets[0], {
@@ -236,8 +236,8 @@ describe("a topology", () => {
     assert.deepStrictEqual(flushOf([express], { settings: { "put.budget.per.second": 7 } }), [25, 7])
   })
 
-  it("in docs/configuration.md is right, and every field of it is described there", () => {
-    const page = readFileSync(new URL("../../../../docs/configuration.md", import.meta.url), "utf8")
+  it("in docs/reference/configuration.md is right, and every field of it is described there", () => {
+    const page = readFileSync(new URL("../../../../docs/reference/configuration.md", import.meta.url), "utf8")
     const example = /```yaml\n([\s\S]*?)```/.exec(page)?.[1]
     assert.isDefined(example)
     const topology = topologyOf(example!)

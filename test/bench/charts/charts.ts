@@ -1,0 +1,111 @@
+/** The charts of docs/benchmarks.md. Each one selects cells from that page's tables, which are the only source of the figures. */
+import { readFileSync, writeFileSync } from "node:fs"
+import { type BarChart, type BarGroup, renderBarChart } from "./bar-chart.ts"
+import { parseTable } from "./markdown-table.ts"
+
+const DOCS = new URL("../../../docs/", import.meta.url)
+
+function latencyChart(page: string): BarChart {
+  const table = parseTable(page, "Write latency")
+  const group = (topic: string, detail: string): BarGroup => ({
+    label: [topic, detail],
+    bars: ["in the home region", "65 ms away", "80 ms away"].map((label) => ({ label, figure: table(topic, label) }))
+  })
+  return {
+    title: "Write latency by placement",
+    subtitle: "Median in ms, on a quiet cluster with three emulated regions. Shorter is better.",
+    groups: [
+      group("quorum", "plus PUT and batching"),
+      group("async", "plus PUT and batching"),
+      group("local", "plus PUT and batching"),
+      group("inline", "in total")
+    ]
+  }
+}
+
+function throughputChart(page: string): BarChart {
+  const table = parseTable(page, "Throughput compared with Kafka")
+  const group = (name: string, batches: string): BarGroup => ({
+    label: [name, batches],
+    bars: [
+      { label: "Meridian", figure: table(`${name}, ${batches}`, "Meridian, MB/s") },
+      { label: "Kafka", figure: table(`${name}, ${batches}`, "Kafka, MB/s"), isBaseline: true }
+    ]
+  })
+  return {
+    title: "Throughput compared with one Kafka broker",
+    subtitle: "MB/s on two cores. Meridian writes three copies of each record, and Kafka writes one. Longer is better.",
+    groups: ["produce", "consume"].flatMap((step) => [
+      group(`${step}, 4 partitions`, "16 KiB batches"),
+      group(`${step}, 12 partitions`, "1 MB batches"),
+      group(`${step}, 100 partitions`, "1 MB batches")
+    ])
+  }
+}
+
+function failoverChart(page: string): BarChart {
+  const sequencer = parseTable(page, "Loss of the sequencer")
+  const region = parseTable(page, "Loss of a region")
+  return {
+    title: "Pause of clients in a failover",
+    subtitle: "Longest pause in seconds, on PostgreSQL. The pale part of a bar is the range. Shorter is better.",
+    groups: [
+      {
+        label: ["the sequencer"],
+        bars: [
+          { label: "is killed", figure: sequencer("killed, on PostgreSQL", "longest pause") },
+          { label: "freezes", figure: sequencer("frozen, on PostgreSQL", "longest pause") }
+        ]
+      },
+      {
+        label: ["the client's region"],
+        bars: [
+          { label: "is drained", figure: region("the region is drained", "pause of clients") },
+          { label: "loses its agents", figure: region("the region's agents fail", "pause of clients") },
+          {
+            label: "fails with the database's primary",
+            figure: region("the region fails with the database's primary", "pause of clients")
+          }
+        ]
+      }
+    ]
+  }
+}
+
+function mirroringChart(page: string): BarChart {
+  const group = (heading: string, name: string): BarGroup => {
+    const table = parseTable(page, heading)
+    return {
+      label: [name],
+      bars: [
+        { label: "Meridian", figure: table("Meridian", "records per second") },
+        { label: "MirrorMaker 2", figure: table("MirrorMaker 2", "records per second"), isBaseline: true }
+      ]
+    }
+  }
+  return {
+    title: "Mirroring compared with MirrorMaker 2",
+    subtitle: "Records of 1 KiB per second, on two cores. The pale part of a bar is the range. Longer is better.",
+    groups: [group("Mirroring from Kafka", "from Kafka"), group("Feeding back to Kafka", "back to Kafka")]
+  }
+}
+
+const CHARTS = {
+  "write-latency.svg": latencyChart,
+  "throughput.svg": throughputChart,
+  "failover.svg": failoverChart,
+  "mirroring.svg": mirroringChart
+}
+
+/** Returns the file of each chart, with the content that the page's tables give it now. */
+export function renderCharts(): ReadonlyArray<{ readonly file: URL; readonly svg: string }> {
+  const page = readFileSync(new URL("benchmarks.md", DOCS), "utf8")
+  return Object.entries(CHARTS).map(([name, buildChart]) => ({
+    file: new URL(`images/${name}`, DOCS),
+    svg: renderBarChart(buildChart(page))
+  }))
+}
+
+export function saveCharts(): void {
+  for (const { file, svg } of renderCharts()) writeFileSync(file, svg)
+}
