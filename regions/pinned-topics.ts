@@ -1,5 +1,6 @@
 /** Finds the topics whose placement is `local:REGION`, and the regions that they are pinned to [synchronous]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { firstItemsText } from "./status/words.ts"
 
@@ -23,6 +24,10 @@ export const pinnedTopicsOf = (state: State, region: string): ReadonlyArray<stri
   state.usedLocalSets.has(localSetOf(region))
     ? state.topics().flatMap(({ name, configs }) => (pinnedRegionOf(configs) === region ? [name] : []))
     : []
+
+/** Returns the words that complete the advice to change the placement of these topics. */
+export const mirrorFileHint = (topics: ReadonlyArray<TopicState | undefined>): string =>
+  topics.some(isMirrored) ? " (for a mirror topic, under `settings` in the mirror file)" : ""
 
 const TOPICS_NAMED = 5
 

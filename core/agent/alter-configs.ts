@@ -14,7 +14,7 @@ import { type ConfigResource } from "#core/log/format/command.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "./handler.ts"
-import { mirrorProblem } from "./mirrored-topics.ts"
+import { mirrorConfigProblem } from "./mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { dynamicConfigsOf, RESOURCE_TYPES } from "./resource-configs.ts"
@@ -208,7 +208,8 @@ const topicOf = (services: AgentServices, name: string): Resource => {
     logged: topic === undefined ? undefined : { type: "topic", name: topic.topicId },
     check: ({ before, after: requested }) => {
       if (name === "") return refusal(errorCodes.INVALID_REQUEST, "Default topic resources are not allowed.")
-      const mirrored = mirrorProblem(topic) ?? unconfirmedProblem({ name, configs: before })
+      const mirrored =
+        mirrorConfigProblem(topic, { before, after: requested }) ?? unconfirmedProblem({ name, configs: before })
       if (mirrored !== undefined) return refusal(errorCodes.POLICY_VIOLATION, mirrored)
       if (isHeldForRollback({ configs: before })) {
         return refusal(errorCodes.REQUEST_TIMED_OUT, `${name} is being rolled back to its mirror's source: try again`)

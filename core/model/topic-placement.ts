@@ -11,6 +11,9 @@
  */
 
 export const PLACEMENT_CONFIG = "meridian.placement"
+
+/** Returns whether the topic config refers to the regions or the database of one cluster. */
+export const isClusterSpecific = (name: string): boolean => name.startsWith("meridian.")
 export const INLINE_CONFIG = "meridian.inline"
 
 export type TopicPlacement =

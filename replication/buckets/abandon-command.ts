@@ -20,6 +20,7 @@ import { generationAt } from "#core/log/state/generations.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OpenRewrite, segmentsOfRewrites } from "#core/log/state/rewrites.ts"
 import { coversLostOffsets } from "#core/log/state/segment-risks.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -29,6 +30,8 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
 import { type Topology } from "#regions/topology/topology.ts"
+import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
+import { mirrorsOf, topicsOfMirror } from "../mirror/mirrors-in-log.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { withoutEvacuated } from "../quorum/placement.ts"
 import { bucketLimits } from "./limits.ts"
@@ -73,6 +76,10 @@ export interface AbandonResponse {
   /** The number of the region's segments at risk that a bucket still has. Repair brings them to their quorum. */
   readonly keptSegments: number
   readonly pinnedTopics: ReadonlyArray<string>
+  /** The pinned topics whose placement only a mirror file can change. It is omitted if there are none. */
+  readonly pinnedMirrorTopics?: ReadonlyArray<string>
+  /** The mirrors whose sources may still have lost records. It is omitted if there are none. */
+  readonly mirrors?: ReadonlyArray<{ readonly name: string; readonly topics: ReadonlyArray<string> }>
   /** True if the region's buckets work, so that its pinned topics can stay there. Older agents omit it. */
   readonly isResponding?: boolean
   /** The affected topics whose old copies may still exist, but cannot be restored. Older agents omit it. */
@@ -313,6 +320,9 @@ const responseOf = (
     .map(({ name }) => name)
   const deletedTopics = deletedTopicsOf(state, restorable)
   const isResponding = loss.buckets.some((bucket) => bucket.region === region)
+  const pinnedTopics = pinnedTopicsOf(state, region)
+  const pinnedMirrorTopics = pinnedTopics.filter((name) => isMirrored(state.topicByName(name)))
+  const mirrors = mirrorsWith(state, [...recorded, ...pending])
   return {
     region,
     losses: [...recorded, ...pending],
@@ -322,8 +332,20 @@ const responseOf = (
     unusableOldCopies: [...new Set(moved)],
     ...(unverifiedOldCopies.length > 0 && { unverifiedOldCopies }),
     ...(deletedTopics.length > 0 && { deletedTopics }),
-    pinnedTopics: pinnedTopicsOf(state, region)
+    ...(mirrors.length > 0 && { mirrors }),
+    ...(pinnedMirrorTopics.length > 0 && { pinnedMirrorTopics }),
+    pinnedTopics
   }
+}
+
+/** Returns the mirrors that copy or have promoted some of the affected topics. */
+const mirrorsWith = (state: LogState, losses: ReadonlyArray<ReportedLoss>): NonNullable<AbandonResponse["mirrors"]> => {
+  const lost = new Set(losses.flatMap(({ topics }) => topics.map(({ topicId }) => topicId)))
+  return mirrorsOf(state).flatMap(({ document: { name } }) => {
+    const all = [...topicsOfMirror(state, name), ...promotedTopicsOf(state, name).map(({ topic }) => topic)]
+    const topics = all.filter(({ topicId }) => lost.has(topicId)).map((topic) => topic.name)
+    return topics.length === 0 ? [] : [{ name, topics: topics.toSorted() }]
+  })
 }
 
 /** Returns whether a move that has not ended may have brought some of the lost records from another bucket set. */

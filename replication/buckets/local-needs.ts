@@ -8,7 +8,7 @@ import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isWrittenOff } from "#core/log/state/sole-copies.ts"
 import { localSetOf, parsePlacement, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
-import { pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
+import { mirrorFileHint, pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
@@ -31,7 +31,8 @@ const needOfDefault = (state: LogState, region: string): string | undefined => {
 const needOfTopics = (state: LogState, region: string): string | undefined => {
   const live = pinnedTopicsOf(state, region)
   if (live.length > 0) {
-    const fix = `Delete them, or change their ${PLACEMENT_CONFIG} and wait ${UNTIL_MOVED}`
+    const hint = mirrorFileHint(live.map((name) => state.topicByName(name)))
+    const fix = `Delete them, or change their ${PLACEMENT_CONFIG}${hint} and wait ${UNTIL_MOVED}`
     return `these topics are pinned to ${region}: ${topicsText(live)}. ${fix}`
   }
   const namesOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>

@@ -21,7 +21,7 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { topicsText } from "#regions/pinned-topics.ts"
+import { mirrorFileHint, topicsText } from "#regions/pinned-topics.ts"
 import { membersOf } from "../quorum/placement.ts"
 import { putOrReplace } from "../recovery/segment-loader.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
@@ -81,7 +81,8 @@ export const restoreRuns = Effect.fnUntraced(function* (
     )
   }
   if (byRegion.has(loss.region) && !hasBuckets(loss.region)) {
-    return yield* refuse(loss.region, `Change their ${PLACEMENT_CONFIG}, and run the command again`)
+    const hint = mirrorFileHint(byRegion.get(loss.region)!)
+    return yield* refuse(loss.region, `Change their ${PLACEMENT_CONFIG}${hint}, and run the command again`)
   }
   // Only the agents of a region handle the records that are pinned to it.
   const isForeign = (region: string | undefined): boolean =>

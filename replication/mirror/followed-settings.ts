@@ -10,7 +10,7 @@
 import { type TopicConfig } from "#core/client/topic-configs.ts"
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { topicConfigByName, topicDefaultOf, validateTopicConfig } from "#core/config/topic-config.ts"
-import { INLINE_CONFIG, PLACEMENT_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, isClusterSpecific, PLACEMENT_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { isIncluded } from "./topic-patterns.ts"
 
@@ -47,8 +47,6 @@ export const followedSettings = (
   }
   return { settings, skipped }
 }
-
-export const isClusterSpecific = (name: string): boolean => name.startsWith("meridian.")
 
 /**
  * These configs only determine when compaction is worth its cost, and compaction has different costs in this cluster.

@@ -1,8 +1,7 @@
 /** The checks of mirror commands that concern the placement of mirror topics (core/model/topic-placement.ts) [pure]. */
 import { topicConfigLevelProblem } from "#core/config/topic-config.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { PLACEMENT_CONFIG, pinnedRegionOf, placementOf } from "#core/model/topic-placement.ts"
-import { isClusterSpecific } from "./followed-settings.ts"
+import { isClusterSpecific, PLACEMENT_CONFIG, pinnedRegionOf, placementOf } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { type MirrorServices } from "./mirror-services.ts"
 import { renamed } from "./topic-patterns.ts"

@@ -12,6 +12,8 @@ export const abandonText = ({
   losses,
   keptSegments,
   pinnedTopics,
+  pinnedMirrorTopics = [],
+  mirrors = [],
   restored = [],
   unusableOldCopies = [],
   unverifiedOldCopies = [],
@@ -38,11 +40,24 @@ export const abandonText = ({
       unverifiedOldCopies
     ),
     losses.length === 0 ? [] : consequences(region, losses.some(isPending)),
-    ...(isResponding ? [] : nextSteps(region, pinnedTopics))
+    ...mirrors.map(({ name, topics }) =>
+      listed(
+        `the source of mirror ${name} may still have the lost records of these topics, so keep it. After the abandonment, \`meridian mirror status ${name}\` shows how to recover them`,
+        topics
+      )
+    ),
+    ...(isResponding ? [] : nextSteps(region, pinnedTopics, pinnedMirrorTopics))
   )
 
-const nextSteps = (region: string, pinnedTopics: ReadonlyArray<string>): ReadonlyArray<Lines> => [
-  listed(`to use the topics that are pinned to ${region} again, change their ${PLACEMENT_CONFIG}`, pinnedTopics),
+const nextSteps = (region: string, pinnedTopics: Lines, mirrorTopics: Lines): ReadonlyArray<Lines> => [
+  listed(
+    `to use the topics that are pinned to ${region} again, change their ${PLACEMENT_CONFIG}`,
+    pinnedTopics.filter((name) => !mirrorTopics.includes(name))
+  ),
+  listed(
+    `to use the mirror topics that are pinned to ${region} again, set ${PLACEMENT_CONFIG} under \`settings\` in the mirror file, and apply it`,
+    mirrorTopics
+  ),
   [`to remove ${region} from the cluster, run \`meridian region evacuate ${region}\``]
 ]
 
