@@ -1,21 +1,123 @@
-/** Finds the mirror topics that lost copied records with a region [pure]. They can be copied again until the promotion. */
+/**
+ * Finds the topics that lack abandoned records of which a mirror's source has a copy, possibly the last one.
+ *
+ * The log shows which abandoned offsets the two clusters have shared. Those count as recoverable until a check of the
+ * source shows that it lacks them, so an unreachable source never hides them.
+ */
+import { Effect } from "effect"
+import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { type OffsetRange } from "#core/log/format/risk.ts"
+import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { termStartOf } from "#core/log/state/topic-ownership.ts"
-import { namesText } from "./problems.ts"
+import { isMirrored, linkOf, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { promotedTopicsOf } from "./carry-over/late-ranges.ts"
+import { mirrorLimits } from "./limits.ts"
+import { type MirrorDocument } from "./mirror-document.ts"
+import { type Failure } from "./mirror-error.ts"
+import { type Observed } from "./mirror-report.ts"
+import { type OpenMirror } from "./mirror-services.ts"
+import { hasNewId, offsetsByPlace, placeText } from "./mirrored-topic.ts"
+import { topicsOfMirror } from "./mirrors-in-log.ts"
+import { sharedEndOf, toSourceRanges } from "./offsets/translation.ts"
+import { hasDiverged, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
+import { COPY_ADVICE } from "./problems.ts"
+import { listSourceTopics } from "./source-cluster.ts"
 
-export const abandonedCopyWarnings = (
-  { abandoned }: Pick<LogState, "abandoned">,
+export interface AbandonedCopy {
+  readonly topic: string
+  /** The first step that recovers the records. `copy` needs another mirror, because the topic has no way back. */
+  readonly fix: "restart" | "rollback" | "copy"
+}
+
+/** Returns the abandoned ranges between the log start offset and `nextOffset`. */
+const lostRangesOf = (log: LogState, state: PartitionState, nextOffset = sharedEndOf(log, state)) =>
+  log.abandoned.rangesIn(state, { baseOffset: state.logStartOffset, nextOffset })
+
+/** Takes a mirror topic, or a topic that is fed back. */
+export const lacksSharedRecords = (log: LogState, { partitions }: TopicState): boolean =>
+  partitions.some((state) => lostRangesOf(log, state).length > 0)
+
+/** `check` is the result of `observeAbandoned`, if there is one. */
+export const abandonedCopiesOf = (
+  log: LogState,
   mirror: string,
+  check: Observed["abandoned"]
+): ReadonlyArray<AbandonedCopy> => {
+  if (log.abandoned.all.length === 0) return []
+  const gone = new Set(check?.abandonments === log.abandoned.all.length ? check.goneTopicIds : [])
+  const mirrored = topicsOfMirror(log, mirror).filter((topic) => lacksSharedRecords(log, topic))
+  const promoted = promotedTopicsOf(log, mirror).flatMap(({ topic, promoted: { copiedOffsets } }) => {
+    const promotion = promotionOf(log, topic)
+    const endOf = ({ partition }: PartitionState): number =>
+      promotion === undefined ? (copiedOffsets[partition] ?? 0) : progressSince(log, promotion, partition).offset
+    return topic.partitions.some((state) => lostRangesOf(log, state, endOf(state)).length > 0) ? [topic] : []
+  })
+  return [...mirrored, ...promoted]
+    .filter(({ topicId }) => !gone.has(topicId))
+    .map((topic) => ({ topic: topic.name, fix: fixOf(log, topic) }))
+}
+
+const fixOf = (log: LogState, topic: TopicState): AbandonedCopy["fix"] => {
+  if (isMirrored(topic)) return "restart"
+  const hasWayBack = topic.partitions.every((state) => feedProgressOf(log, state) && !hasDiverged(log, state))
+  return hasWayBack ? "rollback" : "copy"
+}
+
+/**
+ * Returns those of the mirror topics and fed-back topics whose abandoned offsets the source still has. It sends no request
+ * unless a topic has abandoned offsets.
+ */
+export const findRecoverable = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>
-): ReadonlyArray<string> => {
-  const lacksCopies = (state: PartitionState): boolean => {
-    if (!abandoned.affects(state)) return false
-    const { topic, partition, logStartOffset, highWatermark: nextOffset } = state
-    const baseOffset = Math.max(logStartOffset, termStartOf(state))
-    return abandoned.lastRangeIn({ topicId: topic.topicId, partition, baseOffset, nextOffset }) !== undefined
+): Effect.fn.Return<ReadonlySet<TopicState>, Failure> {
+  const { log, source } = mirror
+  const recoverable = new Set<TopicState>()
+  const affected = topics.filter((topic) => lacksSharedRecords(log.state, topic))
+  if (affected.length === 0) return recoverable
+  const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const places = affected.flatMap((topic) => {
+    const original = there.get(sourceTopicOf(log.state, topic))
+    const knownId = (linkOf(topic) ?? promotionOf(log.state, topic))?.sourceTopicId
+    if (original === undefined || hasNewId(knownId, original.topicId)) return []
+    const shared = topic.partitions.slice(0, original.partitions)
+    return shared.map((state) => ({ topic: original.name, partition: state.partition, state }))
+  })
+  const starts = offsetsByPlace(yield* listOffsetsAt(source, places, "earliest", mirrorLimits.mirrorQueryMs))
+  for (const { state, ...place } of places) {
+    const [start, lost] = [starts.get(placeText(place))!, lostRangesOf(log.state, state)]
+    const isKept = ({ baseOffset, nextOffset }: OffsetRange): boolean => nextOffset > Math.max(baseOffset, start)
+    // Records that were carried over have no translation, so any lost range before the end of a carry-over may hold some.
+    const { carriedOffset, detours } = log.state.offsetMaps.get(state.topic.topicId, state.partition)
+    const mayBeCarried =
+      carriedOffset > start && lost.some(({ baseOffset }) => baseOffset < (detours.at(-1)?.offset ?? 0))
+    if (mayBeCarried || (yield* toSourceRanges(mirror, state, lost)).some(isKept)) recoverable.add(state.topic)
   }
-  const names = topics.filter(({ partitions }) => partitions.some(lacksCopies)).map(({ name }) => name)
-  if (names.length === 0) return []
-  const fix = `before their promotion, \`meridian mirror restart ${mirror} --topic TOPIC\` copies them again`
-  return [`these topics lack abandoned records that the source may still have: ${namesText(names.toSorted())}: ${fix}`]
+  return recoverable
+})
+
+/** Reports the topics whose abandoned records the source lacks too. */
+export const observeAbandoned = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<Observed, Failure> {
+  const { state } = mirror.log
+  const abandonments = state.abandoned.all.length
+  if (abandonments === 0) return {}
+  const affected = syncedTopicsOf(state, mirror.document.name).filter((topic) => lacksSharedRecords(state, topic))
+  const recoverable = yield* findRecoverable(mirror, affected)
+  const goneTopicIds = affected.filter((topic) => !recoverable.has(topic)).map(({ topicId }) => topicId)
+  return { abandoned: { abandonments, goneTopicIds } }
+})
+
+/** Describes the problem and its fix, without the topic's name as a prefix. */
+export const abandonedCopyText = (
+  { name, start }: Pick<MirrorDocument, "name" | "start">,
+  { topic, fix }: AbandonedCopy
+): string => {
+  const restart = `\`meridian mirror restart ${name} --topic ${topic}\``
+  const replace = `to replace the topic with the source's records, ${start === "latest" ? "apply the mirror file with `start: earliest`, and " : ""}run`
+  const advice = {
+    restart: `${replace} ${restart}, or accept the loss with \`meridian mirror promote ${name} --without-source --topic ${topic}\``,
+    rollback: `${replace} \`meridian mirror rollback ${name} --topic ${topic}\` and then ${restart}, which is impossible once its feed has ended`,
+    copy: COPY_ADVICE
+  }
+  return `it lacks abandoned records that the source may still have: ${advice[fix]}`
 }

@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isSwitching } from "#core/log/state/topic-ownership.ts"
-import { abandonedCopyWarnings } from "./abandoned-copies.ts"
+import { abandonedCopyText, findRecoverable } from "./abandoned-copies.ts"
 import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
@@ -233,15 +233,17 @@ const checkTopics = Effect.fnUntraced(function* (
   const comparable = topics.filter((topic) => !reasons.has(topic.name))
   const unwritable = yield* checkFeedPermissions(mirror, comparable)
   const { ends, behind, ahead } = yield* compareEnds(mirror, comparable)
+  const recoverable = yield* findRecoverable(mirror, comparable)
   for (const topic of comparable) {
     if (ahead.has(topic)) reasons.set(topic.name, divergedText(name, topic.name))
+    else if (recoverable.has(topic))
+      reasons.set(topic.name, abandonedCopyText(mirror.document, { topic: topic.name, fix: "restart" }))
     else if (isUnverified(topic)) reasons.set(topic.name, missedTombstonesText(name, topic.name))
   }
   const incomplete = mayChange ? [] : uncopiedOf(name, survey).filter(({ topic }) => !reasons.has(topic))
   const linesOf = (all: Iterable<readonly [string, string]>): ReadonlyArray<string> =>
     [...all].flatMap(([topic, why]) => (isSelected(patterns, topic) ? [`topic ${topic}: ${why}`] : []))
   const warnings = [
-    ...abandonedCopyWarnings(mirror.log.state, name, comparable),
     ...untrackedProducerWarnings(comparable),
     ...linesOf(incomplete.map(({ topic, why }) => [topic, `${why}, so its lag is unknown`]))
   ]

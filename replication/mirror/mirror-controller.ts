@@ -12,6 +12,7 @@ import { truncate } from "#core/model/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
+import { observeAbandoned } from "./abandoned-copies.ts"
 import { watchEffects } from "./config-watch.ts"
 import { clearStaleNotes } from "./forward/stale-notes.ts"
 import { findLateWrites, isLoss, remainingLossesOf, type WatchedPartition } from "./late-writes.ts"
@@ -94,6 +95,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
     { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
     { name: "watching stale writes", everyMs: mirrorSourceCheckMs, round: watchStaleWrites },
+    { name: "watching abandoned records", everyMs: mirrorSourceCheckMs, round: watchAbandoned },
     ...(mirror.document.reverse === true
       ? [
           { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
@@ -218,6 +220,9 @@ const storeOffsetMaps: Task["round"] = (controller) =>
 const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
 
 const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNotes(controller), {})
+
+const watchAbandoned: Task["round"] = (controller) =>
+  Effect.map(observeAbandoned(controller), (observed) => ({ observed }))
 
 const checkWayBack: Task["round"] = Effect.fnUntraced(function* (controller) {
   const mirrored = topicsOfMirror(controller.log.state, controller.document.name)

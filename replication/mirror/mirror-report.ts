@@ -103,7 +103,9 @@ const Observed = Schema.Struct({
   wayBack: Schema.optional(
     Schema.Struct({ atMs: Count, topics: Schema.Array(Schema.Struct({ topic: Schema.String, refusals: Texts })) })
   ),
-  lateWrites: Schema.optional(Schema.Struct({ atMs: Count }))
+  lateWrites: Schema.optional(Schema.Struct({ atMs: Count })),
+  /** The topics whose abandoned records the source lacks too, as of this number of abandonments. */
+  abandoned: Schema.optional(Schema.Struct({ abandonments: Count, goneTopicIds: Texts }))
 })
 export type Observed = typeof Observed.Type
 

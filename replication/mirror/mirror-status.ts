@@ -3,7 +3,7 @@
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isSwitching, unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
-import { abandonedCopyWarnings } from "./abandoned-copies.ts"
+import { abandonedCopiesOf, type AbandonedCopy, abandonedCopyText } from "./abandoned-copies.ts"
 import { untrackedProducerWarnings } from "./forward/switched-producers.ts"
 import { mirrorLimits } from "./limits.ts"
 import { aclsOfMirror } from "./mirror-acls.ts"
@@ -57,6 +57,8 @@ export interface MirrorStatus extends ControlReport, Progress {
   readonly fedBack?: ReadonlyArray<FedTopicStatus>
   /** Present if a name has, or may have, an independent topic in each cluster. */
   readonly nameConflicts?: NameConflicts | undefined
+  /** Present if topics lack abandoned records that the source may still have. */
+  readonly abandonedCopies?: ReadonlyArray<AbandonedCopy>
   /** The number of ACLs that the mirror has created, or undefined if it does not mirror ACLs. */
   readonly acls: number | undefined
   /** Offsets that the source had deleted before they were copied, and those of stale writes. */
@@ -92,6 +94,9 @@ export const buildStatus = (
   })
   const control = [...reports.values()].find((report) => report.control !== undefined)?.control
   const nameConflicts = nameConflictsOf(state, document, control?.observed?.nameConflicts)
+  const abandonedCopies = abandonedCopiesOf(state, name, control?.observed?.abandoned)
+  const abandonedLines = (isListed: (copy: AbandonedCopy) => boolean): ReadonlyArray<string> =>
+    abandonedCopies.filter(isListed).map((copy) => `topic ${copy.topic}: ${abandonedCopyText(document, copy)}`)
   const { ranges, others } = missedOf(state, name)
   return {
     name,
@@ -103,13 +108,15 @@ export const buildStatus = (
     promoted: Array.from(promotedOf(state, name).values(), ({ topic }) => topic).toSorted(),
     fedBack: buildFeedStatus(state, name, reports),
     ...(nameConflicts && { nameConflicts }),
+    ...(abandonedCopies.length > 0 && { abandonedCopies }),
     acls: acls === undefined ? undefined : aclsOfMirror(state, name).length,
     groups: control?.groups ?? [],
     ...(control?.fedGroups && { fedGroups: control.fedGroups }),
     lateWrites: control?.lateWrites ?? [],
     skipped: control?.skipped ?? [],
     warnings: [
-      ...abandonedCopyWarnings(state, name, topicsOfMirror(state, name)),
+      // No command of this mirror recovers these records, so a problem could never be cleared.
+      ...abandonedLines(({ fix }) => fix === "copy"),
       ...nameConflictLines({ nameConflicts }),
       ...untrackedProducerWarnings(topicsOfMirror(state, name)),
       ...unfedTopicWarnings(state, document),
@@ -122,7 +129,8 @@ export const buildStatus = (
       ...[...reports].flatMap(([agent, { problem, forwarded }]) =>
         [problem, forwarded?.problem].flatMap((why) => (why === undefined ? [] : [`agent ${agent}: ${why}`]))
       ),
-      ...(control?.troubles ?? (isPaused ? [] : ["no agent reports on topics and groups: see `meridian status`"]))
+      ...(control?.troubles ?? (isPaused ? [] : ["no agent reports on topics and groups: see `meridian status`"])),
+      ...abandonedLines(({ fix }) => fix !== "copy")
     ],
     missed: {
       ranges: ranges.map(({ topicId, ...range }) => ({ topic: state.topicById(topicId)!.name, ...range })),

@@ -45,6 +45,20 @@ export const nameConflictLines = ({ nameConflicts }: Pick<MirrorStatus, "nameCon
   return [`${text}: ${namesText(nameConflicts.shown, nameConflicts.total)}`]
 }
 
+/** Warns of the abandoned records of promoted topics that have no way back, or are losing it. */
+export const abandonedCopyLines = (
+  { abandonedCopies = [] }: MirrorStatus,
+  isAffected: (topic: string) => boolean
+): Lines => {
+  const names = abandonedCopies.map(({ topic }) => topic).filter(isAffected)
+  return names.length === 0
+    ? []
+    : [`these topics lack abandoned records that the source may still have: ${namesText(names)}: ${COPY_ADVICE}`]
+}
+
+export const COPY_ADVICE =
+  "if you need those records, copy them with another mirror and topics.rename before you retire the source"
+
 export const contactText = (lastContactAtMs: number | undefined, nowMs: number): string =>
   lastContactAtMs === undefined
     ? "the time of the last contact with the source is unknown"

@@ -14,6 +14,7 @@
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { lacksSharedRecords } from "./abandoned-copies.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
@@ -104,7 +105,7 @@ const advance = Effect.fnUntraced(function* (
   const hasNoTopics = chosenOf(mirror, options).length === 0 && promotedOf(log.state, document.name).size === 0
   const needsSource = unsealed.length > 0 || hasNoTopics || options.isDryRun
   const { topics, isComplete, behind, ...found } =
-    "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(document, unsealed)
+    "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(mirror, unsealed)
   const refusals = [...found.refusals, ...refusalsOf(topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
@@ -150,7 +151,7 @@ const WITHOUT_SOURCE = {
     "if the source returns with records that were not copied, the reverse feed stops for their partitions, and a rollback is refused until they are carried over"
 } as const
 
-const undrained = (document: Mirror["document"], topics: ReadonlyArray<TopicState>): Drained => ({
+const undrained = ({ log, document }: Mirror, topics: ReadonlyArray<TopicState>): Drained => ({
   topics,
   isComplete: true,
   behind: new Map(),
@@ -160,6 +161,11 @@ const undrained = (document: Mirror["document"], topics: ReadonlyArray<TopicStat
     .map(
       ({ name }) =>
         `topic ${name}: the source may have dropped tombstones before they were copied, so deleted keys may live on here`
+    )
+    .concat(
+      topics
+        .filter((topic) => lacksSharedRecords(log.state, topic))
+        .map(({ name }) => `topic ${name}: it lacks abandoned records that the source may still have`)
     )
     .concat(uncheckedTransactionWarnings(topics))
     .concat(topics.length > 0 && document.forward === true ? [WITHOUT_SOURCE.forward] : [])

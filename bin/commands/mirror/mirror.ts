@@ -12,7 +12,14 @@ import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/mirror-document.ts"
 import { type SendMirrorCommand } from "#replication/mirror/partition-check.ts"
-import { feedLossesOf, lossesOf, nameConflictLines, namesText, problemsOf } from "#replication/mirror/problems.ts"
+import {
+  abandonedCopyLines,
+  feedLossesOf,
+  lossesOf,
+  nameConflictLines,
+  namesText,
+  problemsOf
+} from "#replication/mirror/problems.ts"
 import { EXCLUDING } from "#replication/mirror/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -143,7 +150,10 @@ export const deleteMirror = Effect.fnUntraced(function* (
   yield* print(
     linesText(listed("warning: the mirror has not copied these records, and its deletion ends this report", losses))
   )
-  yield* print(linesText(nameConflictLines(last).map((line) => `warning: ${line}`)))
+  yield* printWarnings([
+    ...nameConflictLines(last),
+    ...abandonedCopyLines(last, (topic) => last.promoted.includes(topic))
+  ])
   if (deleteTopics) {
     // A pause makes forwarded writes fail, so a deletion that is going to be refused must not pause the mirror.
     yield* deletableTopics(send, name, [])
@@ -160,6 +170,8 @@ export const deleteMirror = Effect.fnUntraced(function* (
   }
   yield* print(`mirror ${name} is deleted\n`)
 })
+
+const printWarnings = (warnings: ReadonlyArray<string>) => print(linesText(warnings.map((line) => `warning: ${line}`)))
 
 interface DiscardFlags {
   readonly withoutSource: boolean
@@ -178,15 +190,15 @@ export const restart = ({ name, ...flags }: TopicFlags & DiscardFlags) =>
 export const endFeed = ({ name, ...flags }: TopicFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
     ? invalid("--topic: name the topics whose feed ends, or write '*' for all")
-    : withCluster(flags, (send) =>
-        Effect.flatMap(send("end-feed", { name, topics: patternsOf(flags) }), (topics) =>
-          print(
-            topics.length === 0
-              ? "none of the selected topics is fed back\n"
-              : linesText(topics.map((topic) => `topic ${topic} is no longer fed back, and cannot be rolled back`))
-          )
-        )
-      )
+    : withCluster(flags, (send) => endFeeds(send, name, patternsOf(flags)))
+
+export const endFeeds = Effect.fnUntraced(function* (send: Send, name: string, patterns: ReadonlyArray<string>) {
+  const last = yield* send("status", { name })
+  const topics = yield* send("end-feed", { name, topics: patterns })
+  if (topics.length === 0) return yield* print("none of the selected topics is fed back\n")
+  yield* print(linesText(topics.map((topic) => `topic ${topic} is no longer fed back, and cannot be rolled back`)))
+  yield* printWarnings(abandonedCopyLines(last, (topic) => topics.includes(topic)))
+})
 
 const CONFIRMED = {
   meridian: "accepts writes again",

@@ -87,6 +87,16 @@ export class Abandoned {
     }
   }
 
+  /** Returns the parts of the recorded ranges that lie within these offsets. */
+  rangesIn({ topic, partition }: Partition, within: OffsetRange): ReadonlyArray<OffsetRange> {
+    return (this.#ranges.get(`${topic.topicId}/${partition}`) ?? [])
+      .filter((range) => overlaps(range, within))
+      .map(({ baseOffset, nextOffset }) => ({
+        baseOffset: Math.max(baseOffset, within.baseOffset),
+        nextOffset: Math.min(nextOffset, within.nextOffset)
+      }))
+  }
+
   /** Returns the last recorded range that overlaps these offsets. If there is none, none of them is lost. */
   lastRangeIn(offsets: PartitionRange): LostRange | undefined {
     return this.#ranges.get(partitionKeyOf(offsets))?.findLast((range) => overlaps(range, offsets))

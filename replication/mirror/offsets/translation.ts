@@ -10,6 +10,7 @@
  */
 import { Effect } from "effect"
 import { type Jumps } from "#core/log/format/offset-map.ts"
+import { type OffsetRange } from "#core/log/format/risk.ts"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type OffsetMap } from "#core/log/state/offset-maps.ts"
@@ -51,6 +52,20 @@ export const toLocalOffset = (
   Effect.suspend(() =>
     translate(services, services.log.state.offsetMaps.get(topic.topicId, partition), SOURCE, sourceOffset)
   )
+
+/** Returns where the source has the records of ranges below `sharedEndOf`. A range that the feed has skipped becomes empty. */
+export const toSourceRanges = (
+  services: MapServices,
+  { topic, partition }: PartitionState,
+  ranges: ReadonlyArray<OffsetRange>
+): Effect.Effect<ReadonlyArray<OffsetRange>, Failure> =>
+  Effect.forEach(ranges, ({ baseOffset, nextOffset }) => {
+    const map = services.log.state.offsetMaps.get(topic.topicId, partition)
+    return Effect.all({
+      baseOffset: translate(services, map, HERE, baseOffset),
+      nextOffset: translate(services, map, HERE, nextOffset)
+    })
+  })
 
 /** Returns this cluster's offset up to which both clusters have the partition's records. */
 export const sharedEndOf = (state: LogState, partition: PartitionState): number =>

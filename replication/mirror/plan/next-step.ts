@@ -25,12 +25,14 @@ export interface Finding {
 }
 
 export interface Situation {
-  readonly document: Pick<MirrorDocument, "forward" | "reverse">
+  readonly document: Pick<MirrorDocument, "forward" | "reverse" | "start">
   readonly atMs: number
   readonly stage: Stage
   /** Null if unknown. */
   readonly sourceProducers: ReadonlyArray<SourceProducer> | null
   readonly sourceGroups: ReadonlyArray<SourceGroup> | null
+  /** Whether the topic lacks abandoned records that this mirror may still recover (abandoned-copies.ts). */
+  readonly isRecoverable: boolean
 }
 
 export const conclude = (findings: ReadonlyArray<Finding>): { readonly blockers: Lines; readonly step: Step } => ({
@@ -45,7 +47,9 @@ export const promotionFindings = (
   situation: Situation,
   { topic, status, problems }: { readonly topic: TopicState; readonly status: TopicStatus; readonly problems: Lines }
 ): ReadonlyArray<Finding> => {
-  const fix = divergedOf(topic).length > 0 ? "restart" : isUnverified(topic) ? "verify" : "inspect"
+  // A restart deletes the intact records too, so the mirror must be able to copy them again.
+  const recovers = situation.isRecoverable && status.lag !== undefined && situation.document.start !== "latest"
+  const fix = divergedOf(topic).length > 0 || recovers ? "restart" : isUnverified(topic) ? "verify" : "inspect"
   const allProblems = [...problems, ...status.partitions.flatMap(({ trouble }) => trouble ?? [])]
   return [
     ...blocking(fix, allProblems),
@@ -98,7 +102,7 @@ const lateWriterFindings = (producers: Situation["sourceProducers"]): ReadonlyAr
 
 /** `refusals` is the result of the controller's check of the source, or undefined if there is no recent result. */
 export const rollbackFindings = (
-  { stage, sourceProducers, sourceGroups }: Situation,
+  { stage, sourceProducers, sourceGroups, isRecoverable }: Situation,
   { partitions }: FedTopicStatus,
   refusals: Lines | undefined
 ): ReadonlyArray<Finding> => [
@@ -108,6 +112,8 @@ export const rollbackFindings = (
   ...blocking("inspect", refusals ?? [UNCHECKED_SOURCE]),
   ...(stage === "rolling-back" ? [{ step: "finish-rollback" } as const] : []),
   ...(partitions.some(({ stop }) => stop === "diverged") ? [] : lateWriterFindings(sourceProducers)),
+  // The status advises a rollback and a restart, which need the feed.
+  ...(isRecoverable ? [{ step: "inspect" } as const] : []),
   // Ending the feed would leave these groups without new records.
   { step: sourceGroups === null ? "inspect" : sourceGroups.length > 0 ? "move-groups" : "end-feed" }
 ]

@@ -1,54 +1,162 @@
 /**
  * Goal: no command calls a topic complete if it has abandoned records that the source still has.
- * Method: scripts on simulated agents. The log abandons the only segment of a pinned mirror topic.
+ * Method: scripts on simulated agents. The log abandons the segments of a pinned mirror topic.
  */
 import { assert, it } from "vitest"
-import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
+import { problemsOf } from "#replication/mirror/problems.ts"
+import { deleteMirror, endFeeds } from "../../../bin/commands/mirror/mirror.ts"
+import { abandonText } from "../../../bin/commands/region/abandon-text.ts"
 import { REGIONS } from "../cluster/regions.ts"
-import { ScriptedMirror } from "./scripted-mirror.ts"
-import { AT_ONCE, promote, verify } from "./two-way-mirror.ts"
+import { type ScriptedMirror } from "./scripted-mirror.ts"
+import { AT_ONCE, promote, rollBack, setUp, verify } from "./two-way-mirror.ts"
 
-const [region] = REGIONS
-const WARNING = /lack abandoned records that the source may still have: orders/
+/** Commands go to an agent of the first region, and writes to one of the last. */
+const [commandRegion, , clientRegion] = REGIONS
+const LACKS = /lacks? abandoned records that the source may still have/
 
-const setUpAbandoned = (configs = {}): ScriptedMirror => {
-  const m = new ScriptedMirror()
-  const [orders] = m.topic("orders", 1, configs)
-  m.until("the cluster has level 5", () => m.cluster.agents.every(({ running }) => running.log.state.formatLevel >= 5))
-  m.write(orders, 1, { producerId: 7 })
-  m.apply({ reverse: true, settings: { [PLACEMENT_CONFIG]: `local:${region}` } })
-  m.untilCopied()
-  assert.strictEqual(verify(m).exitCode, 0)
-  assert.notMatch(m.statusText(), WARNING)
-  const { topicId, name } = m.state.topicByName("orders")
-  const topics = [{ topicId, name, ranges: [{ partition: 0, baseOffset: 0, nextOffset: 1, offsetCount: 1 }] }]
+const setUpPinned = ({ fields = {}, configs = {}, region = commandRegion } = {}) =>
+  setUp({ configs, fields: { settings: { [PLACEMENT_CONFIG]: `local:${region}` }, ...fields } })
+
+/** Gives up all records of "orders" from `baseOffset` on. */
+const abandon = (m: ScriptedMirror, baseOffset = 0): ScriptedMirror => {
+  const { topicId, name, configs } = m.state.topicByName("orders")
+  const region = pinnedRegionOf(configs)
+  const nextOffset = m.endOf("orders")
+  const ranges = [{ partition: 0, baseOffset, nextOffset, offsetCount: nextOffset - baseOffset }]
+  const topics = [{ topicId, name, ranges }]
   const nowMs = Math.floor(m.agent.log.nowMs())
   const abandonment = { region, abandonedAtMs: nowMs, segmentIds: [], localThroughMs: nowMs, topics, isJoined: false }
   const { result } = m.run(
     m.agent.log.submit({ kind: "abandon-region", seenSeq: m.state.seq, seenCount: 0, abandonment })
   )
   assert.strictEqual(result, "abandoned")
-  m.pass(1_000)
+  m.pass(3_000)
   return m
 }
 
+const setUpPromoted = (options = {}) => {
+  const made = setUpPinned(options)
+  assert.lengthOf(made.m.ask("promote", AT_ONCE).promoted, 1)
+  return made
+}
+
+const problems = (m: ScriptedMirror): string => problemsOf(m.ask("status")).join("\n")
+const planned = (m: ScriptedMirror) => m.ask("plan").topics.shown[0]
+
+const assertRestartRecovers = (m: ScriptedMirror): void => {
+  assert.match(problems(m), /topic orders: it lacks abandoned .* run `meridian mirror restart old --topic orders`/)
+  assert.strictEqual(planned(m).step, "restart")
+  assert.match(planned(m).blockers.join(), LACKS)
+  for (const dryRun of [true, false]) {
+    const { exitCode, output } = promote(m, { dryRun })
+    assert.notStrictEqual(exitCode, 0)
+    assert.match(output, /lacks abandoned .* restart old --topic orders/)
+  }
+  m.ask("restart", { topicIds: [m.state.topicByName("orders").topicId] })
+  m.untilCopied()
+  assert.notMatch(m.statusText(), LACKS)
+  assert.match(verify(m).output, /orders: equal \(3 records/)
+  assert.strictEqual(promote(m).exitCode, 0)
+}
+
 it("verify does not mistake an abandoned batch for a stale write", () => {
-  assert.match(verify(setUpAbandoned()).output, /orders: differs/)
+  assert.match(verify(abandon(setUpPinned().m)).output, /orders: differs/)
 })
 
 it("verify does not mistake abandoned records of a promoted topic for compacted ones", () => {
-  const m = setUpAbandoned({ "cleanup.policy": "compact" })
-  assert.lengthOf(m.ask("promote", AT_ONCE).promoted, 1)
-  assert.match(verify(m).output, /orders: differs/)
+  const { m } = setUpPromoted({ configs: { "cleanup.policy": "compact" } })
+  assert.match(verify(abandon(m)).output, /orders: differs/)
 })
 
-it("status, plan and promote warn until the topic is copied again", () => {
-  const m = setUpAbandoned()
-  assert.match(m.statusText(), WARNING)
-  assert.match(m.ask("plan").warnings.join(), WARNING)
-  assert.match(promote(m, { dryRun: true }).output, WARNING)
-  m.ask("restart", { topicIds: [m.state.topicByName("orders").topicId] })
+it("promote refuses a topic with abandoned records until it is copied again", () => {
+  assertRestartRecovers(abandon(setUpPinned().m))
+})
+
+it("the plan advises no restart that would copy nothing", () => {
+  const { m, orders } = setUpPinned({ fields: { start: "latest" } })
+  m.write(orders, 1)
   m.untilCopied()
-  assert.notMatch(m.statusText(), WARNING)
-  assert.match(verify(m).output, /orders: equal \(1 record/)
+  const { step, blockers } = planned(abandon(m, 3))
+  assert.strictEqual(step, "inspect")
+  assert.include(blockers.join(), "start: earliest")
+})
+
+it("the plan advises a rollback and a restart, and not the end of the feed", () => {
+  const m = abandon(setUpPromoted().m)
+  assert.match(problems(m), /rollback old --topic orders` and then `meridian mirror restart/)
+  assert.match(m.ask("plan").problems.join(), LACKS)
+  assert.deepInclude(planned(m), { step: "inspect", blockers: [] })
+  assert.strictEqual(rollBack(m).exitCode, 0)
+  m.pass(3_000)
+  assertRestartRecovers(m)
+})
+
+it.each([
+  ["mirror topic", setUpPinned, "confirm-producers"],
+  ["fed-back topic", setUpPromoted, "end-feed"]
+])("a %s has no problem once the source has deleted the records too", (_, setUpTopic, step) => {
+  const { m, orders } = setUpTopic()
+  assert.match(problems(abandon(m)), LACKS)
+  orders.deleteBefore(3)
+  m.source.changed()
+  m.pass(3_000)
+  assert.notMatch(m.statusText(), LACKS)
+  assert.strictEqual(planned(m).step, step)
+  assert.strictEqual(promote(m).exitCode, 0)
+})
+
+it("records that were lost before they were fed are not reported", () => {
+  const { m } = setUpPromoted({ region: clientRegion })
+  m.whilePaused(() => {
+    assert.strictEqual(m.produce("orders").error, "NONE")
+    abandon(m, 3)
+  })
+  m.until(
+    "the feed has passed the gap",
+    () => m.state.feeds.get(m.state.topicByName("orders").topicId, 0)?.offset === 4
+  )
+  m.pass(3_000)
+  assert.notMatch(m.statusText(), LACKS)
+})
+
+it("abandoned records that were carried over are reported", () => {
+  const { m, orders } = setUpPromoted()
+  m.write(orders, 1)
+  m.untilStatus(/carry-over/)
+  const [late] = m.ask("late-partitions").partitions
+  m.ask("carry-over", { ...late, fromOffset: 0, isDryRun: false })
+  m.pass(5_000)
+  assert.match(problems(abandon(m, 3)), LACKS)
+})
+
+it("a forced promotion, the plan and the deletion of the mirror warn of the records", () => {
+  const m = abandon(setUpPinned({ fields: { reverse: false } }).m)
+  const { exitCode, output } = promote(m, { withoutSource: true })
+  assert.strictEqual(exitCode, 0)
+  assert.match(output, LACKS)
+  assert.match(m.ask("plan").warnings.join(), /lacks abandoned .* another mirror/)
+  assert.match(m.command((send) => deleteMirror(send, "old", { deleteTopics: false })).output, LACKS)
+})
+
+it("end-feed warns of the records even while the mirror is paused, and the warning stays", () => {
+  const m = abandon(setUpPromoted().m)
+  m.ask("pause")
+  assert.match(m.command((send) => endFeeds(send, "old", ["orders"])).output, LACKS)
+  assert.match(m.ask("status").warnings.join(), /lacks abandoned .* another mirror/)
+})
+
+it("abandon and a refused change of the placement point to the source and the mirror file", () => {
+  const m = abandon(setUpPinned().m)
+  const text = abandonText({ ...m.run(m.agent.changeRegion("abandon-preview", commandRegion)), isResponding: false })
+  assert.match(text, /the source of mirror old may still have the lost records .*\n {2}orders/)
+  assert.match(text, /under `settings` in the mirror file.*\n {2}orders/)
+  assert.notInclude(text, "change their")
+  const refusalOf = (name: string, value: string) => {
+    const resources = [{ resourceType: 2, resourceName: "orders", configs: [{ name, configOperation: 0, value }] }]
+    return m.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false }).responses[0].errorMessage
+  }
+  assert.include(refusalOf(PLACEMENT_CONFIG, "quorum"), "set meridian.placement under `settings` in the mirror file")
+  assert.include(refusalOf("retention.ms", "1000"), "change it in the source cluster")
 })
