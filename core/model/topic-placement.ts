@@ -11,10 +11,10 @@
  */
 
 export const PLACEMENT_CONFIG = "meridian.placement"
+export const INLINE_CONFIG = "meridian.inline"
 
 /** Returns whether the topic config refers to the regions or the database of one cluster. */
 export const isClusterSpecific = (name: string): boolean => name.startsWith("meridian.")
-export const INLINE_CONFIG = "meridian.inline"
 
 export type TopicPlacement =
   | { readonly kind: "quorum" }
