@@ -142,7 +142,7 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
     placements,
     moves: { total: moves.length, shown: moves.slice(0, facts.shownMax).map(moveStatusOf) },
     ways: waysOf(facts, reports),
-    topics: { total: facts.log.topics.length, shown: topicsOf(facts, allReports, topicStatesOf(ofTopics, placements)) },
+    topics: { total: facts.log.topics.length, shown: topicsOf(facts, allReports, topicStatesOf(ofTopics, stored)) },
     groups: { total: facts.log.groups.length, shown: groupsOf(facts, reports) },
     transactions: transactionsOf(facts.transactions, reports, nowMs),
     limits: limitsOf(allReports, {

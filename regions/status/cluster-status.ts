@@ -330,6 +330,12 @@ export interface PlacementStatus extends Traffic {
     readonly why: string | null
     readonly blockedRegions?: ReadonlyArray<string>
   }
+  /** The topics that cannot be written because of their mirror, whatever `writes` says. It is absent if there are none. */
+  readonly blockedByMirrors?: ReadonlyArray<{
+    readonly mirror: string
+    readonly isPaused: boolean
+    readonly topics: number
+  }>
   /** The acknowledged bytes that only one region is known to have. It is null except for `async`. */
   readonly bytesAtRisk: number | null
 }

@@ -12,6 +12,14 @@ export interface PlacementFacts {
   readonly unmoved: ReadonlyArray<UnmovedRecords>
   /** The regions with an agent that is not a member, but serves pinned topics (regions/pinned-lease.ts). */
   readonly leasedRegions: ReadonlyArray<string>
+  readonly blockedForwarding: ReadonlyArray<BlockedForwarding>
+}
+
+/** The topics whose writes a mirror with `forward` cannot send to its source. */
+export interface BlockedForwarding {
+  readonly mirror: string
+  readonly isPaused: boolean
+  readonly topics: ReadonlyArray<string>
 }
 
 /** A topic that is no longer pinned to the region, which still has the only copy of some of its records. */

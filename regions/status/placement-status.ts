@@ -30,14 +30,26 @@ export const placementsOf = (known: PlacedCluster): ReadonlyArray<PlacementStatu
   return Array.from(names, (placement) => {
     const topics = byPlacement.get(placement) ?? []
     const own = new Set(topics.map(({ name }) => name))
+    const blockedByMirrors = blockedByMirrorsOf(known, topics)
     return {
       placement,
       topics: topics.length,
       inlineTopics: topics.filter(({ isInline }) => isInline).length,
       ...sumOfTraffic(traffic.filter(({ name }) => own.has(name))),
       writes: writesOf(known, placement),
+      ...(blockedByMirrors.length > 0 && { blockedByMirrors }),
       bytesAtRisk: placement === "async" ? bytesAtRisk : null
     }
+  })
+}
+
+/** Counts the topics that a mirror cannot forward, and those that a recovery holds. */
+const blockedByMirrorsOf = ({ blockedForwarding }: PlacedCluster, topics: ReadonlyArray<TopicFacts>) => {
+  const mirrorOf = new Map(blockedForwarding.flatMap((each) => each.topics.map((name) => [name, each.mirror])))
+  const byMirror = Map.groupBy(topics, ({ name, unconfirmedMirror }) => unconfirmedMirror ?? mirrorOf.get(name))
+  return [...byMirror].flatMap(([mirror, { length }]) => {
+    const isPaused = blockedForwarding.some((each) => each.mirror === mirror && each.isPaused)
+    return mirror === undefined ? [] : { mirror, isPaused, topics: length }
   })
 }
 

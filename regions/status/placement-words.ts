@@ -4,9 +4,11 @@ import { bytesText, plural } from "./words.ts"
 
 const MOVES_DESCRIBED = 5
 
-/** A cluster whose topics all have the placement `quorum`, without inline writes or moves, has nothing to show. */
+/** A cluster whose topics all have the placement `quorum`, without inline writes, moves or blocked topics, has nothing to show. */
 export const usesPlacements = ({ placements = [], moves }: Pick<ClusterStatus, "placements" | "moves">): boolean =>
-  placements.length > 1 || placements.some(({ inlineTopics }) => inlineTopics > 0) || (moves?.total ?? 0) > 0
+  placements.length > 1 ||
+  placements.some(({ inlineTopics, blockedByMirrors }) => inlineTopics > 0 || blockedByMirrors !== undefined) ||
+  (moves?.total ?? 0) > 0
 
 export const topicCountText = ({ topics, inlineTopics }: PlacementStatus): string =>
   inlineTopics === 0 ? String(topics) : `${topics} (${inlineTopics} inline)`
@@ -14,8 +16,15 @@ export const topicCountText = ({ topics, inlineTopics }: PlacementStatus): strin
 const notWritableText = ({ blockedRegions }: PlacementStatus["writes"]): string =>
   blockedRegions === undefined ? "not writable" : `not writable from ${blockedRegions.join(", ")}`
 
-export const placementStateText = ({ writes, bytesAtRisk }: PlacementStatus): string =>
-  (writes.goOn ? "writable" : notWritableText(writes)) +
+const writableText = (blocked: PlacementStatus["blockedByMirrors"] = []): string => {
+  const exceptions = blocked.map(
+    ({ mirror, isPaused, topics }) => `${plural(topics, "topic")} of ${isPaused ? "the paused " : ""}mirror ${mirror}`
+  )
+  return exceptions.length === 0 ? "writable" : `writable, except ${exceptions.join(" and ")}`
+}
+
+export const placementStateText = ({ writes, blockedByMirrors, bytesAtRisk }: PlacementStatus): string =>
+  (writes.goOn ? writableText(blockedByMirrors) : notWritableText(writes)) +
   (bytesAtRisk === null ? "" : `, ${bytesText(bytesAtRisk)} at risk`)
 
 const moveText = ({ topic, placement, phase, remainingBytes, totalBytes }: MoveStatus): string => {

@@ -27,11 +27,16 @@ import { logFacts } from "./log-facts.ts"
 import { type MirrorPlan } from "./mirror-plan.ts"
 import { transactionFacts } from "./transaction-facts.ts"
 
+export interface MirrorFacts {
+  readonly plans: ReadonlyArray<MirrorPlan>
+  readonly blocked: PlacementFacts["blockedForwarding"]
+}
+
 export interface StatusBoardOptions {
   readonly topology: Topology
   readonly ownReport: () => AgentReport
   readonly moves: () => PlacementFacts["moves"]
-  readonly mirrorPlans: (reports: ReadonlyArray<Reporter>) => ReadonlyArray<MirrorPlan>
+  readonly mirrors: (reports: ReadonlyArray<Reporter>) => MirrorFacts
 }
 
 interface Board extends StatusBoardOptions {
@@ -109,6 +114,7 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
   forgetAbsent(board.silentSinceMs, [...members, ...board.gone.all.map(({ agent }) => agent)])
   const report = board.ownReport()
   const agents = [factsOf(self)({ kind: "report", report }), ...there, ...unasked, ...left].toSorted(byName)
+  const mirrors = board.mirrors(reportsOf(agents))
   const status = assemble({
     nowMs: yield* Clock.currentTimeMillis,
     topology,
@@ -122,11 +128,12 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
       findTopicsAtRisk: (region) => findTopicsAtRisk(log.state, region).map(({ name }) => name),
       moves: board.moves(),
       unmoved: findUnmoved(log.state),
-      leasedRegions: directory.pinnedOnly().map(({ region }) => region)
+      leasedRegions: directory.pinnedOnly().map(({ region }) => region),
+      blockedForwarding: mirrors.blocked
     },
     shownMax: statusLimits.statusListedMax
   })
-  return { ...status, mirrors: board.mirrorPlans(reportsOf(agents)) }
+  return { ...status, mirrors: mirrors.plans }
 })
 
 const AT_ONCE = { concurrency: "unbounded" } as const

@@ -47,6 +47,7 @@ export const topicProblemsOf = (known: Known): ReadonlyArray<TopicProblem> => {
     ...unsearchedRecords(known, lostTopics),
     ...regions.flatMap((region) => doubtfulRecords(known, region, lostTopics)),
     ...unconfirmedOwners(known),
+    ...unforwardedWrites(known),
     ...writes.filter(({ state }) => state !== "unavailable"),
     ...recordsAtRisk(known)
   ]
@@ -55,13 +56,15 @@ export const topicProblemsOf = (known: Known): ReadonlyArray<TopicProblem> => {
 /** Returns a function that gives the state of a topic, which is that of its most severe problem. */
 export const topicStatesOf = (
   problems: ReadonlyArray<TopicProblem>,
-  placements: ReadonlyArray<PlacementStatus>
+  { placements, blockedForwarding }: Known
 ): ((topic: TopicFacts) => TopicCondition) => {
   const states = new Map(problems.toReversed().flatMap(({ topics, state }) => topics.map((name) => [name, state])))
   const stopped = new Set(placements.flatMap(({ placement, writes }) => (writes.goOn ? [] : placement)))
+  const blocked = new Set(blockedForwarding.flatMap(({ topics }) => topics))
   return ({ name, placement = "quorum" }) => {
     const state = states.get(name) ?? "available"
-    return stopped.has(placement) && (state === "available" || state === "at-risk") ? "not-writable" : state
+    const isStopped = stopped.has(placement) || blocked.has(name)
+    return isStopped && (state === "available" || state === "at-risk") ? "not-writable" : state
   }
 }
 
@@ -154,6 +157,16 @@ const unconfirmedOwners = (known: Known): ReadonlyArray<TopicProblem> =>
     const topics = distinct(held.map(({ name }) => name))
     const text = `${named(topics)} cannot be written until you confirm the owner`
     const why = `The recovery could not rule out a rollback to the source. \`meridian mirror plan ${mirror}\` shows the next step.`
+    return topicProblem("not-writable", topics, { kind: "mirror", name: mirror, text, why })
+  })
+
+/** A pause is deliberate and may last for days, so it must not stop the scripts that wait for a healthy cluster. */
+const unforwardedWrites = ({ blockedForwarding }: Known): ReadonlyArray<TopicProblem> =>
+  blockedForwarding.flatMap(({ mirror, isPaused, topics: blocked }) => {
+    if (isPaused) return []
+    const topics = distinct(blocked)
+    const text = `mirror ${mirror} cannot forward writes to ${named(topics)}`
+    const why = `At least one partition of each topic is unavailable or has diverged at the source. \`meridian mirror status ${mirror}\` shows the cause.`
     return topicProblem("not-writable", topics, { kind: "mirror", name: mirror, text, why })
   })
 

@@ -15,7 +15,7 @@ import { type BucketSets } from "#regions/topology/topology.ts"
 import { type TopologyWatch } from "#regions/topology/watch.ts"
 import { type KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { type Ownership } from "#replication/buckets/ownership.ts"
-import { makeStatusPlans } from "#replication/mirror/plan/status-plans.ts"
+import { makeMirrorFacts } from "#replication/mirror/plan/status-plans.ts"
 import { BackgroundScrubStatus } from "#replication/scrub/background-scrub.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
 import { makeOwnReport } from "./own-report.ts"
@@ -109,7 +109,7 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         topology: file.topology,
         ownReport: report,
         moves: () => movesOf(state),
-        mirrorPlans: makeStatusPlans(yield* CommitLog)
+        mirrors: makeMirrorFacts(yield* CommitLog)
       })
       return { notReady, degraded, logStopped: readiness.logStopped, report, cluster }
     })

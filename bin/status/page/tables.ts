@@ -115,7 +115,7 @@ export class Tables {
         head: "state",
         cell: (row) => ({
           text: placementStateText(row),
-          className: row.writes.goOn ? "good" : "bad",
+          className: row.writes.goOn ? (row.blockedByMirrors === undefined ? "good" : "warning") : "bad",
           title: row.writes.why
         })
       },

@@ -46,6 +46,11 @@ export const forwardLimits = {
   forwardScanBytesAtOnce: 8 * MiB,
   /** How much older than its retry an original may be, if the client gives each attempt new timestamps. */
   forwardRestampedWithinMs: 300_000,
+  /**
+   * The cluster status reports a topic as not writable after this long without contact with the source. Kafka replaces
+   * a failed leader sooner.
+   */
+  forwardBlockedMs: 30_000,
   /** A failure is reported as a problem for this long, and is logged at most once in this time. */
   forwardProblemMs: 10_000
 } as const

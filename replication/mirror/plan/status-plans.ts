@@ -1,7 +1,8 @@
-/** Provides the plans of all mirrors for the cluster status. */
+/** Provides the plans and the blocked topics of all mirrors for the cluster status. */
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type MirrorPlan } from "#regions/status/mirror-plan.ts"
+import { type MirrorFacts } from "#regions/status/status-board.ts"
 import { type NamedReport, reportsByMirror } from "../collected-reports.ts"
+import { findBlockedTopics } from "../forward/blocked-topics.ts"
 import { mirrorLimits } from "../limits.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
 import { buildPlan, type PlanOptions } from "./mirror-plan.ts"
@@ -13,16 +14,18 @@ const OPTIONS: PlanOptions = {
   showsPrincipals: false
 }
 
-/** Returns a function that builds the plans. It keeps them for a few seconds, because an open page polls every second. */
-export const makeStatusPlans = (log: CommitLog["Service"]) => {
-  let latest: { readonly atMs: number; readonly plans: ReadonlyArray<MirrorPlan> } | undefined
-  return (reports: ReadonlyArray<NamedReport>): ReadonlyArray<MirrorPlan> => {
+/** Returns a function that builds the facts. It keeps them for a few seconds, because an open page polls every second. */
+export const makeMirrorFacts = (log: CommitLog["Service"]) => {
+  let latest: (MirrorFacts & { readonly atMs: number }) | undefined
+  return (reports: ReadonlyArray<NamedReport>): MirrorFacts => {
     const atMs = log.databaseMs()
     if (latest === undefined || Math.abs(atMs - latest.atMs) >= mirrorLimits.mirrorPageCacheMs) {
       const reportsOn = reportsByMirror(log, reports)
-      const plans = mirrorsOf(log.state).map((mirror) => buildPlan(mirror, reportsOn(mirror.document.name), OPTIONS))
-      latest = { atMs, plans }
+      const mirrors = mirrorsOf(log.state)
+      const plans = mirrors.map((mirror) => buildPlan(mirror, reportsOn(mirror.document.name), OPTIONS))
+      const blocked = mirrors.flatMap((mirror) => findBlockedTopics(mirror, reportsOn(mirror.document.name)))
+      latest = { atMs, plans, blocked }
     }
-    return latest.plans
+    return latest
   }
 }

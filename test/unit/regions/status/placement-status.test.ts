@@ -32,7 +32,7 @@ const placed = ({
 } = {}) =>
   statusOf(answers, {
     log: { topics, groups: [], drained: new Set(), members: new Map() },
-    placement: { risks, findTopicsAtRisk: () => atRisk, moves, unmoved, leasedRegions }
+    placement: { risks, findTopicsAtRisk: () => atRisk, moves, unmoved, leasedRegions, blockedForwarding: [] }
   })
 const reporting = (given) => ({ kind: "report", report: given })
 const writable = ({ placements }) => placements.map(({ placement, writes }) => [placement, writes.goOn])

@@ -73,7 +73,14 @@ export const statusOf = (
     holder: { name: `${EAST}-1`, region: EAST },
     log: { topics: [], groups: [], drained: new Set(), members: new Map() },
     transactions: NO_TRANSACTIONS,
-    placement: { risks: [], findTopicsAtRisk: () => [], moves: [], unmoved: [], leasedRegions: [] },
+    placement: {
+      risks: [],
+      findTopicsAtRisk: () => [],
+      moves: [],
+      unmoved: [],
+      leasedRegions: [],
+      blockedForwarding: []
+    },
     shownMax: 10,
     ...changes
   })

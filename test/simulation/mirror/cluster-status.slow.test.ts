@@ -1,0 +1,87 @@
+/**
+ * Goal: `meridian status` and `meridian storage status` describe mirror topics truthfully.
+ * Method: scripts on simulated agents and a simulated source.
+ */
+import { assert, describe, it } from "vitest"
+import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { statusText } from "../../../bin/commands/status/text.ts"
+import { type ScriptedMirror } from "./scripted-mirror.ts"
+import { setUp } from "./two-way-mirror.ts"
+
+const send = (m: ScriptedMirror, command: string) =>
+  JSON.parse(String(m.request(ClusterCommand, 0, { command, arguments: '{"action":"status"}' }).result))
+
+/** Returns each distinct pair of the cluster's state and the topic's state, in the order of their appearance. */
+const watch = (m: ScriptedMirror, seconds: number) => {
+  const seen: Array<string> = []
+  for (let second = 0; second < seconds; second++) {
+    m.pass(1_000)
+    const { state, topics } = m.run(m.agent.status.cluster)
+    const pair = `${state} ${topics.shown[0].state}`
+    if (seen.at(-1) !== pair) seen.push(pair)
+  }
+  return seen
+}
+
+const stopSource = ({ source }: ScriptedMirror) => {
+  const restarts = source.brokers.map(({ name }) => source.kill(name, "reset"))
+  return () => restarts.forEach((start) => start())
+}
+
+const [FINE, BLOCKED] = ["healthy available", "degraded not-writable"]
+
+describe("the status of forwarded topics", () => {
+  it.each<[string, (m: ScriptedMirror) => unknown]>([
+    ["is down", stopSource],
+    [
+      "is another cluster",
+      (m) => {
+        m.source.clusterId = "other"
+        stopSource(m)()
+      }
+    ],
+    ["has deleted the topic", (m) => m.source.topics.delete("orders")],
+    ["has recreated the topic", (m) => m.source.topics.delete("orders") && m.topic("orders")]
+  ])("is not healthy or writable while the source %s", (_, fail) => {
+    const { m } = setUp()
+    fail(m)
+    assert.deepEqual(watch(m, 50).slice(-2), [FINE, BLOCKED])
+    assert.notEqual(m.produce("orders").error, "NONE")
+    const text = statusText(send(m, "status"))
+    assert.include(text, "writable, except 1 topic of mirror old")
+    assert.match(text, /mirror old cannot forward writes to topic orders.*\n.*`meridian mirror status old`/)
+  })
+
+  it("stays healthy during a brief outage, and becomes healthy after a long one", () => {
+    const { m } = setUp()
+    let start = stopSource(m)
+    assert.deepEqual(watch(m, 20), [FINE])
+    start()
+    assert.deepEqual(watch(m, 20), [FINE])
+    start = stopSource(m)
+    m.pass(40_000)
+    start()
+    assert.deepEqual(watch(m, 20).at(-1), FINE)
+  })
+
+  it("reports a source that the agents have never reached", () => {
+    const { m } = setUp()
+    m.whilePaused(() => stopSource(m))
+    assert.deepEqual(watch(m, 40), [FINE, BLOCKED])
+  })
+
+  it("stays healthy while the mirror is paused, but does not call its topics writable", () => {
+    const { m } = setUp()
+    m.ask("pause")
+    assert.deepEqual(watch(m, 40), ["healthy not-writable"])
+    assert.include(statusText(send(m, "status")), "writable, except 1 topic of the paused mirror old")
+    m.ask("resume")
+    assert.deepEqual(watch(m, 10), ["healthy not-writable", FINE])
+  })
+
+  it("ignores the source of a mirror without forward", () => {
+    const { m } = setUp({ fields: { forward: false } })
+    stopSource(m)
+    assert.deepEqual(watch(m, 40), [FINE])
+  })
+})
