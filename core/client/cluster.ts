@@ -257,13 +257,21 @@ const versionOf = (
   const theirs = apiVersions.get(api.key)
   const version = Math.min(theirs?.max ?? -1, versionMax)
   if (theirs !== undefined && version >= Math.max(theirs.min, versionMin)) return Effect.succeed(version)
-  const offered = theirs === undefined ? "nothing" : `${theirs.min} to ${theirs.max}`
-  const cause = `the broker supports ${offered}, and the client supports ${versionMin} to ${versionMax}`
+  const cause =
+    theirs === undefined
+      ? missingApiText(api)
+      : `the broker supports versions ${theirs.min} to ${theirs.max} of ${api.name}, and the client supports ${versionMin} to ${versionMax}`
   const peer = addressText(address)
   return Effect.fail(
     new ClientError({ reason: "UnsupportedVersion", outcome: "definite", peer, operation: api.name, cause })
   )
 }
+
+/** Every broker serves Metadata to its clients. */
+const missingApiText = ({ key, name }: Api): string =>
+  key === Metadata.key
+    ? "this port does not serve Kafka clients, and may be a KRaft controller's port or an agent's peer port: use the address of a broker's client listener"
+    : `the broker does not support ${name}`
 
 const metadataOf = (topics: ReadonlySet<string>) => ({
   api: Metadata,

@@ -10,6 +10,7 @@ import { causeText } from "#core/model/cause-text.ts"
 import { ConnectError } from "#core/ports/connector.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Outcome } from "#core/protocol/outcome.ts"
 
@@ -49,6 +50,8 @@ export const failureText = (failure: Failure): string => {
   if (root instanceof ClusterError) return `${root.operation} at the source: ${String(root.cause)}`
   if (!(root instanceof ClientError)) return root.message
   const { cause } = root
+  const isNoBroker = root.reason === "UnsupportedVersion" && root.operation === Metadata.name
+  if (isNoBroker) return `source.bootstrap: ${root.peer}: ${causeText(cause)}`
   const broker = `the source's broker ${root.peer}`
   return cause instanceof ConnectError
     ? `cannot connect to ${broker}: ${inDocumentNames(cause.why)}`

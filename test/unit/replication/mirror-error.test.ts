@@ -3,13 +3,18 @@
  * unreadable data.
  */
 import { assert, it } from "@effect/vitest"
+import { Effect, Fiber } from "effect"
 import { ClientError } from "#core/client/client-error.ts"
+import { makeCluster } from "#core/client/cluster.ts"
 import { unavailable } from "#core/client/leaders.ts"
 import { IndexPageUnreadable } from "#core/fetch/index-pages.ts"
 import { ConnectError } from "#core/ports/connector.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { failureText, isUnreadable, MirrorError } from "#replication/mirror/mirror-error.ts"
+import { untilEffect } from "../../until.ts"
+import { ScriptedServer } from "../client/scripted-server.ts"
 
 it.each([
   ["add it to tls.ca", "add it to source.security.ca"],
@@ -38,6 +43,18 @@ it("names an unreachable broker once, with the reason in words", () => {
   })
   assert.strictEqual(failureText(error), "cannot connect to the source's broker old:9092: connection refused")
 })
+
+it.effect("names the field and the fix if the address is a controller's port", () =>
+  Effect.gen(function* () {
+    const server = new ScriptedServer()
+    const making = makeCluster({ bootstrap: [{ host: "old", port: 9093 }], clientId: "tester" })
+    const cluster = yield* Effect.provide(making, server.layer)
+    const looking = yield* Effect.forkChild(Effect.flip(cluster.viewAfter(0)))
+    yield* untilEffect("the server has a request", () => server.requests.length > 0)
+    server.answer(ApiVersions, { errorCode: 0, apiKeys: [{ apiKey: ApiVersions.key, minVersion: 0, maxVersion: 4 }] })
+    assert.match(failureText(yield* Fiber.join(looking)), /^source\.bootstrap: old:9093: .*controller.*: use the/)
+  }).pipe(Effect.scoped)
+)
 
 const databaseError = (reason: MetadataError["reason"]) =>
   new MetadataError({ reason, outcome: "definite", operation: "findIndexPage", cause: "" })
