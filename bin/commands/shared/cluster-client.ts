@@ -5,7 +5,7 @@
  * its region is down, the command is also sent to the next address. Several agents may thus run a command, so every
  * command must be idempotent.
  */
-import { Effect } from "effect"
+import { Effect, type Scope } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { type Address, addressText, parseAddress } from "#core/client/address-book.ts"
@@ -16,7 +16,7 @@ import { firstSuccess } from "#core/client/staggered.ts"
 import { causeText } from "#core/model/cause-text.ts"
 import { parseJson } from "#core/model/json.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { ConnectError } from "#core/ports/connector.ts"
+import { ConnectError, type Connector } from "#core/ports/connector.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -88,9 +88,9 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
       Effect.flatMap((response) => {
         hasResponse = true
         if (FINAL.has(response.errorCode)) return Effect.succeed(response)
-        return Effect.fail(`reports: ${response.errorMessage ?? `error ${response.errorCode}`}`)
+        return Effect.fail<Failure>({ why: `reports: ${response.errorMessage ?? `error ${response.errorCode}`}` })
       }),
-      Effect.tapError((why) => Effect.sync(() => failures.push({ address, why })))
+      Effect.tapError((failure) => Effect.sync(() => failures.push({ address, ...failure })))
     )
   )
   const { errorCode, errorMessage, result } = yield* Effect.mapError(
@@ -98,7 +98,10 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
     () => failed(hasResponse ? failuresText(failures) : noResponseText(request.addresses, failures))
   )
   if (errorCode === errorCodes.INVALID_REQUEST || errorCode === errorCodes.POLICY_VIOLATION) {
-    return yield* invalid(errorMessage ?? "the agent refused the command")
+    // The refusal may be the result of an earlier attempt that has succeeded.
+    const earlier = failures.filter(({ mayHaveRun }) => mayHaveRun)
+    const refusal = errorMessage ?? "the agent refused the command"
+    return yield* invalid(earlier.length === 0 ? refusal : `${refusal}\nBefore that, ${failuresText(earlier)}`)
   }
   if (errorCode === errorCodes.CLUSTER_AUTHORIZATION_FAILED) {
     return yield* invalid(`${errorMessage ?? "not authorized"} (--command-config sets the user)`)
@@ -109,16 +112,25 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
   return response
 })
 
-interface AgentFailure {
-  readonly address: Address
+interface Failure {
   readonly why: string
+  /** The command was sent, and its outcome is unknown. */
+  readonly mayHaveRun?: boolean
+}
+
+interface AgentFailure extends Failure {
+  readonly address: Address
 }
 
 const UNREACHABLE = "cannot be reached"
 
+const UNKNOWN_OUTCOME =
+  "If the command makes a change, it may have taken effect: check the result or run it again, with a running agent in --bootstrap-server"
+
 /** Lists the failures, and adds a fix if the addresses may be wrong. Failures of TLS or SASL contain their own fix. */
 export const noResponseText = (addresses: ReadonlyArray<Address>, failures: ReadonlyArray<AgentFailure>): string => {
   const text = `no agent responds: ${failuresText(failures)}`
+  if (failures.some(({ mayHaveRun }) => mayHaveRun)) return text
   if (addresses.map(addressText).join(",") === PLAYGROUND_SERVERS) {
     return `${text}. These are the default addresses: if your agents listen elsewhere, pass --bootstrap-server HOST:PORT`
   }
@@ -135,7 +147,7 @@ const failuresText = (failures: ReadonlyArray<AgentFailure>): string =>
       const [first, ...others] = alike.map(({ address }) => addressText(address))
       return `${first} ${why}${others.length === 0 ? "" : `; the same for ${others.join(", ")}`}`
     }
-  ).join("; ")
+  ).join("; ") + (failures.some(({ mayHaveRun }) => mayHaveRun) ? `. ${UNKNOWN_OUTCOME}` : "")
 
 /** The error codes after which no other agent is tried, because it would return the same response. */
 const FINAL: ReadonlySet<number> = new Set([
@@ -145,30 +157,56 @@ const FINAL: ReadonlySet<number> = new Set([
   errorCodes.CLUSTER_AUTHORIZATION_FAILED
 ])
 
-const sendToAgent = ({ command, arguments: args = {}, timeoutMs, security }: ClusterRequest, address: Address) =>
-  Effect.gen(function* () {
-    const connection = yield* Effect.mapError(
-      connect({
-        ...address,
-        security,
-        clientId: "meridian",
-        requestTimeoutMs: timeoutMs,
-        requestTimeoutMaxMs: timeoutMs
-      }),
-      (error) => connectText(error, security)
+const sendToAgent = (request: ClusterRequest, address: Address) =>
+  Effect.suspend(() => {
+    const { command, arguments: args = {}, timeoutMs, security } = request
+    let mayHaveRun = false
+    return Effect.gen(function* () {
+      const connection = yield* Effect.mapError(connectTo(request, address), (error): Failure => ({
+        why: connectText(error, security)
+      }))
+      mayHaveRun = true
+      return yield* Effect.catch(
+        connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
+        (error) => Effect.flatMap(diagnose(request, address, error), Effect.fail)
+      )
+    }).pipe(
+      Effect.scoped,
+      Effect.provide(TcpConnector.layer),
+      Effect.timeoutOrElse({
+        duration: timeoutMs,
+        orElse: () => Effect.fail<Failure>({ why: `does not respond within ${timeoutMs / 1_000} s`, mayHaveRun })
+      })
     )
-    return yield* Effect.mapError(
-      connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
-      (error) => requestText(error, security)
-    )
-  }).pipe(
-    Effect.scoped,
-    Effect.provide(TcpConnector.layer),
-    Effect.timeoutOrElse({
-      duration: timeoutMs,
-      orElse: () => Effect.fail(`does not respond within ${timeoutMs / 1_000} s`)
-    })
+  })
+
+const connectTo = ({ security, timeoutMs }: ClusterRequest, address: Address) =>
+  connect({ ...address, security, clientId: "meridian", requestTimeoutMs: timeoutMs, requestTimeoutMaxMs: timeoutMs })
+
+/**
+ * Explains a failed request. A closed connection is ambiguous: the agent may have failed, or the server may reject the
+ * API, which ApiVersions does not list. Only a server that rejects it also closes a new connection at an empty command.
+ */
+const diagnose = Effect.fnUntraced(function* (
+  request: ClusterRequest,
+  address: Address,
+  { reason, outcome, cause }: ClientError
+): Effect.fn.Return<Failure, never, Connector | Scope.Scope> {
+  const mayHaveRun = outcome === "indefinite"
+  if (reason !== "Closed") return { why: `does not respond: ${causeText(cause)}`, mayHaveRun }
+  const isRejected = yield* connectTo({ ...request, timeoutMs: programLimits.statusRequestMs }, address).pipe(
+    Effect.flatMap((connection) =>
+      Effect.match(connection.request(ClusterCommand, 0, { command: "", arguments: "{}" }), {
+        onSuccess: () => false,
+        onFailure: (error) => error.reason === "Closed"
+      })
+    ),
+    Effect.orElseSucceed(() => false)
   )
+  return isRejected
+    ? { why: rejectedText(request.security) }
+    : { why: "sent no response before the connection was lost", mayHaveRun }
+})
 
 const connectText = ({ reason, cause }: ClientError, security: ClientSecurity | undefined): string => {
   const why = cause instanceof ConnectError ? cause.why : causeText(cause)
@@ -184,8 +222,7 @@ const connectText = ({ reason, cause }: ClientError, security: ClientSecurity | 
 }
 
 /** At this point the server has already responded to ApiVersions, which needs no authentication. */
-const requestText = ({ reason, cause }: ClientError, security: ClientSecurity | undefined): string => {
-  if (reason !== "Closed") return `does not respond: ${causeText(cause)}`
+const rejectedText = (security: ClientSecurity | undefined): string => {
   const unknown = "does not know the command: it is not a Meridian agent, or runs an older version"
   return security?.sasl === undefined
     ? `requires authentication (give --command-config with SASL), or ${unknown}`

@@ -29,15 +29,21 @@ const listening = (onData: (socket: Socket, chunk: Buffer) => void) =>
     (server) => ({ host: "127.0.0.1", port: (server.address() as AddressInfo).port })
   )
 
-const agentThat = (answer: { readonly errorCode: number; readonly errorMessage: string | null }) =>
-  listening((socket, chunk) => {
-    const [key, version, correlationId] = [chunk.readInt16BE(4), chunk.readInt16BE(6), chunk.readInt32BE(8)]
-    const { chunks } =
-      key === ApiVersions.key
-        ? encodeResponse({ api: ApiVersions, version, correlationId, body: { errorCode: 0, apiKeys: [] } })
-        : encodeResponse({ api: ClusterCommand, version, correlationId, body: { ...answer, result: Buffer.from("7") } })
-    socket.write(Buffer.concat(chunks))
-  })
+interface Answer {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+}
+
+const respondTo = (socket: Socket, chunk: Buffer, answer: Answer): void => {
+  const [key, version, correlationId] = [chunk.readInt16BE(4), chunk.readInt16BE(6), chunk.readInt32BE(8)]
+  const { chunks } =
+    key === ApiVersions.key
+      ? encodeResponse({ api: ApiVersions, version, correlationId, body: { errorCode: 0, apiKeys: [] } })
+      : encodeResponse({ api: ClusterCommand, version, correlationId, body: { ...answer, result: Buffer.from("7") } })
+  socket.write(Buffer.concat(chunks))
+}
+
+const agentThat = (answer: Answer) => listening((socket, chunk) => respondTo(socket, chunk, answer))
 
 it.effect("asks the next agent where one is silent, or cannot do it now", () =>
   Effect.gen(function* () {
@@ -53,6 +59,55 @@ it.effect("asks the next agent where one is silent, or cannot do it now", () =>
     yield* TestClock.adjust(programLimits.commandNextAgentMs)
     assert.strictEqual(yield* Fiber.join(asking), 7)
     assert.match((yield* Effect.flip(ask(starting))).message, /^127.0.0.1:\d+ reports: it starts$/)
+  }).pipe(Effect.scoped)
+)
+
+/** Responds to ApiVersions, and passes each command to `onCommand`. */
+const serverThat = (onCommand: (socket: Socket, respond: () => void) => void, isUp = () => true) =>
+  listening((socket, chunk) => {
+    if (!isUp()) return void socket.destroy()
+    const respond = () => respondTo(socket, chunk, { errorCode: errorCodes.INVALID_REQUEST, errorMessage: "refused" })
+    if (chunk.readInt16BE(4) === ApiVersions.key) respond()
+    else onCommand(socket, respond)
+  })
+
+const failureAt = (...addresses: ReadonlyArray<{ host: string; port: number }>) =>
+  Effect.map(
+    Effect.flip(sendClusterCommand({ addresses, command: "mirror", timeoutMs: programLimits.statusRequestMs })),
+    ({ message }) => message
+  )
+
+it.effect.each(["stays down", "is back at once"])("does not blame authentication if an agent dies and %s", (fate) =>
+  Effect.gen(function* () {
+    let commands = 0
+    const dying = yield* serverThat(
+      (socket, respond) => (commands++ === 0 ? socket.destroy() : respond()),
+      () => commands === 0 || fate !== "stays down"
+    )
+    const message = yield* failureAt(dying)
+    assert.match(message, /connection was lost.*may have taken effect.*run it again/)
+    assert.notInclude(message, "authentication")
+    commands = 0
+    const refusing = yield* serverThat((_, respond) => respond())
+    assert.match(yield* failureAt(dying, refusing), /^refused.*connection was lost.*may have taken effect/s)
+  }).pipe(Effect.scoped)
+)
+
+it.effect("suggests authentication if a server closes the connection at every command", () =>
+  Effect.gen(function* () {
+    const message = yield* failureAt(yield* serverThat((socket) => socket.destroy()))
+    assert.match(message, /requires authentication .* not a Meridian agent/)
+    assert.notInclude(message, "taken effect")
+  }).pipe(Effect.scoped)
+)
+
+it.effect("says that a command that timed out may have taken effect", () =>
+  Effect.gen(function* () {
+    let isAsked = false
+    const asking = yield* Effect.forkChild(failureAt(yield* serverThat(() => (isAsked = true))))
+    yield* untilEffect("the agent has the command", () => isAsked)
+    yield* TestClock.adjust(programLimits.statusRequestMs)
+    assert.match(yield* Fiber.join(asking), /does not respond within .*may have taken effect/)
   }).pipe(Effect.scoped)
 )
 
