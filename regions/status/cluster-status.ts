@@ -343,6 +343,8 @@ export interface PlacementStatus extends Traffic {
 /** A topic whose existing records are being brought to its new placement. */
 export interface MoveStatus {
   readonly topic: string
+  /** A live topic may have the name of a deleted one. Older agents omit this field. */
+  readonly isDeleted?: boolean
   readonly placement: string
   /** `paused` means that the topic is deleted, and `cleaning` that only old copies remain to be deleted. */
   readonly phase: "copying" | "paused" | "cleaning"

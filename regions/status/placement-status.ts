@@ -108,8 +108,16 @@ const pinnedWritesOf = (known: PlacedCluster, region: string): Writes => {
 }
 
 /** Keeps only the fields that are part of the status document. */
-export const moveStatusOf = ({ topic, placement, phase, remainingBytes, totalBytes }: MoveStatus): MoveStatus => ({
+export const moveStatusOf = ({
   topic,
+  isDeleted = false,
+  placement,
+  phase,
+  remainingBytes,
+  totalBytes
+}: MoveStatus): MoveStatus => ({
+  topic,
+  isDeleted,
   placement,
   phase,
   remainingBytes,

@@ -1,6 +1,6 @@
 /** Formats placements and moves for the terminal and the status page [pure]. */
 import { type ClusterStatus, type MoveStatus, type PlacementStatus } from "./cluster-status.ts"
-import { bytesText, plural } from "./words.ts"
+import { bytesText, plural, storedTopicText } from "./words.ts"
 
 const MOVES_DESCRIBED = 5
 
@@ -27,7 +27,8 @@ export const placementStateText = ({ writes, blockedByMirrors, bytesAtRisk }: Pl
   (writes.goOn ? writableText(blockedByMirrors) : notWritableText(writes)) +
   (bytesAtRisk === null ? "" : `, ${bytesText(bytesAtRisk)} at risk`)
 
-const moveText = ({ topic, placement, phase, remainingBytes, totalBytes }: MoveStatus): string => {
+const moveText = ({ topic: name, isDeleted, placement, phase, remainingBytes, totalBytes }: MoveStatus): string => {
+  const topic = storedTopicText(name, isDeleted)
   if (phase === "cleaning") return `${topic} has moved to ${placement}, but its old copies are not deleted yet`
   const progress = `${bytesText(totalBytes - remainingBytes)} of ${bytesText(totalBytes)} copied`
   return `${topic} is moving to ${placement}: ${progress}${phase === "paused" ? ", paused while the topic is deleted" : ""}`

@@ -18,6 +18,9 @@ export const bytesText = (bytes: number): string => scaled(bytes, 1_024, [" B", 
 /** `1 topic`, `2 topics`. */
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`
 
+/** A deleted topic is marked, because a live topic may have the same name. */
+export const storedTopicText = (name: string, isDeleted = false): string => (isDeleted ? `${name} (deleted)` : name)
+
 /** Lists the first items of a list that has `total` items: `a, b and 3 more`. */
 export const firstItemsText = (shown: ReadonlyArray<string>, total: number): string =>
   shown.join(", ") + (total > shown.length ? ` and ${total - shown.length} more` : "")

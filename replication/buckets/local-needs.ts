@@ -9,6 +9,7 @@ import { isWrittenOff } from "#core/log/state/sole-copies.ts"
 import { localSetOf, parsePlacement, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
 import { mirrorFileHint, pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"
+import { storedTopicText } from "#regions/status/words.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
@@ -35,14 +36,18 @@ const needOfTopics = (state: LogState, region: string): string | undefined => {
     const fix = `Delete them, or change their ${PLACEMENT_CONFIG}${hint} and wait ${UNTIL_MOVED}`
     return `these topics are pinned to ${region}: ${topicsText(live)}. ${fix}`
   }
-  const namesOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
-    topics.filter((topic) => !isWrittenOff(state, topic, localSetOf(region))).map(({ name }) => name)
-  const deleted = namesOf(state.storedTopics().filter(({ configs }) => pinnedRegionOf(configs) === region))
+  const isNeeded = (topic: TopicState): boolean => !isWrittenOff(state, topic, localSetOf(region))
+  const deleted = state
+    .storedTopics()
+    .filter((topic) => pinnedRegionOf(topic.configs) === region && isNeeded(topic))
+    .map(({ name }) => name)
   if (deleted.length > 0) {
     const fix = `Wait until they are purged, or restore them with \`meridian storage undelete\` and change their ${PLACEMENT_CONFIG}`
     return `these deleted topics are pinned to ${region}, and can still be restored: ${topicsText(deleted)}. ${fix}`
   }
-  const stored = namesOf(topicsStoredIn(state, localSetOf(region)))
+  const stored = topicsStoredIn(state, localSetOf(region))
+    .filter(isNeeded)
+    .map(({ name, topicId }) => storedTopicText(name, state.keptTopics.has(topicId)))
   if (stored.length === 0) return undefined
   return `${region} has the only copy of some records of these topics: ${topicsText(stored)}. Wait ${UNTIL_MOVED}`
 }

@@ -51,6 +51,8 @@ interface PricedSet extends SetStorage {
   readonly dollarsPerGib: number
   /** Only a local set has this field. It lists the topics whose only copies of some records are in the set. */
   readonly liveTopics?: ReadonlyArray<string>
+  /** The same topics, and whether each is a deleted topic that is still kept. Older agents omit this field. */
+  readonly topics?: ReadonlyArray<{ readonly name: string; readonly isDeleted: boolean }>
 }
 
 /** The topics that have one placement, including the deleted topics that are still kept. */
@@ -123,12 +125,11 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
       .reduce((sum, { location }) => sum + LIST_PRICES[priceKindOf(location)].storage, 0)
     const priced = { ...report.sets[index]!, copies: names.length, dollarsPerGib }
     if (regionOfLocalSet(set.name) === undefined) return priced
-    return {
-      ...priced,
-      liveTopics: topicsStoredIn(log.state, set.name)
-        .map(({ name }) => name)
-        .sort()
-    }
+    const topics = topicsStoredIn(log.state, set.name).map(({ name, topicId }) => ({
+      name,
+      isDeleted: log.state.keptTopics.has(topicId)
+    }))
+    return { ...priced, liveTopics: topics.map(({ name }) => name).sort(), topics }
   })
   const moves = movesOf(log.state)
   const whenEnabled = log.state.formatLevel < LEVEL_OF_STORAGE ? "waits for the format level" : "on"

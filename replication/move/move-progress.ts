@@ -15,6 +15,7 @@ export const MOVE_PHASES = ["copying", "paused", "cleaning"] as const
 export interface MoveProgress {
   readonly topic: string
   readonly topicId: Uuid
+  readonly isDeleted: boolean
   /** The topic's current placement, such as `local:eu-west-1`. */
   readonly placement: string
   /** The bucket sets that may hold records or old copies. */
@@ -43,10 +44,12 @@ const progressOf = (state: LogState, move: TopicMove): MoveProgress => {
   const { topicId, sources, startedAtMs, copiedBytes, misplaced } = move
   const topic = state.storedTopicById(topicId)!
   const remainingBytes = misplaced.values().reduce((bytes, ranges) => bytes + bytesOfRanges(ranges), 0)
-  const unfinished = state.keptTopics.has(topicId) ? "paused" : "copying"
+  const isDeleted = state.keptTopics.has(topicId)
+  const unfinished = isDeleted ? "paused" : "copying"
   return {
     topic: topic.name,
     topicId,
+    isDeleted,
     placement: placementText(placementOf(topic.configs)),
     fromSets: sources,
     phase: misplaced.size === 0 ? "cleaning" : unfinished,

@@ -1,7 +1,7 @@
 /** Formats the output of `meridian storage status` [pure]. */
 import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
-import { bytesText, countText, durationText, isoSeconds, plural } from "#regions/status/words.ts"
+import { bytesText, countText, durationText, isoSeconds, plural, storedTopicText } from "#regions/status/words.ts"
 import {
   type MergeLimit,
   type PlacementStorage,
@@ -71,7 +71,7 @@ const PHASE_TEXTS: Readonly<Record<MoveProgress["phase"], string>> = {
 }
 
 const moveRow = (move: MoveProgress): ReadonlyArray<string> => [
-  move.topic,
+  storedTopicText(move.topic, move.isDeleted),
   move.placement,
   move.fromSets.join(", "),
   `${bytesText(move.totalBytes - move.remainingBytes)} of ${bytesText(move.totalBytes)}`,
@@ -80,9 +80,10 @@ const moveRow = (move: MoveProgress): ReadonlyArray<string> => [
 ]
 
 const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string> => {
-  const { bucketSet, liveTopics, stored, isWhole } = set
+  const { bucketSet, liveTopics, topics, stored, isWhole } = set
   if (liveTopics === undefined) return []
-  if (liveTopics.length > 0) return [`${bucketSet} has the only copies of records of ${topicsText(liveTopics)}`]
+  const names = topics?.map(({ name, isDeleted }) => storedTopicText(name, isDeleted)).sort() ?? liveTopics
+  if (names.length > 0) return [`${bucketSet} has the only copies of records of ${topicsText(names)}`]
   return stored.segments > 0 || !isWhole
     ? [`${bucketSet} has no live records, but garbage collection has not checked all of its segments yet`]
     : [`${bucketSet} has no live segments`]
@@ -93,8 +94,10 @@ const noteLines = ({
   topics,
   sharedBytes = 0
 }: Pick<StorageStatus, "topics"> & Partial<StorageStatus>): ReadonlyArray<string> => [
-  ...topics.flatMap(({ name, lostBytes }) =>
-    lostBytes === undefined ? [] : `${bytesText(lostBytes)} of ${name} were given up with a region, and are not counted`
+  ...topics.flatMap(({ name, lostBytes, untilMs }) =>
+    lostBytes === undefined
+      ? []
+      : `${bytesText(lostBytes)} of ${storedTopicText(name, untilMs !== undefined)} were given up with a region, and are not counted`
   ),
   ...(sharedBytes > 0
     ? [`${bytesText(sharedBytes)} of other topics are being rewritten, because they share segments with old copies`]

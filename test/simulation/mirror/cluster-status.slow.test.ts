@@ -4,7 +4,10 @@
  */
 import { assert, describe, it } from "vitest"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { statusText } from "../../../bin/commands/status/text.ts"
+import { storageText } from "../../../bin/commands/storage/text.ts"
+import { PINNED, restart } from "./name-steps.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { setUp } from "./two-way-mirror.ts"
 
@@ -84,4 +87,26 @@ describe("the status of forwarded topics", () => {
     stopSource(m)
     assert.deepEqual(watch(m, 40), [FINE])
   })
+})
+
+it("does not show a deleted topic's move and records under the name of the live topic", () => {
+  const { m } = setUp()
+  const place = (placement: string) => {
+    m.apply({ settings: { [PLACEMENT_CONFIG]: placement } })
+    m.until("the placement changes", () => m.state.topicByName("orders")?.configs.get(PLACEMENT_CONFIG) === placement)
+  }
+  const untilMoved = () =>
+    m.until("it has moved", () => [...m.state.moves.values()].every((v) => v.misplaced.size === 0))
+  place(PINNED)
+  untilMoved()
+  restart(m)
+  m.untilCopied()
+  assert.match(storageText(send(m, "storage")), /only copies of records of orders, orders \(deleted\)$/m)
+  place("async")
+  untilMoved()
+  assert.include(statusText(send(m, "status")), `orders (deleted) has moved to ${PINNED}`)
+  assert.include(statusText(send(m, "status")), "orders has moved to async")
+  const storage = storageText(send(m, "storage"))
+  assert.match(storage, /only copies of records of orders \(deleted\)$/m)
+  assert.match(storage, /^orders \(deleted\) +local:/m)
 })
