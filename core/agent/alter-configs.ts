@@ -146,7 +146,7 @@ const alter = (
 /**
  * Audits the validated configs instead of the request, because a rejected request may contain a secret under any name.
  */
-const auditConfigs = Effect.fnUntraced(function* (
+export const auditConfigs = Effect.fnUntraced(function* (
   actor: Actor,
   { type: resourceType, name: resourceName }: ConfigResource,
   before: ConfigMap,

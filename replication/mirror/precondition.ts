@@ -51,7 +51,8 @@ export const changeConfigsWhile = (
   log: Log,
   precondition: Precondition,
   resource: ConfigResource,
-  change: Parameters<typeof changeConfigs>[2]
+  change: Parameters<typeof changeConfigs>[2],
+  announce?: Parameters<typeof changeConfigs>[3]
 ): Effect.Effect<Outcome> =>
   changeConfigs(
     {
@@ -62,7 +63,9 @@ export const changeConfigsWhile = (
       }
     },
     resource,
-    change
+    change,
+    (before, after) =>
+      announce === undefined || precondition(log.state) === undefined ? Effect.void : announce(before, after)
   )
 
 export const allOf =

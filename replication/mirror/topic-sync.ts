@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
+import { auditConfigs } from "#core/agent/alter-configs.ts"
 import { type ClusterError } from "#core/client/cluster-error.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
@@ -183,11 +184,11 @@ const syncPlacement = (mirror: OpenMirror, name: string): Effect.Effect<void, Fa
 
 /**
  * Replaces all settings of a mirror topic, unless the document or the placement from which they were derived has changed.
- * A delayed agent could otherwise unpin the topic.
+ * A delayed agent could otherwise unpin the topic. A change of the placement is audited, as if a client had requested it.
  */
 const replaceSettings = (
   { document, log }: OpenMirror,
-  { topicId, configs }: TopicState,
+  { topicId, name, configs }: TopicState,
   { settings, placement }: { readonly settings: Configs; readonly placement: string | undefined }
 ): Effect.Effect<void, Failure> => {
   const replaced = (current: Configs): Configs =>
@@ -196,8 +197,12 @@ const replaceSettings = (
   const resource = { type: "topic", name: topicId } as const
   const isAsPlanned: Precondition = (state) =>
     state.configsOf(resource).get(PLACEMENT_CONFIG) === placement ? isMirrorTopic(topicId)(state) : undefined
+  const audit = (before: Configs, after: Configs): Effect.Effect<void> =>
+    isDeepStrictEqual(placementOf(before), placementOf(after))
+      ? Effect.void
+      : auditConfigs({ principal: `Mirror:${document.name}` }, { type: "topic", name }, before, after)
   return Effect.flatMap(
-    changeConfigsWhile(log, allOf(isRunning(document), isAsPlanned), resource, replaced),
+    changeConfigsWhile(log, allOf(isRunning(document), isAsPlanned), resource, replaced, audit),
     requireDone
   )
 }
