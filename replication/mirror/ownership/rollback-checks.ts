@@ -11,9 +11,11 @@ import { feedProgressOf } from "#core/log/state/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
+import { PLACEMENT_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { hasNewId } from "#replication/mirror/mirrored-topic.ts"
 import { followedSettings } from "../followed-settings.ts"
 import { mirrorLimits } from "../limits.ts"
+import { pinnedSettings } from "../mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { namesText } from "../problems.ts"
@@ -73,7 +75,8 @@ export const checkFedTopics = Effect.fnUntraced(function* (
     const problem =
       sourceProblem(each, there.get(promotion.sourceTopic)) ??
       unwritable.get(promotion.sourceTopic) ??
-      snapshotProblem(log.state, topic)
+      snapshotProblem(log.state, topic) ??
+      unpinProblem(mirror, topic)
     const findings =
       problem === undefined
         ? checkConfigs(mirror, topic, configs === undefined || "_tag" in configs ? undefined : configs)
@@ -115,6 +118,14 @@ const snapshotProblem = ({ snapshots }: LogState, { topicId }: TopicState): stri
   snapshots.isPendingFor(topicId)
     ? `snapshot ${snapshots.pending!.name} is being taken: try again in a few seconds`
     : undefined
+
+/** A mirror topic gets the document's placement, so the rollback would end a pin that differs from it. */
+export const unpinProblem = ({ document }: OpenMirror, { configs }: TopicState): string | undefined => {
+  const region = pinnedRegionOf(configs)
+  return region === undefined || pinnedRegionOf(new Map([...configs, ...pinnedSettings(document)])) === region
+    ? undefined
+    : `it is pinned to ${region}, but the mirror file would end that pin: remove settings.${PLACEMENT_CONFIG} from the file, or change the topic's placement first`
+}
 
 const checkConfigs = (
   { log, document }: OpenMirror,

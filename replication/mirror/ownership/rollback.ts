@@ -33,7 +33,7 @@ import { promotedOf } from "../promoted-topics.ts"
 import { type EventOf } from "../topic-changes.ts"
 import { isSelected } from "../topic-patterns.ts"
 import { awaitCondition, withHold } from "./holds.ts"
-import { checkRollback, type FedTopic, type Findings, stoppedFeedsOf } from "./rollback-checks.ts"
+import { checkRollback, type FedTopic, type Findings, stoppedFeedsOf, unpinProblem } from "./rollback-checks.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -165,6 +165,8 @@ const returnUnderHold = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* (changeHeld) {
       // `mirror delete` pauses the mirror before it looks for holds, so one of the two commands sees the other.
       if (isRunning(document)(log.state) === undefined) return ["the mirror was paused or changed meanwhile: try again"]
+      if (fed.some(({ topic }) => unpinProblem(mirror, topic) !== undefined))
+        return ["a topic was pinned meanwhile: try again"]
       const areEnded = awaitCondition(() => openTransactionsOf(log.state, fed).length === 0)
       yield* Effect.timeoutOption(areEnded, mirrorRollbackTransactionsMs)
       const open = openTransactionsOf(log.state, fed)

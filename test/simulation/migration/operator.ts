@@ -4,12 +4,15 @@
  */
 import { Cause, Effect, Exit, type Fiber, Option } from "effect"
 import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
+import { type Rollback } from "#replication/mirror/ownership/rollback.ts"
 import { type Promotion } from "#replication/mirror/promotion.ts"
 import { type Cluster } from "../cluster/cluster.ts"
+import { alterTopic } from "../placements/changer.ts"
 import { backOff } from "../transactions/requests.ts"
 import { type Actor } from "../workload/actor.ts"
 import { type MovedTopic } from "./moved-topic.ts"
@@ -78,7 +81,10 @@ export const switchOwners = Effect.fnUntraced(function* (operator: Operator, all
     if (switches >= SWITCHES_MIN && actor.isOver()) return
     if (switches % 2 === 1) {
       while (!areOwnedBy("source")) {
-        yield* send(operator, { action: "rollback", ...request() })
+        const response = yield* send<Rollback>(operator, { action: "rollback", ...request() })
+        // An administrator may have pinned a promoted topic. The operator follows the advice of the refusal.
+        for (const [, name] of response?.refusals.join("\n").matchAll(/topic (\S+): it is pinned to/g) ?? [])
+          yield* alterTopic(actor, name!, { [PLACEMENT_CONFIG]: "quorum" })
         yield* Effect.sleep(CHECK_MS)
       }
       continue
