@@ -41,7 +41,6 @@ import { type MirrorServices } from "./mirror-services.ts"
 import { type MirrorStatus, buildStatus } from "./mirror-status.ts"
 import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
 import {
-  clusterIdIn,
   type Mirror,
   mirrorConfigs,
   mirrorIn,
@@ -49,9 +48,8 @@ import {
   mirrorsOf,
   notesOf,
   pauseIn,
-  sourceClusterIdOf,
-  topicsOfMirror,
-  withClusterId
+  storedDocumentOf,
+  topicsOfMirror
 } from "./mirrors-in-log.ts"
 import { Mirrors } from "./mirrors.ts"
 import { isUnverified, recordKeyCheck, unverifiedEndOf } from "./missed-tombstones.ts"
@@ -66,6 +64,7 @@ import { requireSource } from "./ownership/last-copy.ts"
 import { retiredNamesProblem, retireNames } from "./ownership/retired-names.ts"
 import { type Rollback, rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
+import { placementIn, withPlacementChanges } from "./placement-changes.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
 import { changeConfigsWhile, isMirrorTopic, isStillPaused, submitWhile } from "./precondition.ts"
 import { buildPreview, type SourcePreview } from "./preview.ts"
@@ -74,6 +73,7 @@ import { promote, type Promotion } from "./promotion.ts"
 import { Baseline } from "./source-activity.ts"
 import { checkSourceChange } from "./source-change.ts"
 import { brokersOfOneCluster } from "./source-identity.ts"
+import { storeDocument } from "./store-document.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./topic-patterns.ts"
 import { surveyTopics, uncopiedOf } from "./topic-sync.ts"
 import { type VerifiedPartition, verifyPartition } from "./verify.ts"
@@ -193,11 +193,14 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   const mirror = yield* Effect.mapError(cluster.open(document, "preview", brokersOfOneCluster()), asInvalid)
   const source = yield* Effect.mapError(checkSourceChange(mirror, replacement), asInvalid)
   const surveyed = yield* Effect.mapError(buildPreview(mirror, source.warnings), asInvalid)
-  // Older programs have no flag with which to overrule a refusal. They omit the argument, and get a warning.
+  // Older programs have no flags with which to overrule a refusal. They omit the arguments, and get a warning.
   const allowsActiveClients = args["allowsActiveClients"] !== false
-  const preview = removesForward(log.state, document)
+  const allowsUnpin = args["allowsUnpin"] !== false
+  const checked = removesForward(log.state, document)
     ? withForwardRemoval(surveyed, yield* collectReports(cluster, document.name), { allowsActiveClients })
     : surveyed
+  const preview = withPlacementChanges(checked, log.state, document, { allowsUnpin })
+  const placement = placementIn(storedDocumentOf(log.state, document.name))
   if (isDryRun === true || preview.problems.length > 0) return { preview, applied: undefined }
   if (!(yield* reachesLevel(log))) {
     return yield* unavailable(
@@ -205,14 +208,7 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
     )
   }
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
-  yield* configure(cluster, mirrorResource(document.name), (current) =>
-    [source.before, source.after].includes(clusterIdIn(current))
-      ? withClusterId(mirrorConfigs(document, pauseIn(current), current), source.after)
-      : current
-  )
-  if (sourceClusterIdOf(log.state, document.name) !== source.after) {
-    return yield* invalid(`another command has changed the source of mirror ${document.name}: apply the file again`)
-  }
+  yield* storeDocument(cluster, document, { source, placement })
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 

@@ -16,6 +16,7 @@ import { isTransactional, placesOf } from "./mirrored-topic.ts"
 import { storedDocumentOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "./offsets/forecast.ts"
 import { checkGroupPermissions } from "./offsets/group-permissions.ts"
+import { type PlacementChange } from "./placement-changes.ts"
 import { NO_GROUPS, readSourceGroups } from "./source-groups.ts"
 import { acceptsUnknownProducers } from "./source-version.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
@@ -45,6 +46,8 @@ export interface SourcePreview {
   readonly warnings?: ReadonlyArray<string>
   /** With `reverse`, whether the offsets of each topic will stay the same as the source's after its promotion. */
   readonly forecasts?: ReadonlyArray<OffsetForecast>
+  /** The placements that the document changes. Older agents omit this field. */
+  readonly placements?: ReadonlyArray<PlacementChange>
   readonly acls: { readonly here: number; readonly all: number } | undefined
   readonly skipped: ReadonlyArray<string>
   readonly troubles: ReadonlyArray<string>

@@ -25,6 +25,7 @@ const apply = command(
     file: Argument.String("file").pipe(Argument.withDescription("YAML file that describes the mirror")),
     dryRun: toggle("dry-run", "Show which topics and groups match, without changing anything"),
     allowActiveClients: toggle("allow-active-clients", "Remove `forward` even if producers have recently used it"),
+    allowUnpin: toggle("allow-unpin", "Apply a file that ends or changes a pin, so that records leave their region"),
     replaceSource: optional(text("replace-source"), "Id of another cluster that becomes the mirror's source"),
     verbose,
     ...clusterFlags

@@ -71,10 +71,11 @@ interface ApplyFlags extends Detail {
   readonly file: string
   readonly dryRun: boolean
   readonly allowActiveClients: boolean
+  readonly allowUnpin: boolean
   readonly replaceSource: string | undefined
 }
 
-export const apply = ({ file, dryRun, verbose, allowActiveClients, ...flags }: ClusterFlags & ApplyFlags) =>
+export const apply = ({ file, dryRun, verbose, allowActiveClients, allowUnpin, ...flags }: ClusterFlags & ApplyFlags) =>
   withCluster(flags, (send) =>
     Effect.gen(function* () {
       const refuse = (problems: ReadonlyArray<Problem>) =>
@@ -85,6 +86,7 @@ export const apply = ({ file, dryRun, verbose, allowActiveClients, ...flags }: C
         document,
         isDryRun: dryRun,
         allowsActiveClients: allowActiveClients,
+        allowsUnpin: allowUnpin,
         replacement: flags.replaceSource
       })
       yield* print(previewText(preview, { verbose }))

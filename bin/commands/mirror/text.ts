@@ -7,6 +7,7 @@ import { type MirrorSummary } from "#replication/mirror/commands.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
+import { type PlacementChange, subjectOf } from "#replication/mirror/placement-changes.ts"
 import { type SourcePreview } from "#replication/mirror/preview.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 
@@ -60,6 +61,7 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
           ).join(", ")}: ${why}`
       )
     ),
+    placementLines(preview.placements ?? [], detail),
     forecastLines(preview.forecasts ?? [], detail),
     listed("skipped", skipped),
     listed("warnings", warnings),
@@ -69,6 +71,16 @@ export const previewText = (preview: SourcePreview, detail: Detail = { verbose: 
       ...(acls === undefined ? [] : [`ACLs: ${acls.here} here, from ${acls.all} at the source`])
     ]
   )
+}
+
+const placementLines = (changes: ReadonlyArray<PlacementChange>, detail: Detail): Lines => {
+  const groups = Map.groupBy(changes, ({ from, to }) => (from === undefined ? to : `from ${from} to ${to}`))
+  const lines = Array.from(groups, ([change, some]) => {
+    // Future topics are never hidden.
+    const [named, future] = [some.flatMap(({ topic }) => topic ?? []), some.filter(({ topic }) => topic === undefined)]
+    return `${change}: ${[...shortened(named, detail), ...future.map(subjectOf)].join(", ")}`
+  })
+  return listed(changes.every(({ from }) => from === undefined) ? "placement" : "placement changes", lines)
 }
 
 /** Lists the topics by the reason why their offsets are the same at the source, or are not. */

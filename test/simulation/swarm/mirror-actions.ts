@@ -58,7 +58,9 @@ export const applyFile = Effect.fnUntraced(function* (user: SwarmUser, fields: o
     settings,
     ...fields
   }
-  return (yield* sendMirror(user, "apply", { document }))?.applied !== undefined
+  // The operator confirms the placement of the correct file, but not that of a file which is applied by mistake.
+  const allowsUnpin = Object.keys(fields).length === 0
+  return (yield* sendMirror(user, "apply", { document, allowsUnpin }))?.applied !== undefined
 })
 
 /** The operator notices the mistake after some seconds, and applies the correct file. */
