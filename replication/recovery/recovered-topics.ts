@@ -16,6 +16,8 @@
 import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+import { isMovedOutId } from "#core/log/format/rewrite.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
@@ -131,12 +133,18 @@ export const restoreTopic = Effect.fnUntraced(function* (
 })
 
 /**
+ * A move can have started this much later than the log says, because 0.3.0 did not record the time of a new placement.
+ * A merge or compaction from that period may still have used the former bucket set, so it must not unpin the topic.
+ */
+const MOVE_START_LAG_MS = logLimits.timeNotedMs + logLimits.clockWrongMs
+
+/**
  * Returns whether the output of a rewrite shows the placement that the topic had in the lost log. A deleted topic
  * cannot change its placement, so an output in another bucket set also shows that the topic was undeleted.
  */
 export const showsPlacement = (state: MutableLogState, topicId: Uuid, output: SegmentAddress): boolean =>
   !isPurged(state, topicId) &&
-  !isOldCopy(state, topicId, output) &&
+  !isOldCopy(state, topicId, output, isMovedOutId(output.segmentId) ? 0 : MOVE_START_LAG_MS) &&
   output.createdAtMs >= (state.keptTopics.get(topicId)?.deletedAtMs ?? 0)
 
 /**
@@ -155,9 +163,11 @@ export const regionToPinOf = (
 }
 
 /** Returns whether the topic has left the segment's bucket set since the segment was created. */
-const isOldCopy = (state: MutableLogState, topicId: Uuid, { bucketSet, createdAtMs }: SegmentAddress): boolean => {
+const isOldCopy = (state: MutableLogState, topicId: Uuid, address: SegmentAddress, lagMs = 0): boolean => {
   const move = state.moves.get(topicId)
-  return move !== undefined && move.startedAtMs > createdAtMs && move.sources.includes(bucketSet)
+  return (
+    move !== undefined && move.startedAtMs + lagMs > address.createdAtMs && move.sources.includes(address.bucketSet)
+  )
 }
 
 /** Pins the topic to the region. Without a region, the topic gets the placement `quorum`. */

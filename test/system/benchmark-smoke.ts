@@ -1,33 +1,42 @@
-/** `npm run bench -- --quick` runs to its end and prints its figures: the benchmarks cannot rot unseen. */
+/** Checks that `npm run bench -- --quick` finishes and prints its figures, so that a broken benchmark is noticed. */
 import { strict as assert } from "node:assert"
+import { join } from "node:path"
+import { createInterface } from "node:readline"
 import { fileURLToPath } from "node:url"
-import { run } from "../peers/child-process.ts"
+import { run, start, stop } from "../peers/child-process.ts"
 import { type Need } from "./requirements.ts"
 import { type SystemTest } from "./system-test.ts"
 
 const program = fileURLToPath(new URL("../bench/run.ts", import.meta.url))
 const deadlineMs = 900_000
+/** All benchmarks together take about half an hour on two cores. */
+const allDeadlineMs = 3_600_000
 
 const quickly = (name: string, needs: readonly Need[], wanted: readonly string[]): SystemTest => ({
   name,
   needs: ["meridian", ...needs],
-  deadlineMs,
-  run: async ({ say }) => {
-    const { stdout, durationMs } = await run(process.execPath, [program, "--quick", ...wanted], {
-      deadlineMs: deadlineMs - 10_000
-    })
-    const last = stdout.toString().trimEnd().split("\n").at(-1) ?? ""
+  deadlineMs: wanted.length === 0 ? allDeadlineMs : deadlineMs,
+  run: async ({ dir, say, onEnd }) => {
+    const running = start(process.execPath, [program, "--quick", ...wanted], { logFile: join(dir, "benchmarks.log") })
+    onEnd(() => stop(running))
+    let last = ""
+    for await (const line of createInterface({ input: running.child.stdout! })) {
+      if (PROGRESS.test(line)) say(line)
+      last = line
+    }
+    assert.equal(await running.exited, 0, "the exit code of the benchmarks")
     const figures = JSON.parse(last) as Record<string, unknown>
     for (const each of wanted.length > 0 ? wanted : ["produce-consume", "partitions", "commit", "reads", "buckets"]) {
       assert(each in figures, `no figures of ${each} in ${last}`)
     }
-    say(`quick mode took ${Math.round(durationMs / 1000)} s: ${last.slice(0, 2_000)}`)
   }
 })
 
+/** Matches a benchmark's name, its duration, or the reason why it has no result. */
+const PROGRESS = /^([a-z-]+| {2}\(\d+ s\)| {2}(FAILED|left out).*)$/
+
 export const benchmarkSmoke = quickly("benchmark: quick mode", ["kafka"], [])
 
-/** For `.ci/run`, which has a minute for it. */
 export const someBenchmarks = quickly("benchmark: some in quick mode", [], ["start", "latency", "takeover"])
 
 /** Benchmarks and tests under load rely on the load generator to notice lost, duplicated and corrupted records. */

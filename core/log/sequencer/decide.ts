@@ -11,6 +11,7 @@
  *   arrives.
  */
 import { limits } from "#core/model/limits.ts"
+import { changesBucketSet } from "#core/log/state/topic-moves.ts"
 import { logLimits } from "#core/log/limits.ts"
 import {
   type ResultByKind,
@@ -139,7 +140,9 @@ const timesPassed = (
   const isLate = nowMs - state.timeMs >= logLimits.timeNotedMs
   // A segment that is newer than the log's time is evidence of lost rows, so a pack must advance that time too.
   const hasPack = !isRecovery && effects.some(({ kind }) => kind === "runs-packed")
-  if (databaseMs < nowMs || isLate || hasPack) passed.push(timeEffectOf(nowMs))
+  // A recovery compares the start of a move with the creation times of segments, to recognize old copies.
+  const hasMove = !isRecovery && effects.some((effect) => changesBucketSet(state, effect))
+  if (databaseMs < nowMs || isLate || hasPack || hasMove) passed.push(timeEffectOf(nowMs))
   if (state.formatLevel >= 2 && uncountedMs >= logLimits.producerTimeStepMs) {
     passed.push({ kind: "time-passed", elapsedMs: uncountedMs })
   }

@@ -8,7 +8,7 @@
  *
  * A topic that shares segments with old copies is rewritten in the same way. Its move has no sources.
  */
-import { type CommittedRun } from "#core/log/format/effect.ts"
+import { type CommittedRun, type LogEffect } from "#core/log/format/effect.ts"
 import { type MoveVersion, type MoveEnded, type SharedRange, type SharedRangesListed } from "#core/log/format/move.ts"
 import { type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
@@ -54,6 +54,12 @@ export type TopicMovesView = Pick<TopicMoves, "get" | "values" | "misplacedOf">
  */
 export const isMisplaced = (bucketSet: string, configs: TopicState["configs"]): boolean =>
   regionOfLocalSet(bucketSet) !== regionOfLocalSet(bucketSetOfTopic(configs))
+
+export const changesBucketSet = (state: Pick<LogState, "storedTopicById">, effect: LogEffect): boolean => {
+  if (effect.kind !== "configured" || effect.resource.type !== "topic") return false
+  const topic = state.storedTopicById(effect.resource.name)
+  return topic !== undefined && bucketSetOfTopic(topic.configs) !== bucketSetOfTopic(new Map(effect.configs))
+}
 
 const NONE: MisplacedRanges = []
 

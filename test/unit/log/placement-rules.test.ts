@@ -51,6 +51,13 @@ it("a region is not evacuated while records of an unpinned topic are still in it
   assert.deepEqual(settle(state, [EVACUATE]), [{ result: "changed" }])
 })
 
+it("a move starts at the time of the new placement, also if no entry has recently advanced the log's time", () => {
+  const state = newState()
+  settle(state, [commitOf(1, [runOf([batchOf()])])])
+  settle(state, [pinsTo("west")["an existing topic"]], NOW_MS + 30_000)
+  assert.equal(state.moves.get(TOPIC).startedAtMs, NOW_MS + 30_000)
+})
+
 it("a recovery pins a topic to an evacuated region", () => {
   const state = newState()
   settle(state, [EVACUATE])

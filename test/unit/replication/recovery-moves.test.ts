@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { rewriteBatch } from "#core/compaction/rewrite-batch.ts"
-import { movedOutIdOf } from "#core/log/format/rewrite.ts"
+import { movedOutIdOf, outputIdOf } from "#core/log/format/rewrite.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
@@ -126,6 +126,20 @@ it.live("an old copy from before a topic was pinned does not unpin it", () =>
     assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
     assert.equal(yield* world.placement, "local:b2")
   })
+)
+
+it.live(
+  "a merge from just before a pin does not unpin the topic, although the log has an earlier time for the pin",
+  () =>
+    Effect.gen(function* () {
+      const world = yield* makeWorld(["a"])
+      yield* world.configure({ [PLACEMENT_CONFIG]: "quorum" })
+      yield* world.putMoved(0, plain("a"), { second: 30, segmentId: outputIdOf(idOf("segment", 9)) })
+      yield* world.configure({ [PLACEMENT_CONFIG]: "local:b2" })
+      yield* world.put(31, [produced("other", { topicId: idOf("topic", 7) })])
+      assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
+      assert.equal(yield* world.placement, "local:b2")
+    })
 )
 
 it.live("records keep their order in a topic that was pinned and unpinned after the backup, and come back once", () =>
