@@ -173,6 +173,8 @@ const KNOBS: Knobs = {
   ...MIRROR_KNOBS,
   ...EARLY_UPGRADE,
   mirrorQuietMs: 300,
+  moveSharedAfterMs: 2_000,
+  moveSharedAgainMs: 10_000,
   packIntervalMs: 1_000,
   recordPackIntervalMs: 2_000
 }

@@ -90,6 +90,7 @@ const ADAPTER = { notSimulated: "they test or prepare an adapter that the simula
 const REAL_PROCESS = { notSimulated: "they start or measure real processes" }
 const SECURITY = { notSimulated: "simulated clients do not authenticate" }
 const FIXED_SCENARIO = { notSimulated: "only other scenarios have them" }
+const LONG_HISTORY = { notSimulated: "they need more transactions than a seed has" }
 const NO_ACTOR = { notSimulated: "no actor uses them yet" }
 
 export const COMMANDS = {
@@ -187,9 +188,9 @@ export const EFFECTS: Readonly<Record<LogEffect["kind"], Use>> = {
   "snapshot-requested": "snapshot",
   "snapshot-taken": "snapshot",
   "snapshot-removed": "snapshot",
-  "producers-claimed": "forward",
+  "producers-claimed": SECURITY,
   "feed-advanced": "reverse",
-  "jumps-paged": "reverse",
+  "jumps-paged": LONG_HISTORY,
   "late-records-carried": "carry-over",
   "topic-purged": FIXED_SCENARIO,
   "group-changed": FIXED_SCENARIO,
