@@ -1,4 +1,7 @@
-/** Builds the inputs of the product's composition (bin/agent/composition.ts) for agents that run inside a test's process. */
+/**
+ * Builds the inputs of the product's composition (bin/agent/composition.ts) for agents that run inside a test's
+ * process.
+ */
 import { Layer } from "effect"
 import * as InstrumentedStore from "#backends/object/instrumented.ts"
 import { type Bucket } from "#core/ports/object-store.ts"

@@ -29,7 +29,9 @@ export const agentArguments = ({ more = FIXED_MEMORY, ...flags }: AgentFlags): s
   ...more
 ]
 
-/** Runs a bundle with the launcher's process settings, but without the launcher, so that signals reach the agent itself. */
+/**
+ * Runs a bundle with the launcher's process settings, but without the launcher, so that signals reach the agent itself.
+ */
 export const startAgentProcess = (bundle: string, flags: AgentFlags, options: StartOptions): Running =>
   start(process.execPath, [...NODE_FLAGS, bundle, ...agentArguments(flags)], {
     ...options,

@@ -1,2 +1,2 @@
-/** The batches that tests and benchmarks write are built as our client builds its own. */
+/** Tests and benchmarks build their batches with the same code as Meridian's own client. */
 export { buildBatch, type NewBatch, type NewRecord } from "#core/records/build-batch.ts"

@@ -1,4 +1,4 @@
-/** Certificates that are made for a test when it runs: an authority, and what it signs. */
+/** Generates certificates while a test runs: a certificate authority (CA), and the certificates that it signs. */
 import { type Certificate, type CertificateRequest, issueCertificate } from "../bin/security/certificate-authority.ts"
 
 export type { Certificate }
@@ -17,21 +17,21 @@ export const makeSelfSigned = (names: string): Certificate =>
 export class TestAuthority {
   readonly certificate: Certificate
 
-  /** With a parent it is an intermediate authority. */
+  /** With a `parent`, this is an intermediate CA. */
   constructor(name = "test authority", parent?: TestAuthority) {
     this.certificate = issueCertificate({ subject: name, isAuthority: true, ...validity() }, parent?.certificate)
   }
 
-  /** `names` as openssl writes them: `DNS:localhost,IP:127.0.0.1`. */
+  /** `names` lists the subject alternative names in OpenSSL's notation: `DNS:localhost,IP:127.0.0.1`. */
   sign(subject: CertificateRequest["subject"], names = "", request: Partial<CertificateRequest> = {}): Certificate {
     return issueCertificate({ subject, hosts: hostsOf(names), ...validity(), ...request }, this.certificate)
   }
 
-  /** Of a server on loopback, which trusts clients of this authority. */
+  /** Returns the TLS identity of a server on loopback that trusts the client certificates of this CA. */
   identity(subject = "agent", request: Partial<CertificateRequest> = {}): Certificate & { readonly ca: string } {
     return { ...this.sign(subject, "DNS:localhost,IP:127.0.0.1", request), ca: this.certificate.cert }
   }
 }
 
-/** Of the agents in test/integration/cluster.ts. */
+/** The CA of the agents in test/integration/cluster.ts. */
 export const TEST_AUTHORITY = new TestAuthority()

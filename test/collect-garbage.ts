@@ -1,4 +1,7 @@
-/** Collects garbage now, and finalizes what it found: for measurements of memory and tests of leaks. Needs no flag of Node.js. */
+/**
+ * Forces a garbage collection, including finalization, for memory measurements and leak tests. It needs no Node.js
+ * flag.
+ */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 

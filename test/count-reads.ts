@@ -1,4 +1,6 @@
-/** Counts how often a property of these objects is read from now on, so that a test can measure work without a clock. */
+/**
+ * Counts how often a property of these objects is read from now on, so that a test can measure work without a clock.
+ */
 export function countReads(objects: Iterable<object>, property: string): { readonly count: number } {
   const reads = { count: 0 }
   for (const object of objects) {

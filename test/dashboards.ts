@@ -1,4 +1,4 @@
-/** What terraform/dashboards asks of Prometheus: its Grafana dashboards and its rules, read for tests. */
+/** Reads the Grafana dashboards and Prometheus rules in terraform/dashboards, so that tests can check their queries. */
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -30,7 +30,7 @@ interface Rule {
 export interface Query {
   readonly where: string
   readonly expr: string
-  /** Labels that a legend or a text takes from its result. */
+  /** The labels of the query's result that a legend or an annotation displays. */
   readonly shown: readonly string[]
 }
 
@@ -44,7 +44,7 @@ export const rules = (): readonly Rule[] =>
     (group) => group.rules
   )
 
-/** Of panels and of variables, which are still in them. */
+/** Returns the queries of all panels and variables. Dashboard variables in the queries are not substituted. */
 export const dashboardQueries = (): readonly Query[] =>
   dashboards().flatMap(({ file, panels, templating }) => [
     ...panels.flatMap(({ title, targets = [] }) =>

@@ -1,9 +1,8 @@
 /**
- * A metadata store that fails on demand: faults are data, decided by a plan for each call. For tests and simulation.
+ * Wraps a metadata store so that it fails on demand, for tests and simulation. A plan decides the fault of each call.
  *
- * It wraps any store and breaks nothing that the port promises: an error says truthfully whether the call may have taken
- * effect, as a real database's driver would. A plan must be a function of the call alone (or of a seed), so that a run can
- * be repeated.
+ * The wrapper keeps the port's contract: like a real database driver, it reports truthfully whether a failed call may
+ * have taken effect. A plan must depend only on the call (or on a seed), so that a run is reproducible.
  */
 import { Effect } from "effect"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -14,24 +13,24 @@ type Store = MetadataStore["Service"]
 export type StoreOperation = keyof Store
 
 export type Fault =
-  /** Fails and did nothing. `indefinite`: but the caller cannot know. */
+  /** The call fails without taking effect. With the outcome `indefinite`, the caller cannot know that. */
   | {
       readonly kind: "fail-before"
       readonly reason: MetadataError["reason"]
       readonly outcome: MetadataError["outcome"]
     }
-  /** Takes effect, and the answer is lost. */
+  /** The call takes effect, but its response is lost. */
   | { readonly kind: "fail-after"; readonly reason: MetadataError["reason"] }
-  /** Never answers, and did nothing or did it. */
+  /** The call never returns. It has taken effect with `hang-after`, but not with `hang-before`. */
   | { readonly kind: "hang-before" }
   | { readonly kind: "hang-after" }
   | { readonly kind: "delay"; readonly delayMs: number }
-  /** Delivered twice, as by a driver that resends: the caller gets the second answer. */
+  /** The call runs twice, as if the driver had resent it. The caller gets the second response. */
   | { readonly kind: "duplicate" }
 
 interface StoreCall {
   readonly operation: StoreOperation
-  /** From 0, counted per operation. */
+  /** The number of earlier calls of this operation. */
   readonly index: number
 }
 

@@ -1,8 +1,9 @@
 /**
- * Makes an object store fail as real ones do: a decorator for tests.
+ * Wraps an object store so that it fails as real stores do.
  *
- * Faults are data. Rules are added to a FaultPlan and removed while calls are under way; a call reads the plan once, when it begins.
- * A fault says whether the store does its work. Nothing is random: a test that wants chance draws rules from a seed.
+ * A test adds rules to a FaultPlan and removes them, even while calls are in flight. Each call reads the plan once,
+ * when it starts. A fault specifies whether the call takes effect. Nothing is random: a test that needs random faults
+ * generates its rules from a seed.
  */
 import { Effect } from "effect"
 import {
@@ -14,43 +15,43 @@ import {
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
 export type Fault =
-  /** Fails; `when` says whether the store does its work first. The outcome is what the error claims, true or not. */
+  /** The call fails before or after it takes effect. `outcome` is what the error claims, even if that is false. */
   | {
       readonly kind: "fail"
       readonly when: "before" | "after"
       readonly reason: ObjectStoreReason
       readonly outcome: "definite" | "indefinite"
     }
-  /** Never answers, before or after the work is done. */
+  /** The call hangs forever, before or after it takes effect. */
   | { readonly kind: "hang"; readonly when: "before" | "after" }
-  /** Waits, then goes on with the next rule that applies. */
+  /** The call waits, and then continues with the next matching rule. */
   | { readonly kind: "delay"; readonly ms: number }
-  /** Does its work, but the answer is lost: Unavailable and indefinite. */
+  /** The call takes effect, but its response is lost. The error is Unavailable, with an indefinite outcome. */
   | { readonly kind: "lose-reply" }
-  /** Flips all bits of the byte at `byteIndex` (modulo the length): put stores it so, get answers so. */
+  /** Inverts the byte at `byteIndex` (modulo the length) in the data that `put` stores or `get` returns. */
   | { readonly kind: "corrupt"; readonly byteIndex: number }
-  /** put stores, and get answers, only the first `bytes` bytes, and says nothing. */
+  /** `put` stores, or `get` returns, only the first `bytes` bytes, without an error. */
   | { readonly kind: "truncate"; readonly bytes: number }
-  /** put fails with StorageFull; everything else works. */
+  /** `put` fails with StorageFull. All other operations work. */
   | { readonly kind: "storage-full" }
-  /** Everything fails with Unavailable, and nothing is done. */
+  /** Every call fails with Unavailable, without taking effect. */
   | { readonly kind: "bucket-vanished" }
 
 export interface FaultRule {
-  /** Which calls; all where it is left out. */
+  /** The operation that the rule matches. By default, it matches all operations. */
   readonly operation?: ObjectOperation
-  /** Calls whose key (list: prefix; delete: first key) begins so; all where it is left out. */
+  /** Matches only keys with this prefix. For `list`, the key is its prefix, and for `delete`, its first key. */
   readonly keyPrefix?: string
-  /** Applies to so many calls, then is gone; until it is removed where it is left out. */
+  /** The rule expires after this many calls. By default, it applies until it is removed. */
   readonly times?: number
   readonly fault: Fault
 }
 
-/** The rules in force. The first one that applies decides; only delays let the next one apply too. */
+/** The active rules. The first matching rule decides the fault. After a delay, the next matching rule applies too. */
 export class FaultPlan {
   #rules: ReadonlyArray<ActiveRule> = []
 
-  /** Adds a rule behind those that are there; the answer takes it away again. */
+  /** Appends a rule, and returns a function that removes it. */
   add(rule: FaultRule): () => void {
     const active: ActiveRule = { rule, timesLeft: rule.times ?? Number.POSITIVE_INFINITY }
     this.#rules = [...this.#rules, active]
@@ -63,7 +64,7 @@ export class FaultPlan {
     this.#rules = []
   }
 
-  /** Faults of one call, in order; counts the call. At most one, the last, is not a delay. */
+  /** Returns the faults of one call in order, and counts the call against `times`. All but the last are delays. */
   draw(operation: ObjectOperation, key: string): ReadonlyArray<Fault> {
     const faults: Array<Fault> = []
     for (const active of this.#rules) {
@@ -158,7 +159,7 @@ const fail = (call: Call, reason: ObjectStoreReason, outcome: "definite" | "inde
   )
 }
 
-/** Faults of bytes concern only calls that carry bytes, a full store only puts. */
+/** Corruption and truncation apply only to calls that transfer bytes. A full store affects only `put`. */
 const concerns = (fault: Fault, operation: ObjectOperation): boolean => {
   if (fault.kind === "storage-full") return operation === "put"
   if (fault.kind === "corrupt" || fault.kind === "truncate") return operation === "put" || operation === "get"
@@ -171,7 +172,7 @@ const stored = (chunks: ReadonlyArray<Uint8Array>, fault: Fault | undefined): Re
 const answered = (answer: ObjectBytes, fault: Fault | undefined): ObjectBytes =>
   fault === undefined ? answer : { ...answer, bytes: damaged(answer.bytes, fault) }
 
-/** Changes bytes that are its own: a concatenation, or an answer of a get. */
+/** Damages the bytes in place. That is safe, because they are a fresh concatenation or the result of a `get`. */
 const damaged = (bytes: Buffer, fault: Fault): Buffer => {
   if (fault.kind === "truncate") return bytes.subarray(0, fault.bytes)
   if (fault.kind === "corrupt" && bytes.length > 0) bytes[fault.byteIndex % bytes.length]! ^= 0xff

@@ -1,27 +1,27 @@
 /**
- * Ports for servers that cannot listen on port 0. One that is free now is bound seconds later, and again after a restart, so nobody
- * else may take it meanwhile.
+ * Allocates ports for servers that cannot listen on port 0. Such a server binds its port seconds after the allocation,
+ * and again after a restart, so no other process may take the port in the meantime.
  *
- * Invariant: all lie below the ports that systems give out, in a range of which this process listens on the last port. No other
- * test process looks into that range.
+ * Invariant: all ports are below the operating system's ephemeral ports, in a range that this process has claimed by
+ * listening on the range's last port. No other test process uses a claimed range.
  */
 import { createServer, type Server } from "node:net"
 
 export interface PortRange {
   readonly first: number
-  /** The end of the process does it too. */
+  /** Releases the range. It is also released when the process exits. */
   readonly release: () => void
 }
 
-/** Three regions, with room for a second playground beside the first. The last port is not to be used. */
+/** Enough for three regions, with room for a second playground. The last port is reserved for the claim. */
 export const PORTS_PER_RANGE = 320
 const FIRST = 11_000
 const RANGES = 65
 
-/** By the pid, so as not to get the range of a process that has just ended: its agents may still be there. */
+/** Starting from the pid avoids the range of a process that has just exited, whose agents may still be running. */
 let nextRange = process.pid
 
-/** Another one at each call. */
+/** Claims a different range at each call. */
 export const claimRange = async (): Promise<PortRange> => {
   for (let attempt = 0; attempt < RANGES; attempt++) {
     const first = FIRST + (nextRange++ % RANGES) * PORTS_PER_RANGE
@@ -48,7 +48,7 @@ export const isFree = async (port: number): Promise<boolean> => {
   return server !== undefined && (await new Promise((resolve) => server.close(() => resolve(true))))
 }
 
-/** Undefined where the port is taken. */
+/** Listens on the port. Returns undefined if the port is in use. */
 const listening = (port: number): Promise<Server | undefined> =>
   new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy()).unref()

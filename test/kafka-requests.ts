@@ -7,14 +7,14 @@ import { type Api, type RequestOf } from "#core/protocol/schema.ts"
 export type KafkaApi = (typeof servedApis)[number]
 export const kafkaRegistry: Registry<KafkaApi> = makeRegistry<KafkaApi>(servedApis)
 
-/** A request of one of the APIs: `apiKey` says which, and so what `body` is. */
+/** A request of one of the APIs. `apiKey` identifies the API, and so determines the type of `body`. */
 export type Request<A extends Api = KafkaApi> = A extends Api
   ? RequestHeader<A["key"]> & { readonly api: A; readonly body: RequestOf<A> }
   : never
 
 export const decodeHeader = (frame: Buffer): RequestHeader => decodeRequestHeader(frame, kafkaRegistry)
 
-/** Header and body. Throws ProtocolError also for an ApiVersions request of a version that is not served. */
+/** Decodes the header and the body. An unsupported version throws ProtocolError, even for ApiVersions. */
 export const decodeRequest = <A extends Api = KafkaApi>(
   frame: Buffer,
   registry: Registry<A> = kafkaRegistry as unknown as Registry<A>

@@ -1,4 +1,4 @@
-/** Bounds of the product that a test makes small, so that it reaches them in its time. */
+/** Lets a test lower the product's limits, so that it can reach them quickly. */
 import { Effect } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { networkLimits } from "#backends/network/limits.ts"
@@ -79,7 +79,7 @@ const ALL = [
 type KeysOf<T> = T extends unknown ? keyof T : never
 export type LimitName = KeysOf<(typeof ALL)[number]>
 
-/** Until the answer is called. Files share processes, so it must be. */
+/** Changes limits, and returns a function that restores them. Always call it, because test files share processes. */
 export const changeLimits = (changes: Partial<Readonly<Record<LimitName, number>>>): (() => void) => {
   const undo: Array<() => void> = []
   for (const [name, value] of Object.entries(changes)) {
@@ -92,7 +92,7 @@ export const changeLimits = (changes: Partial<Readonly<Record<LimitName, number>
   return () => undo.forEach((restore) => restore())
 }
 
-/** The same until the end of the scope. */
+/** Changes limits until the scope closes. */
 export const withLimits = (changes: Parameters<typeof changeLimits>[0]) =>
   Effect.acquireRelease(
     Effect.sync(() => changeLimits(changes)),

@@ -1,9 +1,9 @@
 /**
- * A digest of a whole log state [pure]: equal on all agents that applied the same rows, also where some came with a
- * checkpoint.
+ * Computes a digest of a whole log state [pure]. It is equal on all agents that have applied the same rows, even if
+ * some of them started from a checkpoint.
  *
- * It covers everything on which a later answer or fetch may depend, also the order in which things will be forgotten.
- * It walks the whole state: for tests and checks, not for a request.
+ * The digest covers everything that a later response or fetch may depend on, including the order in which entries will
+ * be evicted. It walks the whole state, so use it in tests and checks, never to serve a request.
  */
 import { createHash, type Hash } from "node:crypto"
 import { captureSections } from "#core/log/checkpoint/checkpoint-sections.ts"
@@ -22,7 +22,7 @@ export const digest = (state: MutableLogState): string => {
   const { shard, seq, nonce, epoch, holder, timeMs, clusterId, nextProducerId } = state
   add(hash, { shard, seq, nonce, epoch, holder, timeMs, clusterId, nextProducerId })
   const { indexedSeq, indexedAtSeq, residentRuns, formatLevel, producerTimeMs } = state
-  // The names keep digests equal to those of older programs.
+  // These field names keep the digest equal to that of older versions.
   add(hash, { materializedSeq: indexedSeq, materializedAtSeq: indexedAtSeq, residentRuns })
   if (formatLevel > 1) add(hash, { formatLevel, producerTimeMs })
   add(hash, [...state.deletedTopicIds])
@@ -31,7 +31,7 @@ export const digest = (state: MutableLogState): string => {
   for (const { resource, configs } of state.configs.values()) add(hash, [resource, [...configs]])
   for (const [table, { rows, bytes }] of Object.entries(state.security))
     if (bytes > 0) add(hash, [table, bytes, [...rows]])
-  // By their bytes: the order of fields differs between what was applied and what was restored.
+  // These are hashed in encoded form, because the order of their fields differs between applied and restored state.
   if (formatLevel >= 4) hash.update(bytesOf(rewritesField, state.rewrites))
   for (const producer of state.transactions.values()) hash.update(bytesOf(transactionalProducerField, producer))
   for (const entry of state.unpacked.entries) add(hash, entry)

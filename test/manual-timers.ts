@@ -1,6 +1,6 @@
 /**
- * The test clock for adapters that use `setTimeout` and `performance.now` instead of Effect's clock. Sockets, threads and `until`
- * keep working, but no timeout of the adapter fires unless the test calls `vi.advanceTimersByTime`.
+ * The test clock for adapters that use `setTimeout` and `performance.now` instead of Effect's clock. Sockets, threads
+ * and `until` keep working, but no timeout of the adapter fires unless the test calls `vi.advanceTimersByTime`.
  */
 import { onTestFinished, vi } from "vitest"
 

@@ -1,6 +1,6 @@
 /**
- * The real planners and leaders of merging and moves, on one log state and an in-memory database. Segments exist only as
- * commits, and workers only report sizes. The caller runs each step, so no test waits for anything.
+ * The real planners and leaders of merging and moves, on one log state and an in-memory database. Segments exist only
+ * as commits, and workers only report sizes. The caller runs each step, so no test waits for anything.
  */
 import { Effect } from "effect"
 import { make as makeMemoryMetadata } from "#backends/metadata/memory.ts"
@@ -108,7 +108,9 @@ export class MergingCluster {
       ([stored]) => stored!.map(({ run }) => run)
     )
 
-  /** Commits segments that have one run of every partition, `perEntry` in each entry, and moves the runs to index pages. */
+  /**
+   * Commits segments that have one run of every partition, `perEntry` in each entry, and moves the runs to index pages.
+   */
   readonly write = Effect.fnUntraced(function* (
     this: MergingCluster,
     segments: number,

@@ -1,4 +1,4 @@
-/** Users for tests, as AlterUserScramCredentials takes them and as they are stored. */
+/** Builds SCRAM users for tests, both in the form that AlterUserScramCredentials accepts and in their stored form. */
 import { randomBytes } from "node:crypto"
 import { Effect, Layer } from "effect"
 import * as entropy from "#backends/entropy.ts"
@@ -28,7 +28,7 @@ export const userCredentialOf = (given: TestUser): UserCredential => {
   return { user, ...credentialOf({ mechanism, salt, iterations }, saltedPassword) }
 }
 
-/** As `meridian users set --config` does it. */
+/** Writes the user directly to the database, as `meridian users set --config` does. */
 export const setInDatabase = (metadata: MetadataStore["Service"], user: TestUser) =>
   Effect.flatMap(directLog, (log) =>
     changeSecurityRows(log, "credentials", [credentialRowOf(userCredentialOf(user))])

@@ -1,4 +1,4 @@
-/** An OTLP collector on loopback, for one test. It reads spans in JSON, and keeps every request as it came. */
+/** An OTLP collector on loopback, for one test. It parses JSON spans, and keeps every request unchanged. */
 import { once } from "node:events"
 import { createServer, type IncomingHttpHeaders } from "node:http"
 import { type AddressInfo } from "node:net"
@@ -12,7 +12,7 @@ export interface Span {
   readonly spanId: string
   readonly parentSpanId?: string
   readonly status: { readonly code: number }
-  /** With those of its resource. */
+  /** The span's attributes, merged with those of its resource. */
   readonly attributes: Readonly<Record<string, unknown>>
 }
 
@@ -20,7 +20,7 @@ export interface Collector {
   readonly url: string
   readonly requests: Array<{ readonly path: string; readonly headers: IncomingHttpHeaders; readonly body: Buffer }>
   readonly spans: () => readonly Span[]
-  /** The status of its answers. */
+  /** The HTTP status of the collector's responses. With "none", it never responds. */
   answer: number | "none"
 }
 

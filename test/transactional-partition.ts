@@ -227,8 +227,8 @@ export class TransactionalPartition {
   }
 
   /**
-   * Makes the next compaction plan and swaps it in. Returns false if none is due. Each of the `others` executes the plan
-   * too, and must produce the same bytes.
+   * Makes the next compaction plan and swaps it in. Returns false if none is due. Each of the `others` executes the
+   * plan too, and must produce the same bytes.
    */
   readonly compactOnce = Effect.fnUntraced(function* (
     this: TransactionalPartition,

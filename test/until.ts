@@ -5,8 +5,9 @@
  *     yield* untilEffect("the socket is closed", () => server.openSockets === 0)
  *     const tookMs = yield* advanceUntil("another agent takes over", () => other.view.isActing())
  *
- * `until` and `untilEffect` wait for sockets, threads and processes. Their deadline only catches a hang, so a test must not use it to
- * prove that something is fast. `advanceUntil` moves the test clock, so its limit and its result are exact on any machine.
+ * `until` and `untilEffect` wait for sockets, threads and processes. Their deadline only catches a hang, so a test must
+ * not use it to prove that something is fast. `advanceUntil` moves the test clock, so its limit and its result are
+ * exact on any machine.
  */
 import { setTimeout as pause } from "node:timers/promises"
 import { Effect } from "effect"
@@ -18,7 +19,9 @@ type Description = string | (() => string)
 /** A condition returns one of these until it is met. Any other value ends the wait and is its result. */
 type NotYet = false | undefined | null
 
-/** A wait for something slow, such as the start of a real Kafka broker, passes its own deadline before the condition. */
+/**
+ * A wait for something slow, such as the start of a real Kafka broker, passes its own deadline before the condition.
+ */
 type WithDeadline<Condition> = [condition: Condition] | [deadlineMs: number, condition: Condition]
 
 const DEADLINE_MS = 120_000
@@ -73,7 +76,9 @@ export const untilEffect = <A, E = never, R = never>(
     }
   })
 
-/** Advances the test clock in steps until the condition holds, and returns how many milliseconds of test time that took. */
+/**
+ * Advances the test clock in steps until the condition holds, and returns how many milliseconds of test time that took.
+ */
 export const advanceUntil = Effect.fnUntraced(function* (
   what: Description,
   condition: () => boolean,
@@ -86,7 +91,10 @@ export const advanceUntil = Effect.fnUntraced(function* (
   throw gaveUp(what, `${withinMs} ms of test time`)
 })
 
-/** Polls in test time while something else moves the test clock (stepped-clock.ts), so it cannot miss a short-lived state. */
+/**
+ * Polls in test time while something else moves the test clock (stepped-clock.ts), so it cannot miss a short-lived
+ * state.
+ */
 export const untilStepped = Effect.fnUntraced(function* <A, E, R>(
   what: Description,
   condition: Effect.Effect<A | NotYet, E, R>

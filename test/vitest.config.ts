@@ -18,9 +18,9 @@ const APART = ["test/unit/object/directory/threads.test.ts", "test/unit/bin/comm
 export default defineConfig({
   root,
   test: {
-    // One more than processors: some tests wait for programs.
+    // One worker more than there are cores, because some tests wait for child processes.
     maxWorkers: availableParallelism() + 1,
-    // A process of its own for each file would cost more than most files. Tests put back what they change.
+    // Files share processes, because starting one takes longer than most files do. Tests must undo their changes.
     projects: [
       {
         extends: true,
@@ -29,13 +29,13 @@ export default defineConfig({
       { extends: true, test: { name: "slow", isolate: false, include: [SLOW] } },
       { extends: true, test: { name: "apart", isolate: true, include: APART } }
     ],
-    // Half of what a started program costs is reading and compiling the same sources again.
+    // Without this cache, a child process spends half of its time reading and compiling the same sources again.
     env: { NODE_COMPILE_CACHE: join(root, "node_modules/.cache/node-compile") },
     setupFiles: ["test/setup.ts"],
     reporters: ["./test/quiet-reporter.ts"],
     silent: "passed-only",
     sequence: { sequencer: LongestFirst },
-    // For tests that hang. A busy machine is slower by any factor.
+    // This timeout only catches hangs. It is generous, because a busy machine can be arbitrarily slow.
     testTimeout: scaled(300_000),
     hookTimeout: 300_000
   }

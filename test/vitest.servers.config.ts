@@ -1,5 +1,6 @@
-// Tests of adapters on real servers and emulators, and whole drills. Not part of `npm test`, which needs no server and is quick:
-// system tests (test/system) start the servers and run these with their addresses in the environment.
+// Tests of adapters against real servers and emulators, and complete drills. They are not part of `npm test`, which
+// must be quick and needs no server. The system tests (test/system) start the servers, and run these tests with the
+// servers' addresses in the environment.
 import { fileURLToPath } from "node:url"
 import { defineConfig } from "vitest/config"
 
@@ -11,7 +12,7 @@ export default defineConfig({
     include: ["test/{clouds,drill,postgres,s3}/**/*.test.ts"],
     testTimeout: 300_000,
     hookTimeout: 60_000,
-    // They share one server, and one machine with it.
+    // The test files share one server, which runs on the same machine.
     fileParallelism: false
   }
 })

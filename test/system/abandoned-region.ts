@@ -1,6 +1,6 @@
 /**
- * A region is lost for good with records that only it had. Real consumers wait at those offsets, and pass them once
- * `meridian region abandon` has run.
+ * A region is lost permanently, with records that no other region has. Real consumers wait at those offsets, and skip
+ * them once `meridian region abandon` has run.
  *
  *     partition 0   a  [b  c  marker]  d      a gap in the middle, with the records of a committed transaction
  *     partition 1   e  [f]                    a gap at the end
@@ -115,8 +115,8 @@ export const abandonedRegion: SystemTest = {
 }
 
 /**
- * The region's last records reach no other bucket, because a file is in the place of their directory of segments.
- * Returns a time between the last intact record and the first lost one.
+ * The region's last records reach no other bucket, because the other buckets' `segments` directories are replaced with
+ * files. Returns a time between the last intact record and the first lost one.
  */
 async function writeAndLoseRegion(context: Context, cluster: Cluster): Promise<number> {
   const producer = await producerOf(context, cluster.bootstrap[LOST]!)

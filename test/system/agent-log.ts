@@ -1,17 +1,17 @@
 /**
- * What agents logged while something went on: whether it would have annoyed whoever watches them.
+ * Checks that the agents' logs during a fault would not annoy an operator.
  *
- * Errors mean that somebody has to act, so faults that end by themselves leave none. A warning is told once, not at each
- * attempt; the same one about another agent or server counts for itself.
+ * An error means that an operator has to act, so a fault that heals by itself must log none. A warning must be logged
+ * once, not at every retry. The same warning about a different agent, server or bucket is counted separately.
  */
 import { strict as assert } from "node:assert"
 
-/** Of one agent, within one fault: once when it begins, once more should it come back. */
+/** The limit per agent and fault: one warning when the problem starts, and one more if it recurs. */
 const sameWarningsMax = 2
 
 export interface Warning {
   readonly level: "warn" | "error"
-  /** Who says it, what, and of whom. */
+  /** Identifies the warning: the agent that logged it, the event, and the agent, server or bucket that it is about. */
   readonly what: string
   readonly line: string
 }
@@ -33,7 +33,7 @@ export function warningsOf(log: string): Warning[] {
   })
 }
 
-/** Answers with the number of warnings. */
+/** Asserts that the log has no errors and no excessively repeated warning. Returns the number of warnings. */
 export function requireQuiet(log: string): number {
   const warnings = warningsOf(log)
   const [error] = warnings.filter(({ level }) => level === "error")

@@ -1,11 +1,13 @@
-/** Courses of events, and which alerts of terraform/dashboards/rules.yaml fire in them: a test file for `promtool test rules`. */
+/**
+ * Scenarios, and the alerts of terraform/dashboards/rules.yaml that fire in them, as input for `promtool test rules`.
+ */
 import { rulesFile } from "../dashboards.ts"
 
 interface AlertCase {
   readonly name: string
   /** One value a minute, in promtool's notation. */
   readonly series: Readonly<Record<string, string>>
-  /** By minute: all alerts that fire, each with its labels beside `job`. */
+  /** Maps a minute to all alerts that fire then, each with its labels other than `job`. */
   readonly firing: Readonly<Record<number, readonly string[]>>
 }
 

@@ -1,7 +1,8 @@
 /**
- * The commands of docs/disasters.md, taken from the page and run as they stand there, around a playground on a real PostgreSQL.
+ * Runs the commands of docs/disasters.md exactly as written, against a playground on a real PostgreSQL server.
  *
- * Records are written before and after the backup. Then database and agents are lost together, so that nobody has seen the loss.
+ * Records are written before and after the backup. Then the database and the agents are lost together, so that no agent
+ * has observed the loss.
  */
 import { strict as assert } from "node:assert"
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs"
@@ -43,7 +44,7 @@ export const backupPage: SystemTest = {
     await shell(backUp)
     const guardsBefore = guardsOf(cluster)
     await produce("101 200")
-    // Agents leave one a minute.
+    // Agents write one restore guard a minute.
     await until("a restore guard", 150_000, () => guardsOf(cluster).some((name) => !guardsBefore.includes(name)))
     assert.match(await shell(tryIt), /^(\d+) of \1 segments have 3 copies$[^]*segments .* that the log does not know/m)
 
@@ -74,7 +75,7 @@ function guardsOf({ dir }: Cluster): string[] {
   return existsSync(folder) ? readdirSync(folder) : []
 }
 
-/** Those of the playground's first agent, while that does not run. */
+/** Returns flags for the ports of the playground's first agent, which are free while that agent is down. */
 function portsOf({ bootstrap, httpPort }: Cluster): string {
   const port = Number(bootstrap[0]!.split(":")[1])
   return `--host 127.0.0.1 --port ${port} --peer-port ${port + 50} --http-port ${httpPort}`

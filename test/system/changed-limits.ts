@@ -1,4 +1,4 @@
-/** Loaded before the program in the processes of a cluster with `limits` (harness.ts). */
+/** Applies `ClusterOptions.limits` (harness.ts). Each process of the cluster preloads this module. */
 import { changeLimits } from "../limits.ts"
 
 changeLimits(JSON.parse(process.env["MERIDIAN_TEST_LIMITS"] ?? "{}") as Parameters<typeof changeLimits>[0])

@@ -1,4 +1,7 @@
-/** Values for the Helm chart: sets that it must take, the first from its README, and mistakes with what it must say of them. */
+/**
+ * Values for the Helm chart: sets that it must accept, starting with the one in its README, and invalid sets with the
+ * errors that it must report.
+ */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -29,7 +32,7 @@ const zoned = withTopology(withZones(["a", "b"]))
 const withCloud = withTopology({ regions: [...(topology["regions"] as object[]), { name: "cloud", agents: false }] })
 const network = [{ ipBlock: { cidr: "10.0.0.0/8" } }]
 
-/** Each beside `documented`. */
+/** Each set is applied on top of `documented`. */
 export const accepted = {
   documented: {},
   everything: {

@@ -1,8 +1,8 @@
 /**
- * Each client's records, produced through region 1, read back by other clients through other regions.
+ * Each client produces records through region 1, and clients read them back through the other regions.
  *
- * Every producer meets at least two readers that are not itself. kafkajs has no consumer without a group, so it only
- * produces here.
+ * At least two other clients read each producer's records. kafkajs cannot consume without a group, so it only produces
+ * here.
  */
 import { strict as assert } from "node:assert"
 import { consoleConsume, consoleProduce } from "../peers/apache-kafka/console-clients.ts"

@@ -1,6 +1,6 @@
 /**
- * The adapters for cloud stores on emulators that are not ours: the tests of test/clouds, run with the URLs of an emulator
- * that is installed and started here.
+ * Tests the cloud store adapters against third-party emulators. Each test installs and starts an emulator, and runs the
+ * tests in test/clouds with its URL.
  */
 import { AZURITE_ACCOUNT, AZURITE_KEY, startAzurite } from "../peers/object-stores/azurite.ts"
 import { startFakeGcsServer } from "../peers/object-stores/fake-gcs-server.ts"

@@ -1,7 +1,7 @@
 /**
- * One agent as tests see it: what it answers over HTTP, its metrics by name, its memory, and signals to its process.
+ * A test's handle on one agent: its HTTP endpoints, its metrics, its memory use, and signals to its process.
  *
- * Invariant: it is signalled by the pid that whoever started it knows, never by a name.
+ * Invariant: signals go to the pid known to the code that started the agent. Processes are never matched by name.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
@@ -13,29 +13,29 @@ const readyDeadlineMs = 30_000
 export interface Agent {
   readonly name: string
   readonly region: number
-  /** As its connections to the database call themselves. */
+  /** The `application_name` of the agent's database connections. */
   readonly application: string
   readonly pid: () => number
   readonly signal: (signal: NodeJS.Signals) => void
-  /** Of /metrics, by name and labels as they stand there; undefined where it does not answer, or is starting. */
+  /** Reads /metrics. Returns undefined if the agent does not respond or is still starting. */
   readonly metrics: () => Promise<Metrics | undefined>
-  /** Status 0 where it does not answer. */
+  /** The status is 0 if the agent does not respond. */
   readonly http: (path: "/live" | "/ready" | "/status") => Promise<{ readonly status: number; readonly text: string }>
   /** Resident memory. */
   readonly rssMiB: () => number
 }
 
 export interface Metrics {
-  /** Of all series of the name, summed; of those only that have the label, written `operation="append"`. */
+  /** Sums all series with this name. With a `label` such as `operation="append"`, it sums only those that have it. */
   readonly sum: (name: string, label?: string) => number
 }
 
-/** The agent that answers at this HTTP port; `pid` throws while it is not running. */
+/** Returns a handle on the agent that listens on this HTTP port. `pid` throws while the agent is not running. */
 export function agentAt(place: {
   readonly name: string
   readonly region: number
   readonly httpPort: number
-  /** Loopback where nothing is said. */
+  /** The default is the loopback address. */
   readonly address?: string
   readonly pid: () => number
 }): Agent {

@@ -1,6 +1,6 @@
 /**
- * Commands reach a cluster that has no plaintext listener, with the stores that keytool makes and with a login, and say what is
- * wrong where they cannot. A drill passes there.
+ * Commands connect to a cluster that has no plaintext listener, using keytool's key stores or SASL authentication. If
+ * they cannot connect, they report why. A drill passes on the same cluster.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -12,7 +12,7 @@ import { type SystemTest } from "./system-test.ts"
 
 const deadlineMs = 240_000
 
-/** Keys on a curve and of RSA, each in both formats. */
+/** Creates key stores for an EC key and an RSA key, and a trust store, each as PKCS #12 and as JKS. */
 const MAKE_STORES = `set -e
 openssl req -x509 -newkey rsa:2048 -nodes -keyout rsa.key -out rsa.crt -subj /CN=client
 cat rsa.crt >> p/tls/ca.crt

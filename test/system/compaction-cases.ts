@@ -1,7 +1,8 @@
 /**
- * The cases of test/peers/franz-go/compaction-cases.go, on a real Kafka and here: all that franz-go finds must be the same.
+ * Runs the cases of test/peers/franz-go/compaction-cases.go against a real Kafka and against Meridian. franz-go must
+ * observe the same results on both.
  *
- * The cluster is on PostgreSQL, and two of its regions leave the work to one agent (`rewrite.agents`).
+ * Meridian runs on PostgreSQL, and two of its regions assign all rewrites to one agent each (`rewrite.agents`).
  */
 import { strict as assert } from "node:assert"
 import { isDeepStrictEqual } from "node:util"
@@ -16,10 +17,10 @@ import { agentPid, type Cluster, killPids } from "./harness.ts"
 import { adminOf } from "./mirror-source.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
-/** Beyond that of the scenario itself, which says what it waited for. */
+/** Longer than the scenario's own deadline, because the scenario reports what it was waiting for. */
 const deadlineMs = 320_000
 const WRITTEN = "meridian_rewrite_written_bytes_total"
-/** So many that every agent that takes work gets some. */
+/** Enough partitions that every eligible agent gets some work. */
 const PARTITIONS = 12
 const ATTEMPTS = 4
 
@@ -72,8 +73,9 @@ const agentsOf = ({ dir, httpPort }: Cluster): ReadonlyArray<Agent> =>
   )
 
 /**
- * A new topic is compacted by the agents at these indexes, each for its own region. On a busy machine agents fence themselves
- * for some seconds, and then others rightly step in: so one of several topics is enough.
+ * Checks that the agents at the indexes `writers` compact a new topic, each for its own region. On a busy machine, an
+ * agent can fence itself for a few seconds, and others then correctly take over. So one success in several attempts is
+ * enough.
  */
 async function checkWriters(
   context: Context,
@@ -91,7 +93,7 @@ async function checkWriters(
   assert.deepEqual(found, expected)
 }
 
-/** Bytes by agent and target. */
+/** Returns the bytes that rewrites have written, keyed by agent and target. */
 async function writtenBy(agents: ReadonlyArray<Agent>): Promise<ReadonlyMap<string, number>> {
   const written = new Map<string, number>()
   for (const { name, metrics } of agents) {

@@ -1,6 +1,6 @@
 /**
- * Data that the first release wrote (test/goldens/format-1) is merged, compacted and freed like any other: in the end only its
- * orphans are left, and clients read all that they should.
+ * Data written by the first release (test/goldens/format-1) is merged, compacted and garbage-collected like any other
+ * data. In the end, only its orphaned segments remain, and clients read exactly the expected records.
  */
 import { strict as assert } from "node:assert"
 import { appendFileSync, mkdirSync, readdirSync } from "node:fs"
@@ -19,7 +19,10 @@ import { type SystemTest } from "./system-test.ts"
 
 const deadlineMs = 120_000
 const compactedTopic = "compacted"
-/** In each bucket, of each of three days: three batches that were sent twice, and a topic deleted before it had index pages. */
+/**
+ * Three buckets with three days of data. Each day has four orphans: three batches that were sent twice, and one from a
+ * topic that was deleted before it had index pages.
+ */
 const ORPHANS = 3 * 3 * 4
 
 export const releasedDataRewritten: SystemTest = {
@@ -37,12 +40,12 @@ export const releasedDataRewritten: SystemTest = {
           .map(({ name }) => name)
       )
     const old = new Set(segments())
-    // The settings are the end of that file.
+    // The settings are the last section of the topology file, so more can be appended.
     const settings = Object.entries({ ...SHORT_TIMES.settings, ...FAST_GARBAGE_COLLECTION, "merge.delay.ms": "1000" })
     appendFileSync(join(dir, "topology.yaml"), settings.map(([name, value]) => `  ${name}: ${value}\n`).join(""))
     const cluster = await startPlayground(dir, { limits: SHORT_TIMES.limits! })
     context.onEnd(cluster.stop)
-    // Or the last day, which is about half of the topic, may stay dirty.
+    // With the default ratio, the last day's records (about half of the topic) may never be compacted.
     const configs = { ...topics[compactedTopic]!.configs, "min.cleanable.dirty.ratio": "0.01" }
     await configure(await adminOf(cluster.bootstrapOfAll, context), compactedTopic, configs)
     const left = () => segments().filter((name) => old.has(name))

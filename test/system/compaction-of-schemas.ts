@@ -1,9 +1,9 @@
 /**
- * The topic of a schema registry, through compaction and restarts of registry and agents.
+ * Checks that a schema registry's topic survives compaction, and restarts of the registry and the agents.
  *
- * No registry that keeps its data in Kafka was to be had from PyPI, conda-forge or Maven Central. So this is a replay,
- * derived from the sources of Confluent's Schema Registry 8.5: SchemaStore.java makes its requests, and the keys and their
- * order are those of its class KafkaSchemaRegistry.
+ * No registry that stores its data in Kafka is available from PyPI, conda-forge or Maven Central. This test therefore
+ * replays requests derived from the source code of Confluent's Schema Registry 8.5. SchemaStore.java sends the
+ * requests, and the keys and their order follow the registry's class KafkaSchemaRegistry.
  */
 import { strict as assert } from "node:assert"
 import { installProgram, runJava } from "../peers/apache-kafka/installation.ts"
@@ -17,7 +17,7 @@ const topic = "_schemas"
 const LIVES = 3
 const SUBJECTS = 8
 
-/** Without a value: a tombstone. */
+/** A change without a value is a tombstone. */
 type Change = readonly [key: string, value?: string]
 
 export const schemaTopic: SystemTest = {
@@ -27,7 +27,7 @@ export const schemaTopic: SystemTest = {
   run: async (context) => {
     const cluster = await context.startCluster(SHORT_TIMES)
     const program = await installProgram("SchemaStore")
-    // The registry must read its own tombstones back, also on a slow machine.
+    // Tombstones must last long enough for the registry to read them back, even on a slow machine.
     const configs = Object.entries({ ...EAGER, "delete.retention.ms": "5000" }).map((entry) => entry.join("="))
     const stored = new Map<string, string>()
     const runRegistry = async (life: number, changes: ReadonlyArray<Change>): Promise<void> => {
@@ -60,7 +60,10 @@ export const schemaTopic: SystemTest = {
   }
 }
 
-/** Each subject gets a version and a config. Then a version or all of it is deleted: softly, or then for good. */
+/**
+ * Each subject gets a version and a config. Some then have that version soft-deleted or permanently deleted, and some
+ * are deleted entirely.
+ */
 const changesOf = (version: number): ReadonlyArray<Change> =>
   Array.from({ length: SUBJECTS }, (_, index): ReadonlyArray<Change> => {
     const subject = `orders-${index}-value`

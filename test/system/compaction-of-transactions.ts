@@ -1,6 +1,7 @@
 /**
- * A topic with transactions is mirrored, promoted, and then compacted in both clusters. Consumers must read the same records in
- * both, at either isolation level. An aborted record is removed, and never replaces or deletes a committed one.
+ * A topic with transactions is mirrored, promoted, and then compacted in both clusters. Consumers must read the same
+ * records in both, at either isolation level. An aborted record is removed, and never replaces or deletes a committed
+ * one.
  */
 import { strict as assert } from "node:assert"
 import { CompressionTypes, type Producer, type Transaction } from "kafkajs"
@@ -84,8 +85,9 @@ export const compactedTransactions: SystemTest = {
 }
 
 /**
- * Transactions overlap, and each producer's end either way. All have tombstones, and keys of the others. Answers with one that
- * is still open and has written to every key.
+ * Writes overlapping transactions, and each producer commits some and aborts others. Every transaction has tombstones,
+ * and shares keys with other transactions. Returns a last transaction, which is still open and has written to every
+ * key.
  */
 async function writeTransactions(producers: ReadonlyArray<Producer>): Promise<Transaction> {
   const write = async (transaction: Transaction, number: number, count: number, firstKey: number) => {

@@ -1,7 +1,8 @@
 /**
- * Log compaction with real clients: beside a real Kafka's cleaner, and under Kafka Streams.
+ * Tests log compaction with real clients: in comparison with a real Kafka's log cleaner, and with Kafka Streams.
  *
- * What takes the product minutes takes seconds here: records leave memory, and the time is known to be steady.
+ * Lowered limits shorten two waits from minutes to seconds: until the index is flushed from memory, and until the clock
+ * is considered steady.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -20,9 +21,9 @@ import { packageRecordSample } from "./package-records.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
 const deadlineMs = 120_000
-/** Kafka's number for topics among what has configs. */
+/** Kafka's config resource type for topics. */
 const topicResource = 2
-/** The longest that Kafka allows. */
+/** The longest transaction timeout that Kafka allows by default. */
 const TRANSACTION_TIMEOUT_MS = 900_000
 export const EAGER = { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "500" }
 
@@ -37,7 +38,7 @@ export const compactionAsKafka: SystemTest = {
   deadlineMs: 300_000,
   run: async (context) => {
     const kafka = await startCleaningKafka(context)
-    // Fewer keys than the topics have: each takes several passes.
+    // The topics have more keys than this limit, so each needs several passes.
     const settings = { ...SHORT_TIMES.settings, "compaction.keys.max": "1000" }
     const cluster = await context.startCluster({ ...SHORT_TIMES, settings })
     const topics = { "tombstones-kept": "86400000", "tombstones-gone": "1000" }
@@ -47,7 +48,7 @@ export const compactionAsKafka: SystemTest = {
       const read = async (bootstrap: string) => linesOf(await kcatConsume({ bootstrap, topic, deadlineMs }))
       let expected: ReadonlyArray<string> = []
       await until(`Kafka has compacted ${topic}`, deadlineMs, async () => {
-        // It cleans only closed segments, and removes tombstones only along with something dirty.
+        // Kafka cleans only closed segments, and removes tombstones only when the log also has dirty records.
         await ofKafka.send({ topic, messages: [{ key: LAST_KEY, value: "." }] })
         expected = await read(kafka.bootstrap[0]!)
         const isClean = new Set(expected.map((line) => line.split(" ")[1])).size === expected.length
@@ -65,7 +66,7 @@ export const compactionAsKafka: SystemTest = {
   }
 }
 
-/** One broker whose cleaner hardly rests. */
+/** Starts one Kafka broker whose log cleaner runs almost continuously. */
 export async function startCleaningKafka({ dir, onEnd }: Context): Promise<KafkaCluster> {
   const properties = { "log.cleaner.backoff.ms": "200" }
   const kafka = await startKafka({ dir: join(dir, "kafka"), port: await freePorts(), properties })
@@ -80,7 +81,10 @@ export const linesOf = (records: ReadonlyArray<ConsumedRecord>): ReadonlyArray<s
     .filter(({ key }) => key.toString() !== LAST_KEY)
     .map(({ offset, key, value }) => `${offset} ${key.toString()} ${value.toString("base64")}`)
 
-/** Packages that change, in every compression, and are removed, and come back. `topics`: their `delete.retention.ms`. */
+/**
+ * Writes package records that are updated (with every codec), deleted and written again. `topics` maps each topic to
+ * its `delete.retention.ms`.
+ */
 async function fillTopics(
   context: Context,
   bootstrap: string,
@@ -123,7 +127,7 @@ export const compactedChangelog: SystemTest = {
       value: Buffer.from(`w${index % words}`)
     }))
     for (const life of [1, 2]) {
-      // A folder that is empty: all state must come from the changelog.
+      // Each run gets an empty state directory, so all state must come from the changelog.
       const args = ["words", bootstrap, "app", join(context.dir, `state-${life}`), "s"]
       args.push("topic.segment.ms=500", "topic.min.cleanable.dirty.ratio=0", "producer.compression.type=zstd")
       const java = javaArguments(await installProgram("StreamsApp"), 256)
@@ -161,7 +165,7 @@ export async function createTopic(
   await admin.createTopics({ waitForLeaders: true, topics: [{ topic, numPartitions, configEntries }] })
 }
 
-/** These configs take the place of all that the topic has. */
+/** Replaces all of the topic's configs with these. */
 export async function configure(
   admin: Admin,
   name: string,

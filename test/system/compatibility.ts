@@ -1,4 +1,4 @@
-/** The brief part of the compatibility bench on three regions, and the comparison with a real Kafka. */
+/** Runs the short compatibility scenarios on three regions, and the differential replays against a real Kafka. */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { countLines, runBench, totalOf } from "../compat/bench.ts"
@@ -10,7 +10,7 @@ import { type Context, type SystemTest } from "./system-test.ts"
 
 export const compatibility: SystemTest = {
   name: "compatibility: real clients' groups, admin clients and tools over three regions",
-  // What a scenario lacks skips that scenario, and is named.
+  // A scenario with a missing requirement is skipped on its own, and the output names the requirement.
   needs: [],
   deadlineMs: 600_000,
   run: async ({ dir, say, startCluster }) => {

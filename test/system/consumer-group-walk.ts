@@ -1,11 +1,11 @@
 /**
- * KIP-848 groups against a real Apache Kafka: seeded walks of members of both protocols ask core/groups and the broker the same, and
- * every answer is compared.
+ * Compares KIP-848 groups with a real Apache Kafka. In a seeded random walk, members of both group protocols send the
+ * same requests to core/groups and to the broker, and every response is compared.
  *
- * Members are a client's memory and nothing more: its epoch and what it has. They join, change their subscription, give up what they
- * are told to (or not yet), come back as static members, lie about their epochs, and leave. The assignor is `range`, which leaves
- * nothing to a hash table; texts, topic ids and member ids that a broker makes are its own. Times are not compared: a walk takes
- * seconds, and nothing expires.
+ * A member is only a client's state: its epoch and its partitions. Members join, change their subscriptions, revoke
+ * partitions (sometimes late), rejoin as static members, send wrong epochs, and leave. The assignor is `range`, whose
+ * result does not depend on hash order. Error messages are not compared, and topic ids and generated member ids are
+ * taken from the broker. Timing is not compared either: a walk takes seconds, so nothing expires.
  */
 import { strict as assert } from "node:assert"
 import { type DescribedConsumerGroup, type PartitionsOfTopic } from "#core/groups/consumer/consumer-types.ts"
@@ -34,17 +34,17 @@ export interface Topic extends GroupTopic {
   readonly topicId: string
 }
 
-/** A client's memory. */
+/** The state that a client keeps. */
 interface Client {
   readonly protocol: "consumer" | "classic"
   memberId: string
   readonly instanceId: string | null
   epoch: number
   topics: ReadonlyArray<string>
-  /** Of the protocol: `topic-partition`. */
+  /** The partitions that the client reports as owned, each as `topic:partition`. */
   owned: ReadonlySet<string>
   assigned: ReadonlySet<string>
-  /** Classic: joined, and not yet synced. */
+  /** Whether a classic member has joined but not yet sent SyncGroup. */
   mustSync: boolean
 }
 
@@ -64,7 +64,7 @@ export class Walk {
   private lastToken = 0
   private lastId = 0
   readonly steps: Array<string> = []
-  /** How often each kind of answer was compared. */
+  /** How often each kind of response has been compared. */
   private readonly seenOf: Map<string, number>
 
   constructor(
@@ -107,7 +107,10 @@ export class Walk {
     return items[Math.floor(this.random() * items.length)]!
   }
 
-  /** At least one: Kafka 4.3 takes all members' partitions away where one joins without topics at the wrong moment. */
+  /**
+   * Never returns an empty list: Kafka 4.3 revokes all members' partitions if a member joins without topics at the
+   * wrong moment.
+   */
   private someTopics(): ReadonlyArray<string> {
     const names = this.topics.map(({ name }) => name)
     const some = this.chance(0.5) ? names.slice(0, 2) : names.filter(() => this.chance(0.5))
@@ -154,7 +157,7 @@ export class Walk {
       topicPartitions: []
     })
     if (response.errorCode !== errorCodes.NONE) return
-    // Who has its instance id, or its place, is another now.
+    // The new member replaces any client with the same instance id, and its own earlier entry.
     this.forget(({ instanceId }) => instanceId !== null && instanceId === client.instanceId)
     this.forget((other) => other === client)
     this.clients.push(client)
@@ -190,7 +193,7 @@ export class Walk {
       subscribedTopicNames: isFull || changes ? client.topics : null,
       topicPartitions: isFull || this.chance(0.7) ? this.partitionsOf(client.owned) : null
     })
-    // An answer may be lost.
+    // Some successful responses are lost.
     if (response.errorCode !== errorCodes.NONE || this.chance(0.9)) this.hear(client, response)
   }
 
@@ -358,7 +361,7 @@ export class Walk {
           instanceId: client.instanceId,
           clientId: "test",
           clientHost: "/127.0.0.1",
-          // The broker makes ids: ours is told the same.
+          // The broker generates member ids, so core/groups is given the same id.
           freshId: theirs.memberId
         },
         this.nowMs

@@ -1,7 +1,9 @@
 /**
- * KIP-848 groups answer as a real Apache Kafka does: seeded walks (consumer-group-walk.ts) over one broker and core/groups.
+ * Checks that KIP-848 groups respond as a real Apache Kafka does, by running seeded random walks
+ * (consumer-group-walk.ts) against one broker and core/groups.
  *
- * Every kind of answer must have been compared: a walk that no longer gets into trouble proves nothing.
+ * Every kind of response in `seenAtLeast` must have been compared, because walks that never reach an error prove
+ * nothing.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -17,7 +19,7 @@ import { REBALANCE_MS, type Topic, Walk } from "./consumer-group-walk.ts"
 import { freePorts } from "./harness.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** MERIDIAN_WALKS sets how many: thousands are for whoever changes groups. */
+/** The default number of walks. After changing the group code, set MERIDIAN_WALKS to run thousands. */
 const SEEDS = 60
 const STEPS = 100
 const PARTITIONS = [3, 5, 1, 4]
@@ -66,7 +68,7 @@ export const consumerGroups: SystemTest = {
   }
 }
 
-/** Topics as both sides know them. */
+/** Creates the topics on the broker, and returns them in the form that core/groups needs. */
 const createTopics = async (kafka: KafkaClient, prefix: string): Promise<ReadonlyArray<Topic>> => {
   const { topics } = await kafka.request(CreateTopics, 7, {
     topics: PARTITIONS.map((numPartitions, index) => ({
@@ -83,7 +85,7 @@ const createTopics = async (kafka: KafkaClient, prefix: string): Promise<Readonl
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** A broker that was just started makes the topic of its groups when it is first asked for a coordinator. */
+/** A new broker creates its offsets topic only when it gets its first FindCoordinator request. */
 const awaitCoordinator = (kafka: KafkaClient, groupId: string): Promise<void> =>
   until("the broker coordinates groups", 30_000, async () => {
     await kafka.request(FindCoordinator, 4, { keyType: 0, coordinatorKeys: [groupId] })
@@ -94,7 +96,7 @@ const awaitCoordinator = (kafka: KafkaClient, groupId: string): Promise<void> =>
     return members[0]?.errorCode === errorCodes.UNKNOWN_MEMBER_ID
   })
 
-/** Its coordinator hears of topics later than its clients do. */
+/** The broker's group coordinator learns of new topics later than its clients do. */
 const awaitTopics = async (kafka: KafkaClient, topics: ReadonlyArray<Topic>, prefix: string): Promise<void> => {
   let asked = 0
   await until("the coordinator knows all topics", 30_000, async () => {
@@ -113,7 +115,7 @@ const awaitTopics = async (kafka: KafkaClient, topics: ReadonlyArray<Topic>, pre
   })
 }
 
-/** Says how many answers of which kind were compared; throws where two differ, with all that was said before. */
+/** Returns how many responses of each kind were compared. If two differ, it throws with the walk's history. */
 export const walkConsumerGroups = async (
   port: number,
   options: { readonly seeds: number; readonly first: number; readonly steps: number; readonly prefix: string }

@@ -1,10 +1,10 @@
 /**
- * Counts the copies of every segment with committed records: `node count-copies.ts --config FILE`, with the agents'
- * credentials around it.
+ * Counts the copies of every segment that has committed records. Run `node count-copies.ts --config FILE` with the
+ * agents' credentials in the environment. It prints one line of JSON (CopyCount).
  *
- * It goes by the commit log's rows and by what each bucket lists and holds, through the adapters, without any agent.
- * Every object is read whole and checked, so a copy is one only where it is sound. Prints one line of JSON (CopyCount).
- * What `meridian scrub` says is compared with it: it shares nothing with this but the adapters and the check of a segment.
+ * It reads the commit log's rows and each bucket's objects through the adapters, without any agent. Every object is
+ * read in full and verified, so only valid copies count. Tests compare the result with that of `meridian scrub`, which
+ * shares only the adapters and the segment check with this program.
  */
 import { strict as assert } from "node:assert"
 import { fileURLToPath } from "node:url"
@@ -23,11 +23,11 @@ import { run } from "../peers/child-process.ts"
 
 export interface BucketCount {
   readonly bucket: string
-  /** Of segments with committed records, sound. */
+  /** The number of valid copies of segments with committed records. */
   readonly copies: number
-  /** Such segments without a sound copy here. */
+  /** The number of such segments that have no valid copy in this bucket. */
   readonly missing: number
-  /** Objects of no such segment: never committed, or with nothing but what had come before (a producer tried again). */
+  /** The number of other objects: segments that were never committed, or hold only duplicates from producer retries. */
   readonly orphans: number
   readonly damaged: readonly string[]
   readonly bytes: number
@@ -63,7 +63,7 @@ const count = Effect.fnUntraced(function* (config: string) {
   return { segments: keys.size, buckets }
 })
 
-/** All that were ever committed: nothing is deleted yet, and a log this short is not trimmed. */
+/** Returns the keys of all segments ever committed. Nothing has been deleted yet, and so short a log is not trimmed. */
 const committedKeys = Effect.fnUntraced(function* (store: MetadataStore["Service"]) {
   const keys = new Set<string>()
   const { seq: last } = yield* store.tail(0)
@@ -81,7 +81,7 @@ const committedKeys = Effect.fnUntraced(function* (store: MetadataStore["Service
   return keys
 })
 
-/** Of one bucket, against the keys of all committed segments. */
+/** Counts the copies in one bucket, given the keys of all committed segments. */
 export const countIn = Effect.fnUntraced(function* (
   bucket: string,
   store: ObjectStore,

@@ -1,4 +1,4 @@
-/** An agent whose metadata is on a database server: it waits for it and says why, and goes on by itself after it was killed. */
+/** An agent waits for its database server and reports why. It recovers by itself after the server has been killed. */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,8 +1,9 @@
 /**
- * A playground of three regions on a PostgreSQL server of its own, and what tests of the sequencer need of it: who sequences
- * now, signals to single agents, what they answer over HTTP, the log's rows, and a proxy between agents and server.
+ * Starts a three-region playground on its own PostgreSQL server, with the tools that sequencer tests need: the current
+ * sequencer, each agent's signals and HTTP endpoints, the log's rows, and a proxy between the agents and the server.
  *
- * Invariant: the server ends with the test, whatever became of it; agents are signalled by the pids that the harness knows.
+ * Invariants: the server stops when the test ends, whatever the outcome. Agents are signalled by the pids that the
+ * harness knows.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
@@ -17,7 +18,7 @@ import { type Context } from "./system-test.ts"
 
 const databaseLog = "postgresql.log"
 const actingDeadlineMs = 30_000
-/** HTTP ports of region r's agents, as their Kafka ports. */
+/** The distance between the HTTP ports of two regions. It is the same as for the Kafka ports. */
 const httpPortStride = 100
 
 export interface Sequencer {
@@ -30,20 +31,23 @@ export interface DatabaseCluster {
   readonly proxy: FaultProxy
   readonly cluster: Cluster
   readonly agents: readonly Agent[]
-  /** The agent that sequences in the newest epoch, as soon as one says so; of an epoch above `after`, and one that is asked. */
+  /**
+   * Waits for a sequencer with an epoch above `after`, and returns the one with the newest epoch. Only agents that pass
+   * `isAsked` are queried.
+   */
   readonly sequencer: (after?: number, isAsked?: (agent: Agent) => boolean) => Promise<Sequencer>
   readonly allReady: () => Promise<void>
-  /** Appends of the agent that the server refused because another's row has the slot. */
+  /** Counts the agent's appends that the server rejected because another row already had that sequence number. */
   readonly refusals: (agent: Agent) => number
-  /** What the agents' supervisor wrote: everything that they log. */
+  /** Returns the playground's output, which includes the logs of all agents. */
   readonly log: () => string
 }
 
-/** A PostgreSQL server for the test, and its URL. */
+/** Starts a PostgreSQL server that stops when the test ends. */
 export async function startDatabase(context: Context): Promise<PostgresServerProcess> {
   const server = await startPostgres({
     logFile: join(context.dir, databaseLog),
-    // Who each line is about: agents call themselves by their names.
+    // %a is the `application_name`, which identifies the agent that a log line is about.
     settings: { log_line_prefix: "%m [%p] <%a> " }
   })
   context.onEnd(() => server.stop())
@@ -87,9 +91,9 @@ export async function startDatabaseCluster(context: Context): Promise<DatabaseCl
 }
 
 /**
- * What is wrong with the log's rows; undefined: each row follows on the last, and none of an earlier epoch lies behind one of
- * a later (invariant 3: who was deposed got nothing in). Rows may have been trimmed
- * off the front, where only those are left that are kept for ever.
+ * Returns a description of the first problem in the log's rows, or undefined if there is none. Each row must follow the
+ * previous one, and epochs must never decrease, which shows that no deposed sequencer has appended a row. Gaps are
+ * allowed only at the start of the log, where trimming leaves just the rows that are kept forever.
  */
 export function rowsFault(rows: ReadonlyArray<LogRowFacts>): string | undefined {
   let last: LogRowFacts = { seq: 0, epoch: 0, nonce: "", prevNonce: "", isKept: true }
@@ -113,7 +117,7 @@ export interface LogRowFacts {
   readonly isKept: boolean
 }
 
-/** The rows of the log, asked of the server itself. */
+/** Reads the log's rows directly from the database server. */
 export async function logRows(server: PostgresServerProcess): Promise<ReadonlyArray<LogRowFacts>> {
   const text = "SELECT seq, epoch, nonce, prev_nonce, is_kept FROM commit_log WHERE shard = 0 ORDER BY seq"
   const rows = await sql(server.url(), text)
@@ -151,7 +155,7 @@ export async function sequencerAmong(
         ? []
         : [{ agent, epoch: metrics.sum("meridian_sequencer_epoch") }]
     )
-    // One that was cut off may still believe that it is.
+    // A sequencer that was cut off may still believe that it is acting, so the newest epoch wins.
     found = acting.filter(({ epoch }) => epoch > after).toSorted((a, b) => b.epoch - a.epoch)[0]
     return found !== undefined
   })

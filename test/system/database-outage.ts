@@ -1,9 +1,11 @@
 /**
- * The database goes away under load: killed and started again at once, and after a pause; cut off from the sequencer alone;
- * and its connections are reset around commits while sequencers are lost, so that nobody knows whether an append took effect.
+ * Database outages under load. The server is killed and restarted, both at once and after a pause. The sequencer alone
+ * is cut off from it. Connections are reset around commits while sequencers fail, so that the outcome of an append is
+ * unknown.
  *
- * While it is away nothing is acknowledged, agents hold no more memory, /ready says why and /live stays true, and each of them
- * says so once, not at each attempt. Afterwards everything goes on by itself.
+ * While the database is down, no record is acknowledged, the agents' memory stays bounded, /ready gives the reason and
+ * /live still succeeds. Each agent logs the problem once, not at every retry. Afterwards, the cluster recovers by
+ * itself.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -22,7 +24,7 @@ import { enough, decideAll, loseSequencer, recordsPerSecond, seconds, tellLoss }
 
 const awayMs = 60_000
 const notReadyDeadlineMs = 8_000
-/** What had been settled before may arrive so much later. */
+/** An acknowledgement of a record committed before the kill may arrive up to this long after it. */
 const onTheWayMs = 500
 const cutTakeoverMsMax = 10_000
 const resetChance = 0.15
@@ -61,14 +63,17 @@ async function showToOperator(context: Context, { dir }: Cluster): Promise<void>
   const config = ["--config", join(dir, "topology.yaml")]
   const status = await metadata(["status", ...config])
   for (const line of status.text.trimEnd().split("\n")) context.say(line)
-  // The shards come first, and name an agent too.
+  // The output lists the shards first, and they name an agent too.
   const agents = status.text.slice(status.text.indexOf("clients"))
   assert.equal((agents.match(/^\d+ +\S+-1 +/gm) ?? []).length, 3, "three agents are alive")
   assert.match((await metadata(["check", ...config])).text, /can be used/)
   assert.match((await metadata(["migrate", ...config])).text, /nothing to do: schema version \d+/)
 }
 
-/** So many bytes a second that an agent which kept what it cannot commit would grow. Nobody decides these records. */
+/**
+ * Starts a producer with enough throughput that an agent's memory would grow if it buffered everything it cannot
+ * commit. These records are not verified.
+ */
 export async function startBulk(context: Context, cluster: ClientCluster): Promise<Running> {
   await cluster.createTopic("bulk", bulkPartitions)
   const load = ["--record-size", "1000", "--throughput", String(bulkRecordsPerSecond), "--num-records", "100000000"]
@@ -180,7 +185,7 @@ async function outage(
   context.say(`${requireQuiet(log().slice(logBefore))} warnings in the agents' logs`)
 }
 
-/** Says why, and that it is alive. */
+/** Waits until /ready blames the database, and checks that /live still succeeds. */
 async function notReady({ name, http }: Agent): Promise<void> {
   await until(`${name} says that the database does not answer`, notReadyDeadlineMs, async () => {
     const { status, text } = await http("/ready")

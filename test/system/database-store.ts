@@ -1,4 +1,4 @@
-/** The metadata store on real servers: the tests of test/postgres, run with the URLs of servers that are started here. */
+/** Tests the metadata store on real servers: it starts a server, and runs the tests in test/postgres with its URL. */
 import { join } from "node:path"
 import { startCockroachdbContainer } from "../peers/containers.ts"
 import { startPostgres } from "../peers/postgres/postgres.ts"

@@ -1,6 +1,7 @@
 /**
- * Agents report a full disk in /ready, and are ready again when it has space. For SQLite and directories, they need no traffic.
- * PostgreSQL reuses its pages for the writes of an idle cluster, so it returns an error only when producers make a table grow.
+ * Agents report a full disk in /ready, and are ready again when it has space. For SQLite and directories, they need no
+ * traffic. PostgreSQL reuses its pages for the writes of an idle cluster, so it returns an error only when producers
+ * make a table grow.
  */
 import { strict as assert } from "node:assert"
 import { execFileSync } from "node:child_process"
@@ -78,7 +79,7 @@ async function says(agent: Agent, expected: RegExp): Promise<void> {
   })
 }
 
-/** Outside of the test's folder, which a server that runs as another user may not enter. */
+/** Mounts a tmpfs outside the test's directory, which a server that runs as another user cannot enter. */
 function mountSmallDisk({ onEnd }: Context, mib: number): string {
   const disk = mkdtempSync(join(tmpdir(), "meridian-disk-"))
   execFileSync("mount", ["-t", "tmpfs", "-o", `size=${mib}m`, "tmpfs", disk])
@@ -90,7 +91,7 @@ function mountSmallDisk({ onEnd }: Context, mib: number): string {
   return disk
 }
 
-/** To the last byte. Answers with what makes room again. */
+/** Fills the disk completely. Returns a function that frees the space again. */
 function fill(disk: string): () => void {
   const file = join(disk, "fill")
   const fd = openSync(file, "w")

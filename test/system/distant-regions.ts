@@ -1,8 +1,10 @@
 /**
- * Three regions with real distances between them, each a network namespace with an agent, a bucket and a database server, for
- * measurements of latency. Its clients run next to it. The database never fails over: outages/ tests that.
+ * Three regions with realistic network delays between them, for latency measurements. Each region is a network
+ * namespace with an agent, a bucket and a database server, and its clients run at the same site. The database never
+ * fails over here: outages/ tests that.
  *
- * Runs in a network of its own (test/peers/own-network.ts), whose end takes everything with it.
+ * This code must run in its own network namespace (test/peers/own-network.ts). When that ends, everything in it is
+ * removed.
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -18,7 +20,7 @@ import { type Agent, agentAt, allReady } from "./cluster-agent.ts"
 import { bundle, createTopic } from "./harness.ts"
 import { startAgentProcess } from "../agent-process.ts"
 
-/** The first is home of the database. */
+/** The first region has the database's primary. */
 export const DISTANT_REGIONS = ["home", "west", "eu"] as const
 export type RegionName = (typeof DISTANT_REGIONS)[number]
 
@@ -31,15 +33,15 @@ export interface DistantRegions {
   readonly agents: Readonly<Record<RegionName, Agent>>
   readonly bootstrap: Readonly<Record<RegionName, string>>
   readonly guestAddress: (guest: { readonly at: RegionName; readonly of: RegionName }) => string
-  /** Waits until agents have found that the topology's order is not that of the distances. */
+  /** Waits until the agents have measured that the order of the distances differs from the topology's order. */
   readonly distancesMeasured: () => Promise<void>
-  /** Runs where the region's clients are. */
+  /** Wraps a command so that it runs in the network namespace of the region's clients. */
   readonly atClientsOf: (region: RegionName, command: Command) => Command
   readonly createTopic: (topic: string, partitions: number, configs?: Readonly<Record<string, string>>) => Promise<void>
-  /** Agent, bucket and database server, in the middle of what they do. */
+  /** Kills the region's agent, bucket and database server without warning. */
   readonly kill: (region: RegionName) => Promise<void>
   readonly bringBack: (region: RegionName) => Promise<void>
-  /** The network too, so that others can be started. */
+  /** Stops all processes and removes the network, so that another set of regions can be started. */
   readonly stop: () => Promise<void>
 }
 
@@ -47,7 +49,7 @@ const clientsOf = (region: RegionName): string => `${region}-clients`
 
 export async function startDistantRegions(options: {
   readonly dir: string
-  /** For the databases: a folder that every user can enter. */
+  /** A directory for the databases. Every user must be able to enter it. */
   readonly openDir: string
   readonly settings?: Readonly<Record<string, number | boolean>>
   /** The time that the buckets need for a PUT. The default is 0. */
@@ -178,7 +180,7 @@ function topologyOf(options: {
   const { database, endpointOf, settings } = options
   return {
     cluster: "distant",
-    // Not by their distance from home.
+    // This order deliberately differs from that of the distances from home.
     regions: ["home", "eu", "west"].map((name) => ({ name })),
     buckets: DISTANT_REGIONS.map((region) => {
       return { name: region, region, url: `s3://${bucket}/cluster?endpoint=${endpointOf(region)}&region=us-east-1` }

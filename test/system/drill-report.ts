@@ -1,4 +1,7 @@
-/** The drill's HTML report in a real browser: it fits a phone, its text stays legible, and pauses appear at the right time. */
+/**
+ * The drill's HTML report in a real browser: it fits a phone, its text stays legible, and pauses appear at the right
+ * time.
+ */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"

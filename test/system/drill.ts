@@ -1,4 +1,4 @@
-/** `meridian drill` as users run it (test/drill): a region is taken away, and everything that the report says is true. */
+/** Runs `meridian drill` as users do (test/drill): a region is taken down, and every claim in the report is checked. */
 import { runVitest } from "./vitest-run.ts"
 import { type SystemTest } from "./system-test.ts"
 

@@ -1,6 +1,7 @@
 /**
- * Debian's package list with a short retention, beside a topic that stays and one that is deleted, brought back and deleted for
- * good: the bytes in all buckets fall, and what stays is whole. What takes the product minutes takes seconds here.
+ * Writes Debian's package list to a topic with a short retention. A second topic is kept, and a third is deleted,
+ * restored, and then deleted permanently. Every bucket must shrink, and the remaining records must be intact. Lowered
+ * limits shorten the work from minutes to seconds.
  */
 import { strict as assert } from "node:assert"
 import { readdirSync, statSync } from "node:fs"
@@ -21,7 +22,7 @@ import { type Context, type SystemTest } from "./system-test.ts"
 
 const deadlineMs = 120_000
 const program = fileURLToPath(new URL("../../bin/meridian.ts", import.meta.url))
-/** Kafka's number for topics among what has configs. */
+/** Kafka's config resource type for topics. */
 const topicResource = 2
 
 export const FAST_GARBAGE_COLLECTION = { "storage.free.interval.ms": "500", "storage.free.delay.ms": "3000" }
@@ -128,7 +129,7 @@ async function collectGarbage(
   assert.match(scrubbed, /\b(\d+) of \1 segments have 3 copies/)
 }
 
-/** Files may go while they are counted. */
+/** Returns the bytes of segments in the largest bucket. Files may be deleted while they are counted. */
 const largestBucket = (dir: string): number =>
   Math.max(
     ...[0, 1, 2].map((region) => {

@@ -1,8 +1,9 @@
 /**
- * The coordinator of consumer groups is killed, frozen and cut off from its database, while groups are at work in all regions.
+ * The group coordinator is killed, frozen and cut off from its database, while groups are active in all regions.
  *
- * A stable group must not notice: its members, one in each region, keep their generation and go on committing. A group of
- * kafkajs consumers reads what is produced meanwhile, every record at least once, whatever it takes to rebalance.
+ * A stable group must not notice: its members, one in each region, keep their generation and continue to commit. A
+ * second group, of kafkajs consumers, must read every record produced in the meantime at least once, however often it
+ * rebalances.
  */
 import { strict as assert } from "node:assert"
 import { delay } from "../peers/child-process.ts"
@@ -20,13 +21,13 @@ const recordsPerRound = 300
 const joinDeadlineMs = 60_000
 const goOnDeadlineMs = 20_000
 const readDeadlineMs = 60_000
-/** Session timeouts are longer by half, so nobody may be put out. */
+/** This is below the session timeout of 10 s, so no member may be evicted. */
 const pauseMaxMs = 9_000
 
 interface Fault {
   readonly name: string
   readonly lose: (database: DatabaseCluster, agent: Agent) => void
-  /** How long it lasts after another has taken over. */
+  /** How long the fault lasts after another agent has taken over. */
   readonly lastsMs: number
   readonly mend: (database: DatabaseCluster, agent: Agent) => void
 }

@@ -1,4 +1,4 @@
-/** The consumers of group-readers.ts. They tell their parent what they read, and leave the group when it says "stop". */
+/** The consumers of group-readers.ts. They report their records to the parent, and leave the group on its "stop". */
 import { type Consumer } from "kafkajs"
 import { kafkaAt, type ReaderEvent } from "./group-readers.ts"
 

@@ -1,8 +1,8 @@
 /**
- * kafkajs consumers of one group, one in each region, that remember the values that they have read.
+ * A group of kafkajs consumers, one in each region, that records the values it has read.
  *
- * They run in a process of their own (group-reader-process.ts): a consumer that is ended while its list of brokers changes may go on
- * asking nobody for ever, and leaves its process no time for anything else.
+ * The consumers run in a separate process (group-reader-process.ts). A consumer that is stopped while its broker list
+ * changes can retry forever in a busy loop, which starves everything else in its process.
  */
 import { fork } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -10,9 +10,9 @@ import { Kafka, logLevel } from "kafkajs"
 
 export interface GroupReaders {
   readonly read: ReadonlySet<string>
-  /** How often one of them has joined. */
+  /** The total number of times that the consumers have joined the group. */
   readonly joins: () => number
-  /** Why consumers gave up, and began anew. */
+  /** The errors with which consumers crashed and restarted. */
   readonly crashes: ReadonlyArray<string>
   readonly stop: () => Promise<void>
 }

@@ -1,10 +1,11 @@
 /**
- * Three regions on this machine: Meridian's playground, or a real Apache Kafka of three nodes that stands in for it
- * while the tests themselves are tried.
+ * Starts a three-region cluster on this machine: Meridian's playground, or a three-node Apache Kafka cluster that is
+ * used to validate the tests themselves.
  *
- * The playground gets free ports and a folder of its own. It writes the process id of
- * each agent to `DIR/agents/NAME.pid`; by these the harness kills a region. Invariant: everything that was started is
- * ended by `stop`, by pid, whatever the test did to it.
+ * The playground gets free ports and its own directory. It writes each agent's pid to `DIR/agents/NAME.pid`, and the
+ * harness uses these files to kill a region.
+ *
+ * Invariant: `stop` terminates every started process by its pid, whatever the test has done to it.
  */
 import { randomUUID } from "node:crypto"
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs"
@@ -28,54 +29,54 @@ import { type Against } from "./requirements.ts"
 
 export interface ClusterOptions {
   readonly agentsPerRegion?: number
-  /** Whether a killed agent is started again by the playground; "never" leaves it dead. */
+  /** Whether the playground restarts a killed agent. */
   readonly restart?: "always" | "never"
-  /** "npm" starts by `npm start`, as a user does; "program" the bundle itself, which a kill ends at once. */
+  /** "npm" uses `npm start`, as a user does. "program" runs the bundle directly, so that a kill stops it at once. */
   readonly by?: "npm" | "program"
   /** The bundle of another version, which runs instead of the working tree's. */
   readonly program?: string
-  /** The working directory of its processes, unless npm starts them. */
+  /** The working directory of the cluster's processes, unless npm starts them. */
   readonly cwd?: string
-  /** Of its topology file, beside the playground's own or in their place. */
+  /** Settings for the topology file. They add to or override the playground's own settings. */
   readonly settings?: Readonly<Record<string, string>>
   /** Further flags of the playground. */
   readonly flags?: readonly string[]
-  /** Further variables of its processes. */
+  /** Additional environment variables for the cluster's processes. */
   readonly env?: Readonly<Record<string, string>>
-  /** Bounds that are changed in all its processes, so that minutes take seconds. It then runs from the sources. */
+  /** Limits to change in every process, so that slow work takes seconds. The cluster then runs from the sources. */
   readonly limits?: Partial<Readonly<Record<LimitName, number>>>
-  /** The whole topology file instead, given the first Kafka port. */
+  /** Returns the text of a topology file that replaces the playground's own. `portBase` is the first Kafka port. */
   readonly topology?: (portBase: number) => string
-  /** URL of a database server; a file in the playground's folder where there is none. */
+  /** The URL of a database server. The default is a SQLite file in the playground's directory. */
   readonly metadata?: string
-  /** What the playground prints; by default in its folder. Elsewhere where the disk of that one becomes full. */
+  /** The file for the playground's output, by default in its directory. Set it if the test fills that disk. */
   readonly logFile?: string
 }
 
-/** What clients need of a cluster. */
+/** The part of a cluster that clients need. */
 export type ClientCluster = Pick<Cluster, "bootstrap" | "bootstrapOfAll" | "createTopic">
 
 export interface Cluster {
   readonly dir: string
-  /** One list of addresses per region; the first region first. */
+  /** A comma-separated list of addresses for each region, in region order. */
   readonly bootstrap: readonly string[]
-  /** All addresses, as a client that knows every region is given them. */
+  /** The addresses of all regions, as one comma-separated list. */
   readonly bootstrapOfAll: string
   readonly httpPort: number
   /** The list is empty for Apache Kafka. */
   readonly agents: readonly Agent[]
   /** Time from the start to the line that says "ready". */
   readonly readyMs: number
-  /** The region in which an address "host:port" of a broker lies. */
+  /** Returns the index of the region of a broker's address ("host:port"). */
   readonly regionOf: (address: string) => number
   readonly pidsOf: (region: number) => readonly number[]
-  /** Ends the agents of one region at once, as a power cut would. */
+  /** Kills all agents of a region at once, as a power failure would. */
   readonly killRegion: (region: number) => Promise<void>
   /** Kills the agents of a region and takes its bucket offline. Returns a function that restores the region. */
   readonly takeRegionDown: (region: number) => Promise<() => Promise<void>>
-  /** Ends every process of the cluster at once. */
+  /** Kills every process of the cluster at once. */
   readonly killEverything: () => Promise<void>
-  /** After `killEverything`: starts again on the same data and ports, optionally with another bundle. */
+  /** Restarts the cluster after `killEverything`, with the same data and ports, and optionally another bundle. */
   readonly startAgain: (changes?: Pick<ClusterOptions, "program">) => Promise<void>
   readonly createTopic: (topic: string, partitions: number) => Promise<void>
   readonly stop: () => Promise<void>
@@ -88,7 +89,7 @@ const readyDeadlineMs = 60_000
 const deathDeadlineMs = 10_000
 /** Kafka ports of region r start at base + 100 r (as 9092, 9192, 9292). */
 const portStride = 100
-/** Agents are reached by each other so far above. */
+/** An agent's peer port is its Kafka port plus this offset. */
 const peerPortOffset = 50
 const agentsPerRegionMax = 8
 
@@ -150,7 +151,7 @@ export async function startPlayground(dir: string, options: ClusterOptions = {})
     },
     takeRegionDown: async (region) => await takeRegionDown(dir, region),
     killEverything: async () => {
-      // The playground first, or it would start its agents again.
+      // The playground is killed first, or it would restart its agents.
       playground.running.kill("SIGKILL")
       await killPids(allAgentPids(dir))
       await playground.running.exited
@@ -184,7 +185,7 @@ async function takeRegionDown(dir: string, region: number): Promise<() => Promis
   }
 }
 
-/** Before the playground does, which makes the rest. */
+/** Writes the topology file before the playground starts. The playground creates all other files. */
 function writeTopology(dir: string, { settings = {}, metadata, program }: Playground["options"]): void {
   // An older version rejects the settings that it does not know.
   const omitted = [...Object.keys(settings), ...(program === undefined ? [] : ["clock.warmup.enable"])]
@@ -234,7 +235,7 @@ async function launch(
   return { running, readyMs: performance.now() - startedAtMs }
 }
 
-/** The program as it is written. With `limitsEnv` it has other bounds. */
+/** The entry point that runs from the sources. Only this one is affected by `limitsEnv`. */
 export const sources = join(root, "bin", "meridian.ts")
 
 export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOptions = ""): Record<string, string> {
@@ -242,10 +243,10 @@ export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOpt
   return { NODE_OPTIONS: `--import=${preload} ${nodeOptions}`.trim(), MERIDIAN_TEST_LIMITS: JSON.stringify(limits) }
 }
 
-/** The bundle, as its own program. */
+/** The bundle, which runs without the launcher. */
 export const bundle = join(root, "dist", "meridian.mjs")
 
-/** Any call of the command builds the bundle where sources are newer; started then without wrappers. */
+/** Any call of the launcher rebuilds a stale bundle. After one such call, tests can start the bundle directly. */
 let built: Promise<unknown> | undefined
 export async function build(): Promise<void> {
   built ??= run(process.execPath, [join(root, "bin", "meridian.mjs"), "--version"], { deadlineMs: buildDeadlineMs })
@@ -257,7 +258,7 @@ export function agentPid(dir: string, name: string): number {
   return Number.parseInt(readFileSync(join(dir, "agents", `${name}.pid`), "utf8"), 10)
 }
 
-/** Process ids in `agents/REGION-N.pid`. */
+/** Returns the pids of a region's live agents, from `agents/REGION-N.pid`. */
 function agentPids(dir: string, region: number): number[] {
   const folder = join(dir, "agents")
   const own = `${PLAYGROUND_REGIONS[region]}-`
@@ -271,7 +272,7 @@ function allAgentPids(dir: string): number[] {
   return Array.from({ length: regions }, (_, region) => agentPids(dir, region)).flat()
 }
 
-/** A pid file may outlive its process, and the number may have gone to another one: only an agent counts. */
+/** Checks that the pid belongs to an agent. A pid file can outlive its process, and the pid can be reused. */
 export function isAgent(pid: number): boolean {
   if (!Number.isSafeInteger(pid) || pid <= 1) return false
   try {
@@ -286,7 +287,7 @@ export async function killPids(pids: readonly number[]): Promise<void> {
     try {
       process.kill(pid, "SIGKILL")
     } catch {
-      // It has ended by itself.
+      // The process has already exited.
     }
   }
   await until("killed agents are gone", deathDeadlineMs, () => pids.every((pid) => !isAgent(pid)))
@@ -348,7 +349,7 @@ export async function createTopic(
   }
 }
 
-/** A base port whose playground finds all its ports free now; below the range of outgoing connections. */
+/** Returns a base port for which all ports of a playground are free now. They are below the ephemeral ports. */
 export async function freePorts(): Promise<number> {
   for (let attempt = 0; attempt < 100; attempt++) {
     const base = await nextBase()
@@ -361,7 +362,7 @@ export async function freePorts(): Promise<number> {
   throw new Error("no free ports for a playground: is a test of an earlier run still there?")
 }
 
-/** More than one test asks for. All tests together ask for more ranges than there are. */
+/** More ranges than any one test needs. The oldest is released, because all tests together need more than exist. */
 const rangesHeldMax = 8
 const rangesHeld: PortRange[] = []
 

@@ -1,6 +1,7 @@
 /**
- * The Helm chart: what it refuses; that Kubernetes' own API server takes what it renders, and upgrades change what they should;
- * and that agents which are started from its pods serve records, and answer its probes as its README says.
+ * Tests the Helm chart. It must reject invalid values. A real Kubernetes API server must accept what it renders, and
+ * upgrades must change only what they should. Agents started from its pod specs must serve records, and respond to its
+ * probes as its README describes.
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -149,7 +150,7 @@ async function get({ kubectl }: Tools, namespace: string, ...what: readonly stri
   return JSON.parse((await kubectl(["get", "-n", namespace, "-o", "json", ...what])).stdout.toString())
 }
 
-/** Of the Prometheus operator. It takes any fields. */
+/** Returns a stand-in for a custom resource definition of the Prometheus operator. It accepts any fields. */
 const definitionOf = (kind: string) => ({
   apiVersion: "apiextensions.k8s.io/v1",
   kind: "CustomResourceDefinition",
@@ -169,7 +170,7 @@ const definitionOf = (kind: string) => ({
   }
 })
 
-/** From a package, as a repository would have it: the link to the dashboards must have become files. */
+/** Installs from a packaged chart, as from a repository, so the symlink to the dashboards must have become files. */
 async function installAll(tools: Tools): Promise<void> {
   const { helm, kubectl, say } = tools
   const create = (object: object, ...flags: readonly string[]) =>
@@ -225,7 +226,10 @@ async function upgrade(tools: Tools): Promise<void> {
   assert.match((await get(tools, "everything", "configmap/meridian"))["data"]["topology.yaml"], /"port":9100/)
 }
 
-/** The README's cluster with directories as buckets, and free ports. One region's zone follows its subnet, the other's its node. */
+/**
+ * Runs the README's cluster with directories as buckets, on free ports. In one region, an agent's zone comes from its
+ * subnet, and in the other from its node.
+ */
 async function serve(tools: Tools): Promise<void> {
   const { dir, onEnd, say } = tools
   const postgres = await startPostgres({ logFile: join(dir, "postgres.log") })
@@ -243,7 +247,7 @@ async function serve(tools: Tools): Promise<void> {
       buckets,
       metadata: { url: postgres.url().replace(POSTGRES_PASSWORD, "${env:DATABASE_PASSWORD}") },
       listeners: (topology["listeners"] as object[]).map((listener, index) => ({ ...listener, port: base + index })),
-      // From 10^6 on, Helm's own way to print a number has an exponent.
+      // By default, Helm prints numbers from 10^6 upwards with an exponent.
       settings: { "cache.bytes": 67_108_864 }
     }),
     listenHost: "$(POD_IP)",
@@ -258,7 +262,7 @@ async function serve(tools: Tools): Promise<void> {
   const passesProbes = async (pod: Pod) => {
     for (const probe of ["startupProbe", "readinessProbe", "livenessProbe"] as const) await answers(pod, probe, 200)
   }
-  // Pods of the same name, as those of StatefulSets have.
+  // Both pods have the same name, as the pods of two StatefulSets would.
   const [east, west] = [inEast("meridian-0", "127.0.0.2", "buckets"), inWest("meridian-0", "127.0.0.3", "buckets")]
   await Promise.all([east, west].map(passesProbes))
   for (const host of ["127.0.0.2", "127.0.0.3"]) {
@@ -313,7 +317,7 @@ async function serve(tools: Tools): Promise<void> {
   say("in a drained region old and new pods pass their probes, and clients still bootstrap there")
 }
 
-/** Applies the chart as for Kubernetes 1.35. Returns what starts a pod of it on a node in zone b. */
+/** Applies the chart for Kubernetes 1.35. Returns a function that starts one of its pods on a node in zone b. */
 async function release(tools: Tools, region: string, values: Values) {
   const { dir, helm, kubectl, onEnd } = tools
   const passwords = [

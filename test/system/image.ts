@@ -1,8 +1,10 @@
 /**
- * The image as users get it: built from its Dockerfile, and run as its user on a read-only root (test/peers/container-image.ts).
+ * Tests the container image as users get it: built from its Dockerfile, and run as its own user on a read-only root
+ * file system (test/peers/container-image.ts).
  *
- * Four containers are a cluster on PostgreSQL and S3, with nothing but arguments and variables. Real clients work through two of
- * them while each is stopped and replaced: no record may fail. The image for arm64 is built here too, and runs emulated.
+ * Four containers form a cluster on PostgreSQL and S3, configured only by arguments and environment variables. Real
+ * clients use two of them while each is stopped and replaced, and no record may fail. The arm64 image is built too, and
+ * runs in an emulator.
  */
 import { strict as assert } from "node:assert"
 import { copyFileSync, lstatSync, mkdirSync, readdirSync, readFileSync } from "node:fs"
@@ -32,14 +34,14 @@ const sizeMibMax = 170
 const stepDeadlineMs = 120_000
 const host = "127.0.0.1"
 const regions = ["east", "west", "north"] as const
-/** The first two share their clients. */
+/** The region of each agent. The first two agents serve the same clients. */
 const places = ["east", "east", "west", "north"] as const
 
 interface Deployment {
   readonly context: Context
   readonly image: Image
   readonly env: Readonly<Record<string, string>>
-  /** Of the first agent: for clients; its others and those of the next agents follow. */
+  /** The first agent's Kafka port. All other ports, of this agent and of the others, are derived from it. */
   readonly port: number
 }
 
@@ -63,7 +65,7 @@ export const image: SystemTest = {
     context.say(`an agent that joins the idle cluster is ready in ${seconds(await untilReady(last))}`)
     await checkProcess(deployment, containers[0]!)
     const ports = places.map((_, index) => deployment.port + index)
-    // Both need native modules.
+    // Both codecs need native modules.
     await recordThroughRegions(ports, "snappy")
     await recordThroughRegions(ports, "lz4")
     await replaceUnderLoad(deployment, containers)
@@ -79,7 +81,7 @@ export const imageForArm: SystemTest = {
     const built = await buildImage(join(context.dir, "image"), "arm64")
     assert.equal(built.architecture, "arm64")
     checkContents(context, built)
-    // The emulator does not follow the image's command into another program, so that one is started directly.
+    // Emulation does not survive the entry point's exec of another program, so Node is started directly.
     copyFileSync(EMULATOR, join(built.rootfs, "emulator"))
     const node = ["/emulator", "/usr/local/bin/node", ...NODE_FLAGS]
     const port = await freePorts()
@@ -119,7 +121,7 @@ function checkContents(context: Context, { rootfs, architecture, compressedBytes
   assert(authorities.split("\n-----BEGIN CERTIFICATE-----\n").length > 100, "the public authorities are there")
 }
 
-/** The variables of an agent that works with them. */
+/** Starts PostgreSQL and S3, and returns the environment variables that an agent needs to use them. */
 async function startStores(context: Context): Promise<Deployment["env"]> {
   const postgres = await startPostgres({ logFile: join(context.dir, "postgres.log") })
   context.onEnd(postgres.stop)
@@ -140,7 +142,7 @@ async function startStores(context: Context): Promise<Deployment["env"]> {
   return {
     MERIDIAN_TOPOLOGY: JSON.stringify(topology),
     MERIDIAN_SETTING_FLUSH_INTERVAL_MS: "100",
-    // By name: the image must be able to resolve one.
+    // The URL has a host name, to check that the image can resolve names.
     DATABASE_URL: (await makeDatabase(postgres.url())).replace(host, "localhost"),
     AWS_ACCESS_KEY_ID: s3.accessKeyId,
     AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
@@ -160,7 +162,7 @@ function startAgent({ context, image: built, env, port }: Deployment, index: num
   const name = `${region}-${index}`
   const subnets = ["--subnet", `${region}-a=10.0.0.0/8`, "--subnet", `${region}-b=127.0.0.0/8`]
   const flags = ["--region", region, "--name", name, ...subnets, ...portFlags(port + index), "--log-format", "json"]
-  // So that the last region can be drained.
+  // The last region can be drained only if another region has a guest port for its clients.
   if (region === "west") flags.push("--guest-port", `north=${port + 200}`)
   const command = [...built.config.Entrypoint, ...built.config.Cmd, ...flags]
   const startedAtMs = performance.now()
@@ -171,7 +173,7 @@ function startAgent({ context, image: built, env, port }: Deployment, index: num
   return { ...agent, running, httpPort, startedAtMs }
 }
 
-/** How long it took since its start. */
+/** Waits until the agent is ready, and returns the milliseconds since its start. */
 async function untilReady({ name, running, http, startedAtMs }: Container): Promise<number> {
   await until(`${name} is ready`, stepDeadlineMs, async () => {
     assert(running.isRunning(), `${name} has ended`)
@@ -209,7 +211,7 @@ async function checkProcess(deployment: Deployment, container: Container): Promi
   assert.deepEqual([mistaken.code, /--probe/.test(mistaken.stderr)], [2, true])
 }
 
-/** As an engine does it: the signal goes to the first process alone. Answers with the time until the end. */
+/** Signals only the container's first process, as a container engine does. Returns how long it took to exit. */
 async function stopContainer({ image: built }: Deployment, { name, running, signal }: Container): Promise<number> {
   const askedAtMs = performance.now()
   signal(built.config.StopSignal)

@@ -1,9 +1,11 @@
 /**
- * The package as users get it: the tarball of `npm pack`, and a git URL, installed by npm in empty folders. Playgrounds of both carry
- * records through their three regions and leave the installed files as they were.
+ * Tests the package as users get it: npm installs the tarball of `npm pack`, and a git URL, into empty directories. A
+ * playground from each installation must carry records through its three regions, and leave the installed files
+ * unchanged.
  *
- * Each is installed once and runs twice, since installing takes longest: by root and by another user, on the oldest Node that the
- * machine has and on the newest. The tarball belongs to the other user, so that root also runs what is not its own, and the reverse.
+ * Installing is the slowest step, so each form is installed once and run twice: by root and by another user, on the
+ * machine's oldest and newest Node. The other user installs the tarball, so each user also runs files that the other
+ * owns.
  */
 import { strict as assert } from "node:assert"
 import { spawnSync } from "node:child_process"
@@ -29,11 +31,11 @@ import { recordThroughRegions } from "./record-through-regions.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
-/** "nobody", everywhere. */
+/** The user "nobody", which has these ids on common Linux systems. */
 const otherUser: User = { uid: 65_534, gid: 65_534 }
 /** Node takes about 187 MiB of this, and the bundle about 20 MiB. */
 const sizeMibMax = 220
-/** npm installs all tools for a git URL: a minute, and several on a busy machine. */
+/** For a git URL, npm also installs all development tools. That takes a minute, or several on a busy machine. */
 const installDeadlineMs = 900_000
 const readyDeadlineMs = 60_000
 
@@ -53,7 +55,7 @@ export const installedPackage: SystemTest = {
   needs: ["git", "meridian"],
   deadlineMs: 1_200_000,
   run: async (context) => {
-    // Open to everybody, unlike the folders of tests.
+    // Unlike the test's own directory, this one is accessible to every user.
     const dir = mkdtempSync(join(tmpdir(), "meridian-package-"))
     context.onEnd(async () => rmSync(dir, { recursive: true, force: true }))
     chmodSync(dir, 0o755)
@@ -82,7 +84,7 @@ async function makeOther(dir: string): Promise<Person> {
   return { name: "another user", user: otherUser, home }
 }
 
-/** The one that runs this test, where everybody can reach it; and the oldest in the PATH. */
+/** Returns the oldest Node in the PATH, and a copy of the running Node that every user can access. */
 function findNodes(dir: string): readonly [oldest: Node, newest: Node] {
   const folder = join(dir, "node")
   mkdirSync(folder)
@@ -104,7 +106,7 @@ async function pack(dir: string): Promise<string> {
   return join(dir, stdout.toString().trim().split("\n").at(-1) ?? "")
 }
 
-/** The checkout as it is now, as a repository. */
+/** Commits the current working tree to a new repository, and returns its path. */
 async function snapshot(dir: string): Promise<string> {
   const repository = join(dir, "repository")
   const git = async (cwd: string, ...args: readonly string[]): Promise<Buffer> =>
@@ -131,7 +133,10 @@ async function snapshot(dir: string): Promise<string> {
   return repository
 }
 
-/** Program and arguments that run a command as if that person had just logged in: without what the npm above has put here. */
+/**
+ * Returns the program and arguments that run a command as if this person had just logged in, without the environment
+ * variables of the npm that runs this test.
+ */
 function asIf({ home }: Person, node: Node, command: string, ...args: readonly string[]): [string, readonly string[]] {
   const ofNpm = Object.keys(process.env).filter((name) => /^(npm_|INIT_CWD$|NODE$)/.test(name))
   const path = `${node.folder}${delimiter}${process.env["PATH"]}`
@@ -171,7 +176,7 @@ function sizeOf(folder: string): number {
   return entriesOf(folder).reduce((sum, entry) => sum + lstatSync(entry).blocks * 512, 0)
 }
 
-/** In a folder of their own: the playground keeps its data where it is started. */
+/** Runs the installed playground in a new directory, because it keeps its data in its working directory. */
 async function tryOut(context: Context, { folder, by, node }: Omit<Installation, "what">): Promise<void> {
   const label = `${folder.split("/").at(-1)}-${by.name}-${node.version}`.replaceAll(" ", "-")
   const cwd = join(dirname(folder), label)
@@ -195,7 +200,7 @@ async function tryOut(context: Context, { folder, by, node }: Omit<Installation,
     assert(playground.isRunning(), `${label} ended`)
     return /^ready in/m.test(told)
   })
-  // Both need native modules, which are installed beside the package.
+  // Both codecs need native modules, which are installed next to the package.
   await recordThroughRegions([port, port + 100, port + 200], "snappy")
   await recordThroughRegions([port, port + 100, port + 200], "lz4")
   await stop(playground)

@@ -1,4 +1,4 @@
-/** Users made in real Kafkas, one with KRaft and one with ZooKeeper, in each form in which operators can get them out. */
+/** Creates users in real Kafka clusters (KRaft and ZooKeeper), and exports them in every form that operators can. */
 import { cpSync, readdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
@@ -10,7 +10,7 @@ import { run } from "../peers/child-process.ts"
 import { upsertionOf } from "../scram-users.ts"
 import { until } from "../until.ts"
 
-/** All that are left in the end. */
+/** The credentials that exist after all changes. */
 export const KAFKA_USERS = [
   { user: "alice", mechanism: "SCRAM-SHA-256", password: "second" },
   { user: "alice", mechanism: "SCRAM-SHA-512", password: "größer", iterations: 8_192 },
@@ -19,7 +19,7 @@ export const KAFKA_USERS = [
 
 const DEADLINE = { deadlineMs: 120_000 }
 
-/** Paths to import from. */
+/** Creates the users in a KRaft cluster, and returns the paths from which they can be imported. */
 export const usersOfKraft = async (dir: string, port: number): Promise<ReadonlyArray<string>> => {
   const properties = { "metadata.log.max.snapshot.interval.ms": "2000" }
   const kafka = await startKafka({ dir, port, properties })
@@ -67,7 +67,7 @@ const outputOf = async (jars: string, main: string, args: ReadonlyArray<string>)
   return (await run("java", [...utf8, ...javaArguments(`${jars}/*`, 256), main, ...args], DEADLINE)).stdout
 }
 
-/** With a password that is replaced, and a user who is deleted. */
+/** Creates the users. Along the way, one password is replaced and one extra user is deleted. */
 const makeUsers = async (port: number): Promise<void> => {
   const earlier = [
     { ...KAFKA_USERS[0], password: "first" },

@@ -1,11 +1,11 @@
-/** A playground started by `npm start`, and what `kcat -L -J` shows of it on each region's port. */
+/** Starts a playground with `npm start`, and checks the metadata that `kcat -L -J` gets from each region. */
 import { strict as assert } from "node:assert"
 import { type KcatMetadata, kcatMetadata } from "../peers/kcat.ts"
 import { until } from "../until.ts"
 import { type Cluster } from "./harness.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** Enough that an even choice by hashing leaves no agent with less than a quarter (one in a million). */
+/** With this many partitions, the chance that hashing gives an agent less than a quarter is one in a million. */
 const partitions = 100
 const agentsPerRegion = 2
 const membershipDeadlineMs = 20_000
@@ -21,7 +21,7 @@ export const leaders: SystemTest = {
     const ids: number[] = []
     for (const [region, addresses] of cluster.bootstrap.entries()) {
       for (const address of addresses.split(",")) {
-        // Agents learn of each other by and by. Those of other regions are named too, for when this one is lost.
+        // Agents discover each other gradually. Metadata also lists other regions' agents, in case this region fails.
         const named = agentsPerRegion * cluster.bootstrap.length
         await until(`${address} names ${named} agents`, membershipDeadlineMs, async () => {
           return (await kcatMetadata(address)).brokers.length === named
@@ -41,7 +41,7 @@ export const leaders: SystemTest = {
   }
 }
 
-/** The ids of the brokers that a region names at addresses of its own. */
+/** Returns the ids of the listed brokers whose addresses are in this region. */
 function ownBrokers(cluster: Cluster, region: number, answer: KcatMetadata | undefined): number[] {
   const own = (answer?.brokers ?? []).filter(({ name }) => cluster.regionOf(name) === region)
   assert.equal(own.length, agentsPerRegion, `region ${region} names ${own.length} agents of its own`)

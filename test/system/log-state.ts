@@ -1,8 +1,9 @@
 /**
- * Two versions of the program come to the same log state from the same entries, whichever wrote them: the bytes of their checkpoints
- * are equal. Where they were not, agents of both versions side by side would tell clients two histories.
+ * Two versions of Meridian must reach the same log state from the same entries, whichever version wrote them: their
+ * checkpoints must be byte-identical. Otherwise, agents of a mixed-version cluster would show clients different
+ * histories.
  *
- * Histories are random, and use everything that an entry of format level 1 can hold.
+ * The histories are random, and use everything that an entry of format level 1 can contain.
  */
 import { strict as assert } from "node:assert"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
@@ -35,7 +36,7 @@ export const logState: SystemTest = {
     for (const [writer, { historyOf: write }] of Object.entries({ "the first release": first, today: now })) {
       let entries = 0
       for (let seed = 1; seed <= histories; seed++) {
-        // Some so long that producers and segments are forgotten.
+        // Some histories span enough time that producers and segments expire from the state.
         const { rows } = write(seed, {
           stepMs: seed % 2 === 0 ? 5_000 : 3_600_000,
           isSteady: seed % 3 === 0,

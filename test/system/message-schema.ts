@@ -1,11 +1,11 @@
-/** Our message schema against the one inside Apache Kafka's own client jar: no difference that is not meant. */
+/** Compares our message schema with the one in Apache Kafka's client jar. Every difference must be intended. */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { unpackKafkaJar } from "../peers/apache-kafka/installation.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** Of Kafka 4.4 (KIP-1242): clients say which cluster they mean. */
+/** The intended differences come from Kafka 4.4 (KIP-1242), in which a client states which cluster it expects. */
 const newer = [
   "ApiVersions versionMax: ours 5, Kafka's 4",
   "ApiVersions versionLatest: ours 5, Kafka's 4",
@@ -18,7 +18,7 @@ export const messageSchema: SystemTest = {
   deadlineMs: 300_000,
   run: async ({ dir }) => {
     await unpackKafkaJar("kafka-clients", dir)
-    // Loaded late, so that a fault in there fails this test and not the whole run.
+    // The import is dynamic, so that an error in that module fails only this test, not the whole run.
     const module = pathToFileURL(join(import.meta.dirname, "protocol-schema.ts")).href
     const { compareSchema } = (await import(module)) as { compareSchema: (dir: string) => string[] | Promise<string[]> }
     const differences = await compareSchema(join(dir, "common", "message"))

@@ -4,7 +4,7 @@ import { run } from "../peers/child-process.ts"
 import { POSTGRES_PASSWORD } from "../peers/postgres/postgres.ts"
 import { bundle } from "./harness.ts"
 
-/** Gives what it says. */
+/** Returns the command's exit code and output. It fails if the output contains the database password. */
 export async function metadata(
   args: readonly string[],
   exitCodes: readonly number[] = [0]

@@ -11,12 +11,12 @@ const deadlineMs = 120_000
 /** Each status command is a new process, so polling without a pause would occupy a core. */
 const statusPauseMs = 500
 
-/** Settings by which a new cluster soon writes copies, also where its sequencer changes in the first seconds. */
+/** With these settings, a new cluster soon accepts mirrors, even if its sequencer changes in the first seconds. */
 export const SOON_READY = { "format.upgrade.delay.ms": "1000" }
 
 type Copy = Pick<Cluster, "dir" | "bootstrapOfAll">
 
-/** Answers with what it printed, and throws where it fails. */
+/** Runs `meridian mirror` and returns its output. Throws if the command fails. */
 export async function askMirror({ bootstrapOfAll }: Copy, ...args: ReadonlyArray<string>): Promise<string> {
   const { stdout } = await run(process.execPath, [bundle, "mirror", ...args, "--bootstrap-server", bootstrapOfAll], {
     deadlineMs
@@ -24,7 +24,10 @@ export async function askMirror({ bootstrapOfAll }: Copy, ...args: ReadonlyArray
   return stdout.toString()
 }
 
-/** Of all topics, unless the fields say otherwise. A new cluster takes some seconds until it writes copies. */
+/**
+ * Applies a mirror of all topics, unless `fields` overrides that. It retries, because a new cluster accepts mirrors
+ * only after a few seconds.
+ */
 export async function applyMirror(
   copy: Copy,
   bootstrap: string,

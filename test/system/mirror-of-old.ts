@@ -1,6 +1,7 @@
 /**
- * A mirror takes over from Kafka 0.11, 2.8 and 3.9: records of each format and codec that the version has, the broker's retention, a
- * group and an ACL. The mirror detects a topic that was recreated during a pause, even if topics have no ids.
+ * A mirror takes over from Kafka 0.11, 2.8 and 3.9: records of each format and codec that the version has, the broker's
+ * retention, a group and an ACL. The mirror detects a topic that was recreated during a pause, even if topics have no
+ * ids.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -17,7 +18,7 @@ import { checkGroups, topicsOf } from "./source-client.ts"
 import { checkRecords, clusterAt, codecsOf, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** In Kafka's numbers: the user may write to the topic of this very name. */
+/** In Kafka's numeric codes: allows the user to write to the topic with this literal name. */
 const ACL = {
   resourceType: 2,
   resourceName: "format-2",
@@ -105,8 +106,8 @@ async function checkRecreation(
   await until("the topic is recreated", stepDeadlineMs, () =>
     source.admin.createTopics({ topics, waitForLeaders: false })
   )
-  // The records themselves must differ. A topic config such as LogAppendTime cannot be relied on here, because Kafka 0.11
-  // may still be deleting the old topic's configs, and then deletes those of the new topic.
+  // The records themselves must differ. A topic config such as LogAppendTime cannot be relied on here, because Kafka
+  // 0.11 may still be deleting the old topic's configs, and then deletes those of the new topic.
   const count = await at(source.bootstrap, (cluster) => writeBatches(cluster, { name: "anew" }, [0, 0], 1_000))
   await askMirror(copy, "resume", "old")
   await untilStatus(copy, "the copy stops", ({ topics: [anew] }) =>

@@ -1,6 +1,7 @@
 /**
- * A real Kafka of three brokers with what a mirror has to get right: all compressions, a compacted topic with gaps, one whose
- * beginning is deleted, transactions that end either way, and producers that never stop.
+ * A real three-broker Kafka cluster with the cases that a mirror must get right: every codec, a compacted topic with
+ * offset gaps, a topic whose first records are deleted, committed and aborted transactions, and producers that never
+ * stop.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -18,10 +19,10 @@ export const stepDeadlineMs = 120_000
 export const partitions = 3
 export const compressions: ReadonlyArray<KcatCompression> = ["none", "gzip", "snappy", "lz4", "zstd"]
 
-/** Its beginning is deleted. */
+/** The first records of this topic are deleted. */
 export const packagesTopic = "packages"
 export const compactedTopic = "registry"
-/** The two that are written to all the time. */
+/** `SteadyWriter` writes to these two topics continuously. */
 export const ordersTopic = "orders"
 export const paymentsTopic = "payments"
 export const topics = [packagesTopic, compactedTopic, ordersTopic, paymentsTopic]
@@ -29,10 +30,10 @@ export const topics = [packagesTopic, compactedTopic, ordersTopic, paymentsTopic
 const compactedRecords = 4_000
 const compactedKeys = 50
 const deletedOffsets = 1_000
-/** Kafka's number for topics among what has settings. */
+/** Kafka's config resource type for topics. */
 const topicResource = 2
 
-/** kafkajs as an administrator, until the test ends. */
+/** Returns a connected kafkajs admin client, which is disconnected when the test ends. */
 export async function adminOf(bootstrap: string, { onEnd }: Context, sasl?: SASLOptions): Promise<Admin> {
   const brokers = bootstrap.split(",")
   const client = new Kafka({ clientId: "test", brokers, logLevel: logLevel.NOTHING, ...(sasl && { sasl }) })
@@ -50,7 +51,7 @@ export async function startSource({ dir, onEnd }: Context): Promise<KafkaCluster
   return kafka
 }
 
-/** What is there before the mirror begins. */
+/** Writes the data that exists before the mirror starts. */
 export async function fillSource(bootstrap: string, admin: Admin): Promise<void> {
   const configEntries = [{ name: "segment.bytes", value: "1048576" }]
   await admin.createTopics({
@@ -66,13 +67,16 @@ export async function fillSource(bootstrap: string, admin: Admin): Promise<void>
     await kcatProduce({ bootstrap, topic: packagesTopic, records, compression, deadlineMs: stepDeadlineMs })
   }
   const deleted = Array.from({ length: partitions }, (_, partition) => ({ partition, offset: String(deletedOffsets) }))
-  // kafkajs knows the leaders only once it has asked for something of the topic.
+  // kafkajs learns the topic's leaders only after a request about that topic.
   await admin.fetchTopicOffsets(packagesTopic)
   await admin.deleteTopicRecords({ topic: packagesTopic, partitions: deleted })
   await compact(bootstrap, admin, configEntries)
 }
 
-/** The cleaner gets all of it at once: it has nothing left to do after the one pass, and so the source stays as it is. */
+/**
+ * Enables compaction only after all records are written. The cleaner then finishes in one pass, so the source does not
+ * change afterwards.
+ */
 async function compact(
   bootstrap: string,
   admin: Admin,
@@ -96,7 +100,7 @@ async function compact(
   })
 }
 
-/** What became of the records of `SteadyWriter`, by their numbers. */
+/** The outcomes of the records that `SteadyWriter` sent, identified by their numbers. */
 export interface Written {
   readonly acknowledged: ReadonlyArray<{ readonly number: number; readonly partition: number; readonly offset: number }>
   readonly committed: ReadonlyArray<number>
@@ -105,7 +109,7 @@ export interface Written {
 
 const writer = join(import.meta.dirname, "..", "peers", "confluent-kafka", "steady_writer.py")
 
-/** Writes to `ordersTopic` and `paymentsTopic` until it is ended. */
+/** Writes to `ordersTopic` and `paymentsTopic` until `end` is called. */
 export class SteadyWriter {
   readonly #running: Running
   readonly #lines: Array<string> = []

@@ -1,8 +1,9 @@
 /**
- * A mirror takes over from a real Kafka: it copies while producers write and processes die, consumers see the same on both
- * sides, and after the promotion producers and a group go on here where they were there.
+ * A mirror takes over from a real Kafka. It copies while producers write and processes are killed, and consumers must
+ * read the same records from both clusters. After the promotion, producers and a consumer group continue on Meridian at
+ * the offsets that they had reached on Kafka.
  *
- * Both sides are read by kcat, and the group's member is Kafka's own console consumer. `meridian mirror verify` must agree.
+ * kcat reads both clusters, and the group's member is Kafka's console consumer. `meridian mirror verify` must agree.
  */
 import { strict as assert } from "node:assert"
 import { Effect } from "effect"
@@ -107,7 +108,7 @@ async function endsOf(admin: Admin): Promise<Ends> {
   )
 }
 
-/** kafkajs gives up where a broker has just died. */
+/** Retries `endsOf`, because kafkajs fails if a broker has just died. */
 async function endsSoon(admin: Admin): Promise<Ends> {
   let ends: Ends | undefined
   await until("the partitions have leaders", stepDeadlineMs, async () => {
@@ -119,7 +120,7 @@ async function endsSoon(admin: Admin): Promise<Ends> {
 
 async function followsTo(wanted: Ends, copy: Admin, what: string): Promise<void> {
   await until(`${what}, and the copy follows`, stepDeadlineMs, async () => {
-    // Topics are made one after the other, and an address may be that of a dead agent.
+    // This can fail: the mirror creates its topics one at a time, and an address may belong to a dead agent.
     const ends = await endsOf(copy).catch(() => undefined)
     return ends !== undefined && [...wanted].every(([place, end]) => (ends.get(place) ?? 0) >= end)
   })
@@ -127,7 +128,7 @@ async function followsTo(wanted: Ends, copy: Admin, what: string): Promise<void>
 
 const placeOf = ({ partition, offset }: ConsumedRecord): string => `${partition}/${offset}`
 
-/** Consumers read the same there and here, and it is what the producers were told. */
+/** Checks that consumers read the same records from both clusters, and that these match the acknowledgements. */
 async function checkCopies(
   { source, copy }: { readonly source: string; readonly copy: string },
   { acknowledged, committed, aborted }: Written
@@ -164,7 +165,7 @@ async function checkCopies(
 
 const ascending = (left: number, right: number): number => left - right
 
-/** A value begins with its number. */
+/** Each record's value starts with its number. */
 const numberIn = (record: string | undefined): number => Number(record?.split("\0")[1]?.split(" ")[0])
 
 const byPlace = (records: ReadonlyArray<ConsumedRecord>): ReadonlyMap<string, string> => {
@@ -175,7 +176,7 @@ const byPlace = (records: ReadonlyArray<ConsumedRecord>): ReadonlyMap<string, st
   return found
 }
 
-/** The next record of a producer gets the next offset. */
+/** Checks that the next record produced to each topic gets the offset at which the source ended. */
 async function checkGoesOn(copy: string, ends: Ends): Promise<void> {
   const records = [{ key: Buffer.from("next"), value: Buffer.from("next") }]
   for (const topic of topics) {

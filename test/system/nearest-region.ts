@@ -1,6 +1,7 @@
 /**
- * Agents measure the distances between regions, and send the clients of a region without agents to the nearest other one. Here
- * that is `west`, although the topology lists `eu` first. The test runs this file as a program in a network of its own.
+ * Agents measure the distances between regions, and send the clients of a region without agents to the nearest other
+ * one. Here that is `west`, although the topology lists `eu` first. The test runs this file as a program in a network
+ * of its own.
  */
 import { strict as assert } from "node:assert"
 import { chmodSync, mkdtempSync, rmSync } from "node:fs"

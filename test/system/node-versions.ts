@@ -1,7 +1,8 @@
 /**
  * Goal: an agent works on the oldest and the newest Node of each range that the launcher accepts.
  * Method: the launcher of a package without its own Node starts an agent. kcat writes small and large records with each
- * codec, with and without TLS, and reads them back. TLS connections run on worker threads, and the others on the main thread.
+ * codec, with and without TLS, and reads them back. TLS connections run on worker threads, and the others on the main
+ * thread.
  */
 import { strict as assert } from "node:assert"
 import { createHash } from "node:crypto"

@@ -1,4 +1,4 @@
-/** A foreign consumer of a group that says each numbered record that it reads, such as those of peers/numbered-clients. */
+/** Runs a third-party group consumer that prints each numbered record it reads (see peers/numbered-clients). */
 import { eachLine, type Running, start, stop } from "../peers/child-process.ts"
 import { type Command } from "../peers/numbered-clients/numbered-clients.ts"
 import { type ConsumedRecord } from "../peers/record-frames.ts"
@@ -6,7 +6,7 @@ import { until } from "../until.ts"
 import { type Acknowledgement } from "./numbered-records.ts"
 
 export class NumberedReader {
-  /** Each number as it was read first: after an outage a group may read some again. */
+  /** The first read of each number. After an outage, a group may read some records again. */
   readonly read: Acknowledgement[] = []
   readonly #known = new Set<number>()
   readonly #running: Running
@@ -26,7 +26,7 @@ export class NumberedReader {
     return this.#running.pid
   }
 
-  /** As they are in the topic, if it has read all of them and in their order. */
+  /** Returns the records read. They match the topic's contents if the consumer has read everything in order. */
   records(): ConsumedRecord[] {
     return this.read.map(({ number, partition, offset }) => {
       return { partition, offset, key: Buffer.alloc(0), value: Buffer.from(String(number)) }

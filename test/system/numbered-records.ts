@@ -1,9 +1,9 @@
 /**
- * A foreign idempotent producer that sends numbers through faults, and the result over what was read afterwards.
+ * Runs a third-party idempotent producer that sends numbered records during faults, and checks what is read afterwards.
  *
- * The producer says which numbers were acknowledged, where and when. The result: nothing acknowledged is missing or
- * elsewhere, nothing is there twice, each partition holds its numbers in rising order without a hole in the offsets.
- * A number that was never acknowledged may be there or not: its producer was told nothing.
+ * The producer reports each acknowledged number with its partition, offset and time. The check requires that every
+ * acknowledged record is at its acknowledged position, that no record is duplicated, and that each partition has
+ * increasing numbers and no offset gaps. An unacknowledged record may be present or absent.
  */
 import { join } from "node:path"
 import { installProgram, javaArguments } from "../peers/apache-kafka/installation.ts"
@@ -44,7 +44,7 @@ export class NumberedProducer {
   private readonly running: Running
   private readonly logFile: string
 
-  /** A program that says the lines of NumberedProducer.java. */
+  /** The command must print the same line format as NumberedProducer.java. */
   constructor({ program, args, env = {} }: Command, logFile: string) {
     this.logFile = logFile
     this.running = start(program, args, { env, logFile, stdin: "pipe", onStdout: eachLine((line) => this.hear(line)) })
@@ -65,7 +65,7 @@ export class NumberedProducer {
     return new NumberedProducer({ program: "java", args: java }, logFile)
   }
 
-  /** Waits for so many acknowledgements more than there are now. */
+  /** Waits for `count` further acknowledgements. */
   async acknowledgesMore(count: number, deadlineMs: number): Promise<void> {
     const due = this.acknowledged.length + count
     await until(`${count} more acknowledgements (see ${this.logFile})`, deadlineMs, () => {
@@ -74,7 +74,7 @@ export class NumberedProducer {
     })
   }
 
-  /** Sends no new record, waits for the answers to all that were sent, and gives their number. */
+  /** Stops sending, waits for the responses to all sent records, and returns how many were sent. */
   async end(): Promise<number> {
     this.running.child.stdin?.end()
     await until(`the producer gets its last answers (see ${this.logFile})`, endDeadlineMs, () => {
@@ -97,7 +97,7 @@ export class NumberedProducer {
   }
 }
 
-/** The longest time between two acknowledgements that follow each other; of those pauses only that end after `fromMs`. */
+/** Returns the longest gap between consecutive acknowledgements, among the gaps that end at or after `fromMs`. */
 export function longestPauseMs(acknowledged: readonly Acknowledgement[], fromMs = 0): number {
   const times = acknowledged.map(({ atMs }) => atMs).toSorted((a, b) => a - b)
   let longest = 0
@@ -108,7 +108,7 @@ export function longestPauseMs(acknowledged: readonly Acknowledgement[], fromMs 
   return longest
 }
 
-/** What is wrong with a topic of numbered records; undefined when it is as it must be. */
+/** Returns a description of the first problem in a topic of numbered records, or undefined if there is none. */
 export function numberedFault(
   acknowledged: readonly Acknowledgement[],
   read: readonly ConsumedRecord[]
@@ -133,7 +133,7 @@ export function numberedFault(
   for (const { number, partition, offset } of acknowledged) {
     const place = places.get(number)
     if (place === undefined) return `number ${number} was acknowledged at ${partition}/${offset} and is lost`
-    // A client whose answer got lost knows only that the record is there (offset -1, or not a number): that is checked.
+    // After a lost response, a client may report no offset (-1 or NaN). Then only the partition is checked.
     if (place.partition !== partition || (offset >= 0 && place.offset !== offset)) {
       return `number ${number} was acknowledged at ${partition}/${offset}, and is at ${place.partition}/${place.offset}`
     }

@@ -1,8 +1,9 @@
 /**
- * Numbered producers (numbered-records.ts) of several kinds, each into a topic of its own, while faults go on; and the judgement.
+ * Runs numbered producers (numbered-records.ts) of several kinds during faults, each on its own topic, and then
+ * verifies the topics.
  *
- * A stream may be bound to one region: its producer knows the addresses of that region only, so that it tells what this
- * region's clients see. The others know all regions.
+ * A stream can be bound to one region. Its producer then bootstraps only from that region, so it shows what that
+ * region's clients experience. Other streams bootstrap from all regions.
  */
 import { strict as assert } from "node:assert"
 import { kcatConsume } from "../peers/kcat.ts"
@@ -13,7 +14,7 @@ import { type Context } from "./system-test.ts"
 
 export interface Stream {
   readonly topic: string
-  /** The only one that its producer knows; undefined: it knows all. */
+  /** The only region from which the producer bootstraps. If undefined, it bootstraps from all regions. */
   readonly region: number | undefined
   readonly producer: NumberedProducer
 }
@@ -26,25 +27,25 @@ export interface StreamPlan {
 export interface StreamOptions {
   readonly plans?: readonly StreamPlan[]
   readonly recordsPerSecond?: number
-  /** Acknowledgements that each gets before this is done. */
+  /** How many acknowledgements each producer must get before `startStreams` returns. */
   readonly enough?: number
 }
 
 export const stepDeadlineMs = 120_000
 const partitions = 6
 const numbersPerProducer = 100_000_000
-/** Acknowledgements before a fault, and after it, at the least. */
+/** The default number of acknowledgements to wait for before and after a fault. */
 const enough = 4_000
 
 const oneOfEachKind: readonly StreamPlan[] = [{ kind: "java" }, { kind: "confluent-kafka" }]
-/** One in each region, of both kinds. */
+/** One producer in each region, using both client libraries. */
 export const oneInEachRegion: readonly StreamPlan[] = [
   { kind: "java", region: 0 },
   { kind: "confluent-kafka", region: 1 },
   { kind: "java", region: 2 }
 ]
 
-/** All running and acknowledged. */
+/** Starts the producers, and waits until each is getting acknowledgements. */
 export async function startStreams(
   context: Context,
   cluster: ClientCluster,
@@ -71,12 +72,12 @@ export async function startStreams(
   return streams
 }
 
-/** Each gets some more acknowledgements. */
+/** Waits until each producer has got `count` further acknowledgements. */
 export async function flowing(streams: readonly Stream[], count = enough): Promise<void> {
   await Promise.all(streams.map(({ producer }) => producer.acknowledgesMore(count, stepDeadlineMs)))
 }
 
-/** Ends the producers and decides what each region shows of their topics. */
+/** Stops the producers, and verifies their topics by reading them through each of the `live` regions. */
 export async function decide(
   context: Context,
   cluster: ClientCluster,

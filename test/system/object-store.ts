@@ -1,4 +1,4 @@
-/** The object store adapters on real servers: their contract, run with the addresses of servers that are started here. */
+/** Tests the object store adapters on real servers: it starts a server, and runs the contract tests against it. */
 import { join } from "node:path"
 import { startS3Proxy } from "../peers/object-stores/s3proxy.ts"
 import { runVitest } from "./vitest-run.ts"
@@ -10,7 +10,7 @@ export const s3OnS3Proxy: SystemTest = {
   name: "object-store: S3 on S3Proxy",
   needs: ["s3proxy"],
   runsTestFiles: true,
-  // The first time, its jar has to come.
+  // The first run has to download S3Proxy's jar.
   deadlineMs: testsDeadlineMs + 360_000,
   run: async (context) => {
     const server = await startS3Proxy({ dir: join(context.dir, "s3proxy") })

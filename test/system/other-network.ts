@@ -1,6 +1,6 @@
 /**
- * A playground started by `npm start` as a supervisor does it, and an application elsewhere that knows it by name alone. At the end only
- * npm is told to stop, and nothing may be left.
+ * Starts a playground with `npm start`, as a supervisor would. An application in another network namespace reaches it
+ * by host name alone. At the end, only npm gets SIGTERM, and no process may be left.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, readdirSync } from "node:fs"

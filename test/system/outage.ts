@@ -1,9 +1,10 @@
 /**
- * Idempotent producers that know all regions go through an outage; afterwards everything acknowledged is there once.
+ * Idempotent producers that know all regions keep writing through an outage. Afterwards, every acknowledged record must
+ * be present exactly once.
  *
- * Faults: the agents of one region die by SIGKILL and stay dead; the bucket of one region becomes unusable in three
- * ways; every process dies at once and starts again on the same data, also several times at moments that a seed
- * decides. The pause, the longest time without an acknowledgement, is printed.
+ * There are three kinds of fault. One region's agents are killed and stay dead. One region's bucket becomes unusable,
+ * in three ways. Every process is killed at once and restarted on the same data, either once or repeatedly at seeded
+ * random times. The tests print the longest time without an acknowledgement.
  */
 import { strict as assert } from "node:assert"
 import { chmodSync, renameSync, rmSync, writeFileSync } from "node:fs"
@@ -39,7 +40,7 @@ const regionOutageOn = (metadata: Metadata): SystemTest => ({
   run: async (context) => {
     const cluster = await startOn(metadata, context)
     const streams = await startStreams(context, cluster)
-    // The region that a producer is using now: to kill another one would prove nothing for it.
+    // Kill the region that the first producer is using now, because killing another would not affect it.
     const victim = cluster.regionOf(streams[0]?.producer.leader ?? "")
     assert(victim >= 0 && victim < cluster.bootstrap.length, `no region has ${streams[0]?.producer.leader}`)
     context.say(`killing region ${victim + 1}`)
@@ -103,7 +104,7 @@ export const bucketOutage: SystemTest = {
   }
 }
 
-/** Kills everything after each pause and starts it again; the producers go on all the while. */
+/** After each pause, kills every process and restarts the cluster. The producers keep running throughout. */
 async function killAndStart(context: Context, metadata: Metadata, pausesMs: readonly number[]): Promise<void> {
   const cluster = await startOn(metadata, context)
   const streams = await startStreams(context, cluster)
@@ -114,7 +115,7 @@ async function killAndStart(context: Context, metadata: Metadata, pausesMs: read
     await flowing(streams)
   }
   await decide(context, cluster, streams, [...cluster.bootstrap.keys()])
-  // Once more with nothing under way: what was read must have come from the disk alone.
+  // One more restart, without traffic, shows that the records can be read from disk alone.
   await cluster.killEverything()
   await cluster.startAgain()
   for (const { topic, producer } of streams) {

@@ -1,15 +1,15 @@
 /**
- * Real input: what apt knows about every available package, one stanza per record, keyed by the package's name.
+ * Real input for tests: apt's description of every available package, one stanza per record, keyed by package name.
  *
- * Some 60,000 records and 50 MB of text with line feeds and non-ASCII letters; names come up more than once where
- * several versions exist, so keys repeat.
+ * There are about 60,000 records and 50 MB of text, with line feeds and non-ASCII characters. Keys repeat, because some
+ * packages have several versions.
  */
 import { spawnSync } from "node:child_process"
 import { type InputRecord } from "../peers/record-frames.ts"
 
 const outputBytesMax = 1024 * 1024 * 1024
 const deadlineMs = 60_000
-/** A machine whose package lists were never fetched knows only what is installed, if that. */
+/** Fewer records mean that apt's lists were never fetched, in which case apt knows at most the installed packages. */
 const recordsMin = 1_000
 
 let cached: InputRecord[] | undefined
@@ -24,7 +24,7 @@ export function packageRecords(): readonly InputRecord[] {
   return cached
 }
 
-/** A sample, evenly spread over the whole list, with the values on one line each for clients that know lines only. */
+/** Returns an evenly spread sample whose values contain no line feeds, for line-based clients. */
 export function packageRecordsOnLines(count: number): InputRecord[] {
   return packageRecordSample(count).map(({ key, value }) => ({
     key,

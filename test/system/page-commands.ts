@@ -1,8 +1,9 @@
 /**
  * Runs the shell commands of a documentation page exactly as they are written.
  *
- * The commands use the default ports and the `.meridian` directory of the clone. They therefore run in a network namespace of their own,
- * with the test's directory mounted over `.meridian`. Kafka's scripts are replaced by scripts that start the same classes.
+ * The commands use the default ports and the `.meridian` directory of the clone. They therefore run in a network
+ * namespace of their own, with the test's directory mounted over `.meridian`. Kafka's scripts are replaced by scripts
+ * that start the same classes.
  */
 import { strict as assert } from "node:assert"
 import { once } from "node:events"
@@ -24,7 +25,10 @@ export const readPage = (name: string): string => readFileSync(join(root, "docs"
 export const shellBlocksOf = (markdown: string): string[] =>
   [...markdown.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block]) => block!)
 
-/** Starts a playground with the first command, runs the others in a second shell, and returns their output. Every command must succeed. */
+/**
+ * Starts a playground with the first command, runs the others in a second shell, and returns their output. Every
+ * command must succeed.
+ */
 export async function runPageCommands({ dir, onEnd }: Context, [start, ...others]: readonly string[]): Promise<string> {
   await writeKafkaTools(join(dir, "tools"))
   await build()

@@ -1,8 +1,10 @@
 /**
- * Proof of membership is switched on under load: offered while released agents are still among the others, then required by an
- * edit of the topology; then secret and certificate are exchanged. No producer sees an error, and the status says at each step
- * whether the next is safe. The token of the HTTP port comes with it: probes, `meridian cost` and a browser go on working.
- * Each region has one agent and no guests, so its producer pauses while that restarts.
+ * Enables proof of membership between agents under load. It is first offered while agents of a released version still
+ * run, and then required by an edit of the topology. Finally, the secret and the certificate are rotated. No producer
+ * may see an error, and at each step the status must report whether the next step is safe.
+ *
+ * The HTTP port's token is enabled at the same time, and probes, `meridian cost` and a browser must keep working. Each
+ * region has one agent and no guest listeners, so its producer pauses while that agent restarts.
  */
 import { strict as assert } from "node:assert"
 import { randomBytes } from "node:crypto"

@@ -2,7 +2,8 @@
  * Topics of all placements are written under load while each region is lost in turn, and finally one is lost for good.
  *
  * - `quorum` and inline topics continue and lose nothing. A `local` topic waits for its region, and then resumes whole.
- * - An `async` topic loses exactly the offsets that `meridian region abandon` lists, and no consumer skips them earlier.
+ * - An `async` topic loses exactly the offsets that `meridian region abandon` lists, and no consumer skips them
+ *   earlier.
  * - The records of `local` topics contain a marker, which must be in no other region's bucket and not in the database.
  */
 import { strict as assert } from "node:assert"
@@ -131,7 +132,8 @@ async function writeKeys({ bootstrapOfAll: bootstrap }: Cluster): Promise<void> 
 
 async function loseForAWhile(cluster: Cluster, streams: readonly Stream[], region: number): Promise<void> {
   const restore = await cluster.takeRegionDown(region)
-  // An async retry waits for the region if only that region has the original. `loseForGood` shows that new writes continue.
+  // An async retry waits for the region if only that region has the original. `loseForGood` shows that new writes
+  // continue.
   const others = streams.filter(({ topic, pinnedTo }) => pinnedTo !== region && topic !== "async")
   const { acknowledged } = streams.find(({ pinnedTo }) => pinnedTo === region)!.producer
   await flowing(others)

@@ -1,18 +1,18 @@
 /**
- * A pod of the chart as a process, made as a kubelet would make it: from the objects that the API server has. Its volumes are
- * folders, so the paths of mounts are replaced in arguments and in ConfigMaps. Its address is one of loopback.
+ * Runs a pod of the chart as a local process, built from the API server's objects as a kubelet would build it. Its
+ * volumes are directories, so mount paths are rewritten in its arguments and mounted files. It has a loopback address.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { type Running, start } from "../peers/child-process.ts"
 import { bundle } from "./harness.ts"
 
-/** As the API server gives it. */
+/** An object as the API server returns it. */
 export type KubernetesObject = Record<string, any>
 
 export interface Pod {
   readonly process: Running
-  /** The status of the answer to one of its probes, or to a path on that port; 0 where there is none. */
+  /** Returns the HTTP status of one of the pod's probes, or of a path on its HTTP port. 0 means no response. */
   readonly ask: (what: "startupProbe" | "readinessProbe" | "livenessProbe" | `/${string}`) => Promise<number>
 }
 
@@ -23,9 +23,9 @@ export function startPod(options: {
   readonly spec: KubernetesObject
   /** ConfigMaps and Secrets of its namespace. */
   readonly objects: readonly KubernetesObject[]
-  /** What the downward API tells, by path. */
+  /** The values of the downward API, by field path. */
   readonly fields: Readonly<Record<string, string>>
-  /** Folders, by the name of a volume that is neither. */
+  /** The directories of volumes that are neither ConfigMaps nor Secrets, by volume name. */
   readonly volumes: Readonly<Record<string, string>>
 }): Pod {
   const { dir, spec, objects, fields, volumes } = options

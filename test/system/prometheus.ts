@@ -1,7 +1,8 @@
 /**
- * What Prometheus is told: throughput by topic and lag by group, in every region; and nothing that its own lint complains of but
- * names in milliseconds, which are older and stay. A real Prometheus scrapes the cluster, and answers the queries of the dashboards
- * and of docs/reference/metrics.md. The alerts fire when they should (alert-cases.ts).
+ * Tests the Prometheus metrics. Every region must report throughput by topic and lag by group. promtool's lint may
+ * complain only about the older metric names in milliseconds, which stay for compatibility. A real Prometheus scrapes
+ * the cluster, and runs the queries of the dashboards and of docs/reference/metrics.md. The alerts must fire as
+ * alert-cases.ts specifies.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -74,7 +75,7 @@ export const prometheus: SystemTest = {
     )
     say(`promtool: ${complaints.length} complaints, all of names in milliseconds`)
 
-    // JSON is YAML.
+    // promtool expects YAML, and JSON is valid YAML.
     writeFileSync(join(dir, "alerts.json"), JSON.stringify(alertTests()))
     await run(promtool, ["check", "rules", "--lint-fatal", rulesFile], { deadlineMs: stepDeadlineMs })
     await run(promtool, ["test", "rules", join(dir, "alerts.json")], { deadlineMs: stepDeadlineMs })
@@ -83,7 +84,7 @@ export const prometheus: SystemTest = {
   }
 }
 
-/** Panels of what a healthy playground without logins, mirrors and tiering does not have. */
+/** The panels that have no data in a healthy playground without authentication, mirrors or tiering. */
 const emptyPanels =
   /^mirrors|^buckets.json: (Errors|Repairs|Scrub findings|Missing copies|Tiering lag)|^agents.json: (Authentications|ACL denials|Certificates)|^topics.json: Lag in time/
 

@@ -1,11 +1,12 @@
 /**
- * Compares our API tables with Kafka's own message descriptions (common/message/*.json in the kafka-clients jar;
- * test/goldens/protocol/capture.sh --messages DIR puts them into a folder).
+ * Compares our API tables with Kafka's own message definitions (common/message/*.json in the kafka-clients jar).
+ * `test/goldens/protocol/capture.sh --messages DIR` extracts them into a directory.
  *
- * Goal: no field, version, default or tag of a table is wrong, and the table language can hold every API that we mean
- * to serve without a change to itself. Method: each description is read and (a) compared with our table of that API,
- * or of that structure which clients embed, field by field; (b) for every API of the MUST and SHOULD tiers made into a
- * table by the same builders, whose every version is compiled and round-trips values made by chance.
+ * Goal: every field, version, default and tag in our tables is correct, and the table language can already express
+ * every API that we intend to serve.
+ * Method: (a) each definition is compared field by field with our table for that API or client-embedded structure. (b)
+ * For every API in `WANTED_KEYS`, the same builders turn the definition into a table, and every version of that table
+ * must compile and round-trip random values.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -53,7 +54,7 @@ interface UpstreamMessage {
   readonly commonStructs?: ReadonlyArray<{ readonly name: string; readonly fields: ReadonlyArray<UpstreamField> }>
 }
 
-/** Keys of the MUST, SHOULD-1 and SHOULD-2 tiers: all that clients may ever send us. */
+/** The keys of all APIs that clients may ever send to us, including those that we do not serve yet. */
 const WANTED_KEYS = [
   0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 35,
   36, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 88, 89,
@@ -63,7 +64,7 @@ const EMBEDDED: ReadonlyArray<Message> = [ConsumerProtocolAssignment, ConsumerPr
 const ROUNDS = 40
 const SEED = 20_260_901
 
-/** Differences, a line each; none means equal. */
+/** Returns one line for each difference. The list is empty if the schemas are equal. */
 export const compareSchema = (messageJsonDir: string): Array<string> => {
   const messages = readMessages(messageJsonDir)
   const differences: Array<string> = []
@@ -91,13 +92,13 @@ const readMessages = (directory: string): Messages => {
   return new Map(messages.map((message) => [`${message.type} ${message.apiKey ?? message.name}`, message]))
 }
 
-/** Comments run from `//` to the line's end; within strings `//` is text. */
+/** Removes `//` comments, but leaves `//` inside strings. */
 const withoutComments = (text: string): string =>
   text.replaceAll(/"(?:[^"\\]|\\.)*"|\/\/.*$/gm, (token) => (token.startsWith('"') ? token : ""))
 
 const camelCase = (name: string): string => name.charAt(0).toLowerCase() + name.slice(1)
 
-/** Kafka writes them as text or as JSON values, numbers also in hex. */
+/** Kafka writes defaults as strings or as JSON values, and some numbers in hex. */
 const defaultFrom = ({ type, default: value }: UpstreamField): Default | undefined => {
   if (value === undefined) return undefined
   const text = String(value)
@@ -198,7 +199,7 @@ const compareMessage = (path: string, ours: Message, theirs: Message, compare: C
 
 type Compare = (what: string, left: unknown, right: unknown) => void
 
-/** Ranges are compared as far as their parent reaches: what a table leaves open beyond it means nothing. */
+/** Version ranges are compared only within their parent's range, because versions beyond it have no meaning. */
 const compareFields = (path: string, ours: Fields, theirs: Fields, within: VersionRange, compare: Compare): void => {
   const reachable = Object.entries(theirs).filter(([, field]) => cut(field.versions, within) !== undefined)
   compare(
@@ -258,7 +259,7 @@ const roundTrip = (table: Api): Array<string> => {
   return differences
 }
 
-// Also a command: node test/system/protocol-schema.ts DIRECTORY, for looking at a newer Kafka.
+// To compare with a newer Kafka, run: node test/system/protocol-schema.ts DIRECTORY
 if (import.meta.main) {
   const differences = compareSchema(process.argv[2] ?? "")
   for (const difference of differences) console.log(difference)

@@ -1,7 +1,6 @@
 /**
- * A Java consumer with `client.rack` (KIP-392) reads everything, and from the agent in its zone alone.
- *
- * Whose bytes they were is told by the agents' own metrics.
+ * A Java consumer with `client.rack` (KIP-392) must read every record, and only from the agent in its zone. The agents'
+ * own metrics show which agent served the bytes.
  */
 import { strict as assert } from "node:assert"
 import { consoleProduce } from "../peers/apache-kafka/console-clients.ts"
@@ -14,7 +13,7 @@ import { type SystemTest } from "./system-test.ts"
 const topic = "racks"
 const partitions = 8
 const count = 200
-/** Of a region, each in a zone of its own. */
+/** The zones of the first region, which has one agent in each. */
 const zones = ["us-east-1a", "us-east-1b"]
 const stepDeadlineMs = 60_000
 

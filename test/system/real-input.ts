@@ -1,4 +1,4 @@
-/** Debian's whole package list through region 1, in each compression, read back through region 3, byte for byte. */
+/** Writes Debian's whole package list through region 1 with each codec, and verifies every byte through region 3. */
 import { strict as assert } from "node:assert"
 import { kcatConsume, kcatProduce, type KcatCompression } from "../peers/kcat.ts"
 import { difference } from "../peers/record-frames.ts"

@@ -1,10 +1,12 @@
 /**
- * The real input (real-input.ts) on clusters with real object stores, one of which is killed in mid-run and comes back.
+ * Writes the real input (real-input.ts) to clusters on real object stores, while one store is killed and restarted.
  *
- * The package list goes in, in five compressions: before the kill, across it, while the store is away, across its
- * return, and afterwards; numbered producers and a consumer go on all the while. Everything is read back through the
- * region of the killed store and must equal the input. Then the cluster heals by itself: every committed segment is,
- * sound, in every bucket, as the buckets themselves show. On S3 also: a wrong secret, and two of three stores away.
+ * The package list is written five times, each with another codec: before the kill, across it, while the store is down,
+ * across its restart, and afterwards. Numbered producers and a consumer run throughout. All records are read back
+ * through the killed store's region, and must equal the input. The cluster must then repair itself: reading the buckets
+ * must show a valid copy of every committed segment in every bucket.
+ *
+ * The S3 test also covers a wrong secret, and an outage of two of the three stores.
  */
 import { strict as assert } from "node:assert"
 import { performance } from "node:perf_hooks"
@@ -28,11 +30,11 @@ const stepDeadlineMs = 120_000
 const healDeadlineMs = 120_000
 const awayDeadlineMs = 30_000
 const scrubDeadlineMs = 300_000
-/** Of a package list that is on its way when a store dies, or returns. */
+/** How many records of a package list are acknowledged before a store is killed or restarted. */
 const recordsBefore = 10_000
 const recordsPerSecond = 500
 const enough = 1_000
-/** The first two agents get a producer each, the third the package lists. */
+/** The first two agents each get a numbered producer. The third gets the package lists. */
 const plans = [
   { kind: "java", region: 0 },
   { kind: "confluent-kafka", region: 1 }
@@ -112,14 +114,14 @@ async function begin(
   places: readonly StorePlace[],
   settings: Readonly<Record<string, number>> = {}
 ): Promise<Run> {
-  // A slow run would begin to merge. Scrub counts the outputs, and countCopies knows only what producers have committed.
+  // Merging is off. In a slow run, scrub would count merged segments, but countCopies counts only producers' segments.
   const cluster = await startStoreCluster(context, places, { ...settings, "merge.delay.ms": 0 })
   const streams = await startStreams(context, cluster, { plans, recordsPerSecond, enough })
   const tailing = startTailing(context, cluster.bootstrap[2] ?? "", streams[0]?.topic ?? "")
   return { context, cluster, places, streams, tailing }
 }
 
-/** `victim` is the number of the place of `server`. */
+/** `victim` is the index of `server` in `places`. */
 async function throughOutage(test: Run, server: StoreServer, victim: number): Promise<void> {
   const { context, cluster, places, streams } = test
   const name = places[victim]?.name ?? ""
@@ -147,7 +149,7 @@ async function throughOutage(test: Run, server: StoreServer, victim: number): Pr
   context.say(`${requireQuiet(logged())} warnings in the agents' logs`)
 }
 
-/** The whole package list, through the third agent; `meanwhile` happens when a part of it is acknowledged. */
+/** Writes the whole package list through the third agent. `meanwhile` runs once part of it is acknowledged. */
 async function send(
   { cluster, context }: Run,
   compression: KcatCompression,
@@ -164,7 +166,7 @@ async function send(
   const produced = kcatProduce({ bootstrap, topic, records, compression, deadlineMs: stepDeadlineMs }).then(() => {
     isDone = true
   })
-  // It fails below, where it is waited for.
+  // This prevents an unhandled rejection. A failure is thrown below, where the promise is awaited.
   produced.catch(() => undefined)
   if (meanwhile !== undefined) {
     await until("some of the package list is acknowledged", stepDeadlineMs, async () => {
@@ -185,7 +187,7 @@ async function readBack({ cluster }: Run, compression: KcatCompression, region: 
 
 const topicOf = (compression: KcatCompression): string => `packages-${compression}`
 
-/** So many agents count the bucket. */
+/** Waits until exactly this many agents treat the bucket as a healthy member of the quorum. */
 async function untilHealthy({ cluster }: Run, bucket: string, agents: number): Promise<void> {
   await until(`${agents} agents count ${bucket} for quorums`, awayDeadlineMs, async () => {
     const all = await Promise.all(cluster.agents.map((agent) => agent.metrics()))
@@ -194,7 +196,7 @@ async function untilHealthy({ cluster }: Run, bucket: string, agents: number): P
   })
 }
 
-/** The bucket is back, and no copy is to be made any more. */
+/** Waits until the bucket is healthy again and no copy is missing. */
 async function untilHealed(test: Run, bucket: string): Promise<void> {
   const { cluster } = test
   await untilHealthy(test, bucket, cluster.agents.length)
@@ -205,7 +207,7 @@ async function untilHealed(test: Run, bucket: string): Promise<void> {
   })
 }
 
-/** The store comes back with another secret, then with the right one. */
+/** Restarts the store so that it expects a different secret, and then again with the agents' secret. */
 async function wrongSecret(test: Run, server: Awaited<ReturnType<typeof startS3>>, bucket: string): Promise<void> {
   const { context, cluster, streams } = test
   const logged = cluster.logFromNow()
@@ -244,7 +246,7 @@ async function wrongSecret(test: Run, server: Awaited<ReturnType<typeof startS3>
   await untilHealed(test, bucket)
 }
 
-/** Two of three are killed, and started again some time later, while more comes in than an agent could keep. */
+/** Kills two of the three stores and restarts them later, under more load than an agent could buffer. */
 async function twoAway(test: Run, servers: readonly StoreServer[]): Promise<void> {
   const { context, cluster, streams, places } = test
   const bulk = await startBulk(context, cluster)
@@ -282,7 +284,7 @@ async function twoAway(test: Run, servers: readonly StoreServer[]): Promise<void
   for (const { name } of places) await untilHealed(test, name)
 }
 
-/** Records, then copies. */
+/** Verifies the records, and then the copies in each bucket. */
 async function decideAll(test: Run): Promise<void> {
   const { context, cluster, streams, tailing, places } = test
   await decide(context, cluster, streams, [...cluster.bootstrap.keys()])

@@ -1,7 +1,7 @@
-/** Who answers the processes of this machine: the bytes that each has got over its TCP connections, as `ss` tells. */
+/** Uses `ss` to measure how many bytes each local process has received on each of its TCP connections. */
 import { run } from "../peers/child-process.ts"
 
-/** By process id, then by the connection's own port; `port` is the other side's. */
+/** Keyed by pid, and then by the connection's local port. `port` is the remote port. */
 export type ReceivedBytes = ReadonlyMap<number, ReadonlyMap<number, { readonly port: number; readonly bytes: number }>>
 
 const deadlineMs = 10_000

@@ -1,4 +1,4 @@
-/** One record, written in the first region and read in all, compressed by the agent that takes it. */
+/** Writes one record in the first region, and reads it in every region. The receiving agent compresses it. */
 import { strict as assert } from "node:assert"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -46,7 +46,7 @@ async function isThere(client: KafkaClient, compression: CodecName): Promise<boo
     forgottenTopicsData: []
   })
   const batch = responses[0]?.partitions[0]?.records ?? null
-  // The topic may still be unknown there.
+  // This region may not know the topic yet.
   if (batch === null || batch.length === 0) return false
   assert.equal(batchHeader.codec(batch, 0), CODEC_BY_NAME[compression])
   const cursor = new RecordCursor()

@@ -1,11 +1,12 @@
 /**
- * Clients that know the addresses of one region only go on by themselves when all its agents are gone, and come home when
- * these are back: no restart, no DNS.
+ * Clients that bootstrap from only one region must fail over by themselves when all its agents are down, and fail back
+ * when the agents return. This needs no client restart and no DNS change.
  *
- * Each client is two programs. One writes to a topic of its own. The other reads, in a group, what a producer in a region
- * that lives writes, so that its pause is not its writer's. The agents are killed (connections are reset, then refused)
- * or frozen (connections are taken, and nothing answers), and come back. Decided afterwards: nothing acknowledged is lost,
- * doubled or out of order, no pause was too long, and each client is served by its own region again.
+ * Each client runs as two programs. One writes to its own topic. The other reads, in a group, from a producer in a
+ * healthy region, so that the reader's pause is independent of the writer's. The agents are either killed (connections
+ * are reset, then refused) or frozen (connections are accepted, but get no response), and then return. Afterwards, the
+ * test checks that no acknowledged record is lost, duplicated or reordered, that no pause was too long, and that each
+ * client is served by its own region again.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
@@ -26,7 +27,7 @@ type Fault = "killed" | "frozen"
 
 interface Plan {
   readonly client: clients.NumberedClient
-  /** Its own default where there is none. */
+  /** If this is absent, the client uses its default timeout. */
   readonly timeoutMs?: number
 }
 
@@ -38,7 +39,7 @@ interface Subject {
   readonly pauseMaxMs: number
 }
 
-/** When the region was lost and came back, and after how long each client was served by it again; undefined: never. */
+/** When the region failed and returned, and how long each client then took to fail back (undefined if it never did). */
 interface Outage {
   readonly lostAtMs: number
   readonly backAtMs: number
@@ -46,24 +47,24 @@ interface Outage {
 }
 
 const home = 0
-/** Not where its clients go, which is the first other region. */
+/** The region of the feed's producer. It differs from region 1, to which the home region's clients fail over. */
 const feedRegion = 2
 const feed = "feed"
 const partitions = 3
-/** Records of each program before the fault. */
+/** How many records each program must write or read before the fault. */
 const enough = 50
-/** Above the port for its own clients, in another region of a playground. */
+/** In another region of a playground, the guest port for the home region's clients is this far above the Kafka port. */
 const guestsOfHomePortOffset = 16
 const defaultTimeoutMs = 30_000
 const killedPauseMaxMs = 10_000
-/** Beyond the client's own timeouts. */
+/** The pause that is allowed in addition to the client's own timeouts. */
 const frozenExtraMaxMs = 5_000
 const startDeadlineMs = 90_000
 const endDeadlineMs = 60_000
 const homeDeadlineMs = 60_000
 const sampleMs = 1_000
 const samplesAtHome = 2
-/** Of what a client gets. Groups may stay with an agent that they have found elsewhere. */
+/** The share of its bytes that a client must get from home. A group may keep a coordinator in another region. */
 const homeShareMin = 0.5
 
 const everyClient: readonly Plan[] = [
@@ -94,7 +95,7 @@ async function loseRegion(
     context.say
   )
   const plans = everyClient.filter(({ client }) => present.includes(client))
-  // An agent that is frozen in the middle of a write locks a file for all others.
+  // With SQLite, an agent frozen in the middle of a write would keep the database locked for all others.
   const database = fault === "frozen" ? { metadata: (await startDatabase(context)).url() } : {}
   const cluster = await context.startCluster({ restart: "never", ...database })
   await cluster.createTopic(feed, partitions)
@@ -166,7 +167,7 @@ const withArguments = (command: clients.Command, args: readonly string[]): clien
   args: [...command.args, ...args]
 })
 
-/** Answers with what brings the agents back. */
+/** Kills or freezes the home region's agents. Returns a function that brings them back. */
 async function lose(context: Context, cluster: Cluster, fault: Fault): Promise<() => void> {
   const pids = cluster.pidsOf(home)
   assert(pids.length > 0, "the region has no agents to lose")
@@ -180,7 +181,7 @@ async function lose(context: Context, cluster: Cluster, fault: Fault): Promise<(
   await cluster.killRegion(home)
   return () => {
     for (const [program = "", ...args] of commands) {
-      // The playground has given them up, so they cannot report to it.
+      // The playground no longer supervises these agents, so they cannot report to it.
       const own = args.filter((arg) => arg !== "--supervised")
       const agent = start(program, own, { env: ENVIRONMENT, logFile: join(context.dir, "agents-started-again.log") })
       context.onEnd(async () => await stop(agent))
@@ -210,7 +211,7 @@ async function returnHome(
   return sinceMs
 }
 
-/** Which part of what a process got between two looks came from its own region; 0 where it got nothing. */
+/** Returns the share of a process's bytes between two samples that came from home, or 0 if it received none. */
 function homeShare(cluster: Cluster, pid: number, before: ReceivedBytes, now: ReceivedBytes): number {
   let [fromHome, fromAll] = [0, 0]
   for (const [connection, { port, bytes }] of now.get(pid) ?? []) {
@@ -237,7 +238,7 @@ async function decide(
     context.say(`| ${name} | ${[...away, Math.max(...back), homeAfter ?? Number.NaN].map(seconds).join(" | ")} |`)
     const longestMs = Math.max(...away, ...back)
     if (longestMs > pauseMaxMs) faults.push(`${name}: a pause of ${seconds(longestMs)}, above ${seconds(pauseMaxMs)}`)
-    // Who only waited for the region's return has not gone on.
+    // A client that merely waited for the region to return has not failed over.
     const hasGoneOn = (records: readonly Acknowledgement[]): boolean =>
       records.some(({ atMs }) => atMs > (lostAtMs + backAtMs) / 2 && atMs < backAtMs)
     if (pauseMaxMs <= backAtMs - lostAtMs && !both.every(hasGoneOn)) faults.push(`${name}: not served elsewhere`)
@@ -254,7 +255,7 @@ async function decide(
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`
 
-/** The longest time without a record that began before `toMs` and ended after `fromMs`. */
+/** Returns the longest gap between records, among the gaps that start before `toMs` and end after `fromMs`. */
 function pauseMs(records: readonly Acknowledgement[], fromMs: number, toMs: number): number {
   const times = records.map(({ atMs }) => atMs).toSorted((left, right) => left - right)
   let longest = 0

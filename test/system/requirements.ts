@@ -1,4 +1,4 @@
-/** What a system test may need of the machine, and the sentence that says what is missing and how to get it. */
+/** Checks what system tests require of the machine. A failed check explains what is missing and how to get it. */
 import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmdirSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -54,7 +54,7 @@ export type Need =
   | "network-namespaces"
   | "meridian"
 
-/** A file system of its own, which can be filled. */
+/** Checks that this user can mount a small file system, which a test can then fill. */
 function smallDiskMissing(): string | undefined {
   const dir = mkdtempSync(join(tmpdir(), "meridian-disk-"))
   const isMounted = spawnSync("mount", ["-t", "tmpfs", "-o", "size=1m", "tmpfs", dir]).status === 0
@@ -63,7 +63,7 @@ function smallDiskMissing(): string | undefined {
   return isMounted ? undefined : "this user may not mount a small disk (tmpfs): run as root"
 }
 
-/** Which system the tests run against: the product, or a real Apache Kafka to try the tests themselves. */
+/** The system that the tests run against: Meridian, or a real Apache Kafka to validate the tests themselves. */
 export type Against = "meridian" | "kafka"
 
 export class Requirements {
@@ -74,7 +74,7 @@ export class Requirements {
     this.against = against
   }
 
-  /** The reason why a test cannot run, or undefined. Each need is looked at once. */
+  /** Returns the reason why a test cannot run, or undefined if it can. Each requirement is checked only once. */
   async missing(needs: readonly Need[]): Promise<string | undefined> {
     for (const need of needs) {
       const answer = this.known.get(need) ?? this.look(need)

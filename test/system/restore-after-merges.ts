@@ -1,6 +1,7 @@
 /**
- * The steps of docs/disasters.md on SQLite, after merging and compaction: once with a backup that is younger than the delay of
- * freeing, and once with one whose segments are freed. What takes the product minutes takes seconds here.
+ * Follows the steps of docs/disasters.md on SQLite, after merging and compaction. One backup is younger than
+ * `storage.free.delay.ms`, and the other refers to segments that garbage collection has deleted. Lowered limits shorten
+ * the work from minutes to seconds.
  */
 import { strict as assert } from "node:assert"
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -16,7 +17,7 @@ import { type SystemTest } from "./system-test.ts"
 
 const deadlineMs = 180_000
 const RECORDS = 100
-/** Kafka's number for topics among what has configs. */
+/** Kafka's config resource type for topics. */
 const TOPIC_RESOURCE = 2
 const KEYS = 10
 const LONG_DELAY = "storage.free.delay.ms: 3600000"
@@ -45,7 +46,7 @@ export const restoreAfterMerges: SystemTest = {
     const admin = await adminOf(cluster.bootstrap[0]!, context)
     const compacted = { "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "100" }
     const configEntries = Object.entries(compacted).map(([name, value]) => ({ name, value }))
-    // Such a topic shares no output with others.
+    // A topic with `retention.bytes` is never merged into the same segment as other topics.
     const ofItsOwn = [{ name: "retention.bytes", value: "1000000000" }]
     await admin.createTopics({
       topics: [
@@ -116,7 +117,7 @@ export const restoreAfterMerges: SystemTest = {
   }
 }
 
-/** A record's value ends with its offset. */
+/** Returns what `read` yields for records whose numbers equal their offsets. */
 const numbered = (from: number, to: number): ReadonlyArray<string> =>
   Array.from({ length: to - from }, (_, index) => `${from + index} at ${from + index}`)
 
@@ -131,7 +132,9 @@ const stepsOn = (cluster: Cluster) => {
     (await kcatConsume({ bootstrap: far, topic, deadlineMs })).map(
       ({ value, offset }) => `${String(value).split(" ")[1]} at ${offset}`
     )
-  /** By call of `produce`. A put that was too slow leaves an orphan among them, which stays. */
+  /**
+   * The segments that each call of `produce` wrote. A slow PUT can leave an orphan among them, which is not deleted.
+   */
   const written: Array<ReadonlyArray<string>> = []
   return {
     read,
@@ -167,7 +170,7 @@ const stepsOn = (cluster: Cluster) => {
       await meridian(["metadata", "recover", ...flags], exitCode),
     scrub: async () =>
       assert.match(await meridian(["scrub", "--deep", "--dry-run"], 0), /\b(\d+) of \1 segments have 3 copies/),
-    /** Until the compacted topic has only the last values of so many rounds. */
+    /** Waits until the compacted topic has only the latest value of each key, after this many rounds. */
     settled: async (rounds: number) => {
       const last = String(numbered(rounds * RECORDS - KEYS, rounds * RECORDS))
       await until("the topic is compacted", deadlineMs, async () => String(await read("state")) === last)
@@ -182,10 +185,12 @@ const filesIn = ({ dir }: Cluster): ReadonlyArray<string> =>
       .map(({ parentPath, name }) => join(parentPath, name))
   )
 
-/** Their ids. */
+/** Returns the ids of the segments in all buckets. */
 const segmentsIn = (cluster: Cluster): ReadonlyArray<string> => filesIn(cluster).map((path) => path.slice(-32))
 
-/** A file that goes while it is read counts as one that does. */
+/**
+ * Returns whether a merged or compacted segment contains the text. A file deleted during the search counts as a match.
+ */
 const outputsHold = (cluster: Cluster, text: string): boolean => {
   try {
     return filesIn(cluster).some((path) => isOutputId(path.slice(-32)) && readFileSync(path).includes(text))

@@ -1,8 +1,9 @@
 /**
- * All agents of a cluster are stopped and started again, one after the other, as an upgrade does it. Clients must not notice.
+ * Restarts all agents of a cluster one at a time, as an upgrade does. Clients must not notice.
  *
- * In each region an idempotent producer of librdkafka and a consumer of kafkajs know only this region's two agents. No record may
- * fail, get lost or doubled, or leave its order; no consumer may give up. The longest pause of each producer is printed.
+ * In each region, an idempotent librdkafka producer and a kafkajs consumer know only that region's two agents. No
+ * record may fail, or be lost, duplicated or reordered, and no consumer may crash. The test prints each producer's
+ * longest pause.
  */
 import { strict as assert } from "node:assert"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -18,10 +19,10 @@ import { type SystemTest } from "./system-test.ts"
 
 const agentsPerRegion = 2
 const recordsPerSecond = 100
-/** Acknowledgements of each stream after each restart. */
+/** How many acknowledgements each stream must get after each restart. */
 const enough = 100
 const readDeadlineMs = 60_000
-/** Others read the list of agents once a second: before that nobody is sent to the one that is back. */
+/** Agents read the member list once a second. Until they have, they send no client to the restarted agent. */
 const settleMs = 1_500
 
 export const rollingRestart: SystemTest = {
@@ -67,7 +68,7 @@ export const rollingRestart: SystemTest = {
   }
 }
 
-/** Until its next process has begun; how long the old one took to end. */
+/** Stops the agent, and waits until its replacement has started. Returns how long the old process took to exit. */
 async function restart(agent: Agent): Promise<number> {
   const pid = agent.pid()
   const askedAtMs = performance.now()

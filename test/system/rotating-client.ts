@@ -1,4 +1,4 @@
-/** Requests to whichever of several agents answers: one that does not, or not in time, is left for the next. */
+/** Sends requests to one of several agents. After a connection error or a timeout, it switches to the next agent. */
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { KafkaClient } from "../integration/kafka-client.ts"
 import { delay } from "../peers/child-process.ts"
@@ -10,12 +10,12 @@ export class RotatingClient {
   #client: KafkaClient | undefined
   #attempts = 0
 
-  /** `host:port`, one or more, with commas. */
+  /** `bootstrap` is a comma-separated list of `host:port` addresses. */
   constructor(bootstrap: string) {
     this.#addresses = bootstrap.split(",")
   }
 
-  /** Undefined where there was no answer in time. */
+  /** Returns undefined if the request fails or times out. */
   async ask<A extends Api>(
     api: A,
     version: number,

@@ -1,16 +1,17 @@
 /**
- * Runs the system tests, one after another: `npm run test:system [-- OPTIONS] [NAME…]`.
+ * Runs the system tests one at a time: `npm run test:system [-- OPTIONS] [NAME…]`.
  *
- *   NAME              only tests whose name holds one of these
+ *   NAME              runs only the tests whose names contain one of these
  *   --exact           NAME must be the whole name
- *   --ci              the selection that .ci/run calls, with a fixed seed
- *   --list            names, needs, and whether they can run here
- *   --list-json       names and deadlines as JSON, for `npm run test:release`
- *   --against kafka   a real Apache Kafka of three nodes instead of Meridian: to try the tests themselves
- *   --keep            leaves the folders of all tests, not only of failed ones
+ *   --ci              runs the selection that .ci/run uses, with a fixed seed
+ *   --list            lists each test's name and requirements, and whether it can run here
+ *   --list-json       lists names and deadlines as JSON, for `npm run test:release`
+ *   --against kafka   uses a three-node Apache Kafka instead of Meridian, to validate the tests themselves
+ *   --keep            keeps the directories of all tests, not only of those that fail
  *
- * Prints PASS, FAIL or SKIP with a reason and the time, and ends with a line alone, `N passed, N failed, N skipped`.
- * Exit code 1 when a test failed, 2 for wrong options or no test. Whatever happens, nothing that was started lives on.
+ * The runner prints PASS, FAIL or SKIP for each test, with its duration or reason. Its last line is
+ * `N passed, N failed, N skipped`. The exit code is 1 if a test failed, and 2 if the options are invalid or select no
+ * test. Whatever happens, the runner stops every process that the tests started.
  */
 import { randomInt } from "node:crypto"
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs"
@@ -104,7 +105,7 @@ import { upgradeToTransactions } from "./upgrade-to-transactions.ts"
 import { upgradeUnderLoad } from "./upgrade-under-load.ts"
 import { lostThreads } from "./worker-threads/lost-threads.ts"
 
-/** Short ones first: what is broken altogether shows early. */
+/** Short tests come first, so that a fundamental failure shows early. */
 const tests: readonly SystemTest[] = [
   messageSchema,
   sqlGrammar,
@@ -222,7 +223,7 @@ const tests: readonly SystemTest[] = [
   randomTests
 ]
 
-/** What `--ci` runs. All of .ci/run has 30 minutes on two cores, and these take about 25 of them. Each prints its time. */
+/** The tests that `--ci` runs. They take about 25 of the 30 minutes that .ci/run has on two cores. */
 const inCi: ReadonlySet<SystemTest> = new Set([
   messageSchema,
   logState,
@@ -319,7 +320,9 @@ async function main(): Promise<number> {
   return count.failed === 0 ? 0 : 1
 }
 
-/** Outside CI each run explores other cases. Tests and the processes that they start read the seed from the environment. */
+/**
+ * Outside CI each run explores other cases. Tests and the processes that they start read the seed from the environment.
+ */
 function drawSeed(): void {
   const seed = (process.env["MERIDIAN_TEST_SEED"] ??= String(randomInt(1, 2 ** 30)))
   console.log(`MERIDIAN_TEST_SEED=${seed} repeats the random choices of this run`)
@@ -374,14 +377,14 @@ async function describeAll(descriptions: ReadonlyArray<() => Promise<readonly st
 async function endAll(clusters: readonly Promise<Cluster>[], ends: ReadonlyArray<() => Promise<void>>): Promise<void> {
   for (const starting of clusters) {
     const stopped = starting.then((cluster) => cluster.stop())
-    // A cluster that did not start, or does not stop, has said so already; killAll takes what is left of it.
+    // A cluster that fails to start or stop has already reported that. `killAll` kills its remaining processes.
     await within(stopDeadlineMs, "stop", stopped).catch(() => undefined)
   }
   for (const end of ends) await within(stopDeadlineMs, "end", end()).catch(() => undefined)
   killAll()
 }
 
-/** The last lines of every log of a failed test; the folder itself stays. */
+/** Prints the last lines of each log of a failed test. The test's directory is kept. */
 function showLogs(dir: string): void {
   for (const file of logFilesIn(dir)) {
     if (statSync(file).size === 0) continue

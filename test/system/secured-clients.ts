@@ -1,8 +1,9 @@
 /**
  * Java, librdkafka, franz-go, kafkajs and @platformatic/kafka against three secured regions.
  *
- * Each application knows the address of one region, and has only the rights that writing and reading in a group need. It works
- * all the time. Whatever happens to the cluster, it must see no error, and read each record once written, in order.
+ * Each application knows the address of one region, and has only the permissions that it needs to produce and to
+ * consume in a group. It runs continuously. Whatever happens to the cluster, it must see no error, and must read the
+ * written records in order.
  */
 import { strict as assert } from "node:assert"
 import { X509Certificate } from "node:crypto"
@@ -36,16 +37,16 @@ import { until } from "../until.ts"
 import { type Context, type SystemTest } from "./system-test.ts"
 
 const USER = "alice"
-/** Of the topics and groups that the user has rights to. */
+/** The prefix of the topics and groups for which the user has permissions. */
 const PREFIX = "shop"
 const needs = ["kafka", "newest-confluent-kafka", "franz-go", "meridian"] as const
 const stepDeadlineMs = 120_000
 const sessionMs = 10_000
-/** At five a second, they take longer than a session. */
+/** At five records a second, this many take longer than one SASL session. */
 const recordsOfSession = 55
 const recordsEnough = 10
 
-/** These do not read why a token is refused. kafkajs even goes on as if it were accepted. */
+/** These libraries do not read the reason for a rejected token. kafkajs even continues as if it had been accepted. */
 const TOKEN_REFUSALS: Partial<Record<Library, RegExp>> = {
   "franz-go": /unexpected data in oauth response/,
   kafkajs: /Closed connection|ECONNRESET/
@@ -154,7 +155,7 @@ async function startClients({ dir, onEnd }: Context, { caFile }: Credentials): P
   return clients
 }
 
-/** Through different regions: all must learn of both. */
+/** Creates the user's ACLs and credentials through different regions, so both changes must reach every region. */
 async function admitUser({ agents }: SecuredPlayground): Promise<void> {
   const rights = ["Write Topic", "Read Topic", "Read Group"] as const
   await administer(agents[1]!, CreateAcls, {
@@ -174,7 +175,7 @@ async function startWorking(
   return startEach(cluster, clients, PREFIX, secrets)
 }
 
-/** One application for each library and method. Regions take turns, so each library and each method meets all of them. */
+/** Starts one application for each library and method, and rotates their bootstrap addresses through the regions. */
 function startEach(
   { agents }: SecuredPlayground,
   clients: ReadonlyArray<SecuredClient>,
@@ -190,7 +191,7 @@ function startEach(
   )
 }
 
-/** Each writes and reads so many more records, and has never had an error. */
+/** Waits until each application has written and read this many more records. Fails if any has ever had an error. */
 async function goOn(when: string, applications: ReadonlyArray<Application>, records = recordsEnough): Promise<void> {
   const targets = applications.map(({ acknowledged }) => acknowledged + records)
   for (const [index, application] of applications.entries()) {
@@ -213,7 +214,7 @@ async function areRefused(applications: ReadonlyArray<Application>, expected: Re
   }
 }
 
-/** Connections from before stay open. */
+/** Replaces the agents' certificate, and checks that existing connections stay open. */
 async function renewCertificate(cluster: SecuredPlayground, credentials: Credentials): Promise<void> {
   const before = await Promise.all(cluster.agents.map(connectAsAdmin))
   const { serialNumber } = new X509Certificate(credentials.issue("broker").cert)

@@ -1,4 +1,4 @@
-/** A secured Meridian beside a secured Apache Kafka: the answers to the security matrix, and what Kafka's tools print. */
+/** Compares a secured Meridian with a secured Apache Kafka: the security matrix, and the output of Kafka's tools. */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { allowed } from "../compat/security/allowed.ts"
@@ -39,7 +39,7 @@ const withOwnRefusal = (command: Command): Command => ({
 
 const ALICE = "--entity-type users --entity-name alice"
 
-/** In order: later ones see what earlier ones did. */
+/** The commands run in this order, and later ones depend on earlier ones. */
 const commands: ReadonlyArray<Command> = [
   ...by(
     "admin",

@@ -1,4 +1,7 @@
-/** Runs the walk-through in the first section of docs/security.md, and then checks that the reading application cannot write. */
+/**
+ * Runs the walk-through in the first section of docs/security.md, and then checks that the reading application cannot
+ * write.
+ */
 import { strict as assert } from "node:assert"
 import { readPage, runPageCommands, shellBlocksOf } from "./page-commands.ts"
 import { type SystemTest } from "./system-test.ts"

@@ -1,4 +1,4 @@
-/** `meridian segment inspect` on segments that a real producer filled: partitions, batches, records, and JSON. */
+/** Runs `meridian segment inspect` on a real producer's segments, and checks its text, record and JSON output. */
 import { strict as assert } from "node:assert"
 import { existsSync, readdirSync, statSync } from "node:fs"
 import { join } from "node:path"
@@ -26,7 +26,7 @@ export const segmentInspection: SystemTest = {
     const bootstrap = cluster.bootstrap[0] ?? ""
     await kcatProduce({ bootstrap, topic, records, compression: "zstd", deadlineMs })
     const folder = join(bucketDirectory(cluster.dir, 0), "segments")
-    // Two other regions may have been the quorum, and this copy come later.
+    // The other two regions may have formed the quorum, so this bucket's copy can arrive later.
     await until(
       "the bucket of region 1 holds a segment",
       deadlineMs,

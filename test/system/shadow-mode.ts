@@ -1,6 +1,7 @@
 /**
- * A cluster is switched to ACLs as docs/security.md#enable-acls-on-a-running-cluster says: Java clients work in shadow mode, the commands that
- * `meridian acls denials` prints are run by Kafka's own tool, and with them enforced the same clients still work, and nothing else does.
+ * Enables ACLs as docs/security.md#enable-acls-on-a-running-cluster describes. Java clients run in shadow mode, and
+ * Kafka's own tool runs the commands that `meridian acls denials` prints. Once the ACLs are enforced, the same clients
+ * must still work, and other operations must be denied.
  */
 import { strict as assert } from "node:assert"
 import { spawnSync } from "node:child_process"
@@ -21,7 +22,7 @@ export const shadowMode: SystemTest = {
     const cluster = await startCluster({ settings: { "acl.mode": "shadow" } })
     await produceAndConsume(cluster, "in shadow mode")
     await allowListed(cluster)
-    // The operator is no super user here, and has just changed ACLs without the right.
+    // The operator is not a super user here, so the ACL changes above were themselves recorded as denials.
     await allowListed(cluster)
     assert.equal(denials(cluster).status, 0)
 
@@ -36,7 +37,7 @@ export const shadowMode: SystemTest = {
   }
 }
 
-/** Each in a region of its own, and neither in the one that is asked for denials. */
+/** The producer and the consumer use different regions, and `denials` queries the third. */
 async function produceAndConsume({ bootstrap }: Cluster, value: string): Promise<void> {
   const records = [{ key: Buffer.from("k"), value: Buffer.from(value) }]
   await consoleProduce({ bootstrap: bootstrap[0]!, topic: "orders", records, deadlineMs })

@@ -1,6 +1,6 @@
 /**
- * The client that mirrors read their source with, against real brokers: every format since Kafka 0.11 and what came before it,
- * and the ways to log in.
+ * Tests the client with which mirrors read their source, against real brokers. It covers the message formats 0 to 2 on
+ * brokers from Kafka 0.11 onwards, and each authentication method.
  */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
@@ -22,10 +22,10 @@ import { type SystemTest } from "./system-test.ts"
 
 const NONE_TO_LZ4 = [0, 1, 2, 3]
 const ZSTD = 4
-/** The records are older than what brokers keep. */
+/** The records' timestamps are older than the brokers' default retention. */
 const KEPT = { "retention.ms": "-1" }
 
-/** Topics in the formats that the version can still write. Kafka 3 ignores the setting. */
+/** Maps a topic to each message format that the version can write. Kafka 3 ignores `message.format.version`. */
 const formatsOf = (version: OldVersion): Readonly<Record<string, string | undefined>> =>
   version.startsWith("3.")
     ? { "format-2": undefined }
@@ -72,7 +72,7 @@ const checkConfigs = Effect.fnUntraced(function* (cluster: Cluster, topic: strin
   assert.equal(found.get("cleanup.policy"), "delete from the cluster")
 })
 
-/** A group that only commits, as Flink's do. */
+/** Commits offsets for a group without members, as Flink does, and checks that the client can read them. */
 export const checkGroups = Effect.fnUntraced(function* (cluster: Cluster, topic: string) {
   const groupId = "readers"
   const partitions = [{ partitionIndex: 0, committedOffset: 42, committedMetadata: "half" }]
@@ -141,7 +141,8 @@ export const secureSource: SystemTest = {
           checkRecords(yield* readBatches(cluster, topic, count, (error) => failures.push(error)), count)
           say(`${name}: read`)
           if (name !== "SCRAM-SHA-512") return
-          // Longer than a session: the broker ends connections that do not log in again, the reader's too.
+          // This outlasts a SASL session. The broker closes any connection that does not re-authenticate, including the
+          // reader's.
           const connection = yield* Effect.result(staysOpen(cluster))
           assert.deepEqual([connection._tag, failures], ["Success", []], String(connection))
         })
@@ -173,7 +174,7 @@ export const secureSource: SystemTest = {
 const noKeys = { accessKeyId: "none", secretAccessKey: "none" }
 const sessionMs = 4_000
 
-/** One connection is asked for longer than its session. */
+/** Keeps sending requests on one connection for longer than its SASL session lasts. */
 const staysOpen = Effect.fnUntraced(function* (cluster: Cluster) {
   const address = cluster.view()!.from
   for (let elapsedMs = 0; elapsedMs < 3 * sessionMs; elapsedMs += 200) {
@@ -214,7 +215,7 @@ function certificates(dir: string, authority: TestAuthority) {
   }
 }
 
-/** What Kafka's own handler for tests takes: a token that nobody has signed. */
+/** Returns an unsigned token, which Kafka's default OAUTHBEARER handler accepts for tests. */
 function unsignedToken(): string {
   const seconds = Math.floor(Date.now() / 1_000)
   const part = (claims: object): string => Buffer.from(JSON.stringify(claims)).toString("base64url")

@@ -1,7 +1,9 @@
 /**
- * A mirror's source loses a broker, then all of them: its reader goes on by itself within ten seconds, with each record once.
+ * A mirror's source loses one broker, and then all of them. The reader must resume by itself within ten seconds of the
+ * source's recovery, and read each record exactly once.
  *
- * A writer with its own offsets goes on all the time, so a record that is missing or doubled shows as a wrong number.
+ * A producer runs throughout, and each record's value is its offset. A lost or duplicated record therefore shows up as
+ * a wrong number.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -18,7 +20,7 @@ import { type SystemTest } from "./system-test.ts"
 const topic = "orders"
 const partitions = Array.from({ length: 6 }, (_, partition) => partition)
 const recoveryMs = 10_000
-/** Kafka's own time until another broker leads, which is nine seconds by default. */
+/** How long Kafka takes to replace a dead leader (`broker.session.timeout.ms`). Its default is nine seconds. */
 const takeoverMs = 3_000
 
 export const sourceOutage: SystemTest = {
@@ -62,7 +64,7 @@ export const sourceOutage: SystemTest = {
         })
         for (const partition of partitions) reader.read({ topic, partition, fromOffset: 0 })
 
-        /** Every partition has a record that was written after now. */
+        /** Waits until the reader has read a newly written record from every partition. */
         const goesOn = Effect.fnUntraced(function* (what: string, withinMs: number) {
           const startedAtMs = performance.now()
           const wanted = written.map((count) => count + 1)

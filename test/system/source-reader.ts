@@ -1,4 +1,4 @@
-/** What a mirror's source client does, as the tests of foreign clusters use it: writes batches, and reads them back. */
+/** Writes batches and reads them back with the mirror's source client, for tests against real Kafka clusters. */
 import { strict as assert } from "node:assert"
 import { Deferred, Effect, type Scope } from "effect"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
@@ -27,14 +27,16 @@ export const clusterAt = (bootstrap: string, security?: ClientSecurity) =>
     ...(security === undefined ? {} : { security })
   })
 
-/** Every third without a key, every fifth without a value. */
+/** Every third record has no key, and every fifth has no value. */
 const recordOf = (number: number): NewRecord => ({
   key: number % 3 === 0 ? null : Buffer.from(`key-${number}`),
   value: number % 5 === 0 ? null : Buffer.from(`value ${number} `.repeat(20)),
   timestampMs: timestampMs + number
 })
 
-/** Creates a topic and writes one batch for each codec, with records numbered from `firstNumber`. Returns their count. */
+/**
+ * Creates a topic and writes one batch for each codec, with records numbered from `firstNumber`. Returns their count.
+ */
 export const writeBatches = Effect.fnUntraced(function* (
   cluster: Cluster,
   topic: { readonly name: string; readonly configs?: Readonly<Record<string, string>> },
@@ -51,7 +53,7 @@ export const writeBatches = Effect.fnUntraced(function* (
   return codecs.length * recordsPerBatch
 })
 
-/** Again until the new topic has a leader: nothing was written before that. */
+/** Retries until the new topic has a leader. Failed attempts write nothing, so the retries cannot create duplicates. */
 const write = Effect.fnUntraced(function* (cluster: Cluster, topic: string, batch: Buffer) {
   for (let attempt = 0; attempt < 100; attempt++) {
     const view = yield* cluster.viewAfter(attempt === 0 ? 0 : cluster.view()!.number, topic)
@@ -67,7 +69,7 @@ const write = Effect.fnUntraced(function* (cluster: Cluster, topic: string, batc
   return assert.fail(`nothing can be written to ${topic}`)
 })
 
-/** All batches of partition 0 up to the offset. The reader goes on until the scope ends. */
+/** Reads all batches of partition 0 up to `endOffset`. The reader keeps running until the scope closes. */
 export const readBatches = Effect.fnUntraced(function* (
   cluster: Cluster,
   topic: string,
@@ -92,7 +94,9 @@ export const readBatches = Effect.fnUntraced(function* (
   })
 })
 
-/** They are what `writeBatches` wrote. `timestamps`: format 0 has none. */
+/**
+ * Checks that the batches contain what `writeBatches` wrote. Message format 0 has no timestamps, so it needs "none".
+ */
 export const checkRecords = (batches: Buffer, count: number, timestamps: "kept" | "none" = "kept"): void => {
   const cursor = new RecordCursor()
   let number = 0

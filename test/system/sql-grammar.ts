@@ -1,4 +1,4 @@
-/** Everything that `meridian metadata sql` prints goes through CockroachDB's own parser; each for one kind of server. */
+/** Parses every statement that `meridian metadata sql` prints, in each dialect, with CockroachDB's own parser. */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { DIALECTS, digestFileOf, digestOf } from "../goldens/metadata/parsed-sql.ts"
@@ -7,7 +7,7 @@ import { parseByCockroachdb } from "../peers/cockroachdb-parser/cockroachdb-pars
 import { build, bundle } from "./harness.ts"
 import { type SystemTest } from "./system-test.ts"
 
-/** Fewer would mean that the command has lost some. */
+/** With fewer statements than this, the command must have omitted some. */
 const statementsMin = 45
 
 export const sqlGrammar: SystemTest = {
@@ -16,7 +16,7 @@ export const sqlGrammar: SystemTest = {
   deadlineMs: 660_000,
   run: async ({ say }) => {
     await build()
-    // Those for PostgreSQL too: nearly all are the same, and whatever is not must at least be told apart knowingly.
+    // The PostgreSQL dialect is parsed too. Its statements are nearly the same, and any difference must be deliberate.
     for (const dialect of DIALECTS) {
       const args = [bundle, "metadata", "sql", "--dialect", dialect]
       const { stdout } = await run(process.execPath, args, { deadlineMs: 30_000 })

@@ -1,6 +1,6 @@
 /**
- * The status page in a real browser, with status documents that the test serves itself: many topics, many problems, a drain,
- * an agent of an older version, and an agent that stops responding.
+ * The status page in a real browser, with status documents that the test serves itself: many topics, many problems, a
+ * drain, an agent of an older version, and an agent that stops responding.
  */
 import { strict as assert } from "node:assert"
 import { once } from "node:events"

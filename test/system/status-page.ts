@@ -1,6 +1,7 @@
 /**
- * The page at / in a real browser: it shows what is written and what is lost without being loaded again, names as text,
- * by keyboard too, on a phone too, and neither complains nor asks anybody else.
+ * Tests the status page at / in a real browser. It must show new topics, groups and a lost region without a reload, and
+ * never interpret names as markup. It must work by keyboard and on a phone, log no errors, and send no requests to
+ * other hosts.
  */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
@@ -12,7 +13,7 @@ import { until } from "../until.ts"
 import { type SystemTest } from "./system-test.ts"
 
 const topic = "orders"
-/** Kafka takes any text as a group's name. */
+/** Kafka accepts any text as a group's name. */
 const group = '<img src=x onerror="document.title=1">'
 const stepDeadlineMs = 60_000
 
@@ -42,7 +43,7 @@ export const statusPage: SystemTest = {
     assert.equal(await page.evaluate("document.querySelectorAll('img').length"), 0, "a name is no markup")
     await saved("serving", page)
 
-    // The first tab stops are the regions that could go.
+    // The first tab stops are the buttons that preview the loss of each region.
     await page.press("Tab")
     assert.match(String(await page.evaluate("document.activeElement.textContent")), /^Without us-east-1/)
     assert.equal(await page.evaluate("document.querySelector('.region.without h3').textContent"), "us-east-1")
@@ -76,7 +77,7 @@ export const statusPage: SystemTest = {
   }
 }
 
-/** What moves without the user's doing, from the first moment on; 0.1 is what browsers' makers call good. */
+/** Sums the layout shifts that no user input caused, since the page loaded. A total below 0.1 is rated as good. */
 const watchShifts = `window.shifted = 0; window.shifts = []; new PerformanceObserver((list) => {
   for (const { value, sources } of list.getEntries().filter((entry) => !entry.hadRecentInput)) {
     window.shifted += value
@@ -85,7 +86,9 @@ const watchShifts = `window.shifted = 0; window.shifts = []; new PerformanceObse
   }
 }).observe({ type: "layout-shift", buffered: true })`
 
-/** Whether the page catches a moment with a long headline, such as that of a silent agent, is a matter of luck. */
+/**
+ * Inserts long texts and measures the shift. A real long headline, such as for a silent agent, appears only by chance.
+ */
 const movedByLongTexts = `(() => {
   const top = () => document.getElementById("figures").getBoundingClientRect().top
   const texts = ["problem", "lead"].map((id) => document.getElementById(id).firstChild)
@@ -97,7 +100,7 @@ const movedByLongTexts = `(() => {
 })()`
 
 export async function shows(page: Page, selector: string, text: string): Promise<void> {
-  // Word joiners keep names of regions in one piece.
+  // The page inserts word joiners so that region names do not wrap.
   const expression = `document.querySelector(${JSON.stringify(selector)})?.innerText.replaceAll("\\u2060", "") ?? ""`
   await until(`${selector} shows ${text}`, stepDeadlineMs, async () =>
     String(await page.evaluate(expression))

@@ -1,4 +1,7 @@
-/** As steady-member.ts, for the consumer protocol (KIP-848): heartbeats alone, and whatever would have put a real consumer out. */
+/**
+ * Like steady-member.ts, but for the consumer protocol (KIP-848). It only sends heartbeats, and records every error
+ * that would have removed a real consumer from its group.
+ */
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type RequestInput } from "#core/protocol/schema.ts"
@@ -24,10 +27,10 @@ type Partitions = NonNullable<RequestInput<typeof ConsumerGroupHeartbeat>["topic
 
 export class SteadyConsumer {
   readonly options: SteadyConsumerOptions
-  /** 0 until it is in the group. */
+  /** The member epoch, which is 0 until the consumer has joined. */
   epoch = 0
   partitions: Partitions = []
-  /** When its last heartbeat was answered. */
+  /** The time of the last successful heartbeat. */
   heardAtMs = 0
   readonly interruptions: string[] = []
   readonly #client: RotatingClient

@@ -1,7 +1,7 @@
 /**
- * A member of a consumer group that wants nothing but to stay in it: heartbeats, and an offset that it commits higher each
- * time. It heeds errors as Java's consumer does, over whichever address of its region answers, and writes down whatever would
- * have cost a real one its partitions.
+ * A minimal member of a classic consumer group. It sends heartbeats and commits an increasing offset, through any of
+ * its addresses that responds. It handles errors as the Java consumer does, and records every error that would have
+ * cost a real consumer its partitions.
  */
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
@@ -26,18 +26,18 @@ export interface SteadyMemberOptions {
   readonly bootstrap: string
   readonly groupId: string
   readonly topic: string
-  /** That it commits, whatever it is assigned. */
+  /** The partition whose offset the member commits, regardless of its assignment. */
   readonly partition: number
 }
 
 export class SteadyMember {
   readonly options: SteadyMemberOptions
   generation = -1
-  /** Of the last commit that was acknowledged. */
+  /** The last offset whose commit was acknowledged. */
   offset = 0
   /** When commits were acknowledged. */
   readonly commitsAtMs: number[] = []
-  /** Why it had to join again, since `watched`. */
+  /** The errors that forced a rejoin while `isWatched` was set, and any committed offsets that went backwards. */
   readonly interruptions: string[] = []
   isWatched = false
   #memberId = ""

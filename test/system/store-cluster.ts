@@ -1,6 +1,6 @@
 /**
- * A cluster on object stores: three agents as processes, started on a topology of the test's own, with an SQLite file
- * for the metadata. The playground cannot do this, because its regions are three and its buckets are folders.
+ * Starts a cluster on object stores: three agent processes with the test's own topology, and a SQLite file for the
+ * metadata. The playground cannot do this, because it always has three regions and uses directories as buckets.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -22,20 +22,22 @@ export interface StorePlace {
 export interface StoreCluster extends ClientCluster {
   /** The topology file. */
   readonly config: string
-  /** What commands need to be let into the buckets. */
+  /** The environment variables with the credentials that commands need for the buckets. */
   readonly env: Readonly<Record<string, string>>
-  /** In the order of the places: each in the region and zone of its bucket. */
+  /** One agent for each place, in the same order. Each runs in the region and zone of its bucket. */
   readonly agents: readonly Agent[]
-  /** Rows in the database that tell of copies to be made. */
+  /** Counts the rows of the `missing_copies` table, which list the copies that are still to be made. */
   readonly missingCopies: () => number
-  /** Gives, whenever it is asked, what all agents have logged since now, each line with its agent's name before it. */
+  /**
+   * Returns a function that reads what all agents have logged since this call. Each line starts with its agent's name.
+   */
   readonly logFromNow: () => () => string
 }
 
 const host = "127.0.0.1"
 const portStride = 100
 const peerPortOffset = 50
-/** Of what surrounds the tests: an agent must find the test's credentials, and no others. */
+/** Clears inherited AWS settings, so that an agent finds only the test's credentials. */
 const foreign = { AWS_PROFILE: "", AWS_SESSION_TOKEN: "", AWS_REGION: "", AWS_EC2_METADATA_DISABLED: "true" }
 
 export async function startStoreCluster(
@@ -98,7 +100,10 @@ export async function startStoreCluster(
   }
 }
 
-/** Two of three writes, in distinct zones where the places have zones, in distinct regions where they have not. */
+/**
+ * The write quorum is two of three buckets. The failure domain is the zone if the places have zones, or else the
+ * region.
+ */
 function topologyOf(places: readonly StorePlace[], settings: Readonly<Record<string, number>>): object {
   const regions = Map.groupBy(places, ({ region }) => region)
   const failureDomain = places.some(({ zone }) => zone !== undefined) ? "zone" : "region"

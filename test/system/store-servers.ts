@@ -1,8 +1,8 @@
 /**
- * Object stores as processes of their own, for clusters on them: each has one bucket at an address that stays, and its
- * data outlive a SIGKILL, so that it comes back as it was.
+ * Runs object stores as separate processes, for clusters that use them. Each store has one bucket at a fixed address.
+ * Its data survives SIGKILL, so it restarts in the same state.
  *
- * Azurite is the exception: it is started with its data in memory, so it is not killed here.
+ * Azurite is the exception: it keeps its data in memory, so the tests do not kill it.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -15,24 +15,24 @@ import { startS3Proxy } from "../peers/object-stores/s3proxy.ts"
 import { freePort } from "../free-ports.ts"
 import { type Context } from "./system-test.ts"
 
-/** A process that plays a store. */
+/** The process of a store's server. */
 interface Served {
   readonly kill: (signal: NodeJS.Signals) => void
   readonly stop: () => Promise<void>
 }
 
 export interface StoreServer {
-  /** Its bucket, as a topology names it. */
+  /** The bucket's URL, as a topology file specifies it. */
   readonly url: string
-  /** What agents need to be let in. */
+  /** The environment variables with the credentials that agents need. */
   readonly env: Readonly<Record<string, string>>
   readonly kill: () => Promise<void>
-  /** After `kill`: at the same address, with its data. */
+  /** Restarts the server after `kill`, with the same address and data. */
   readonly startAgain: () => Promise<void>
 }
 
 export interface S3Server extends StoreServer {
-  /** After `kill`: knows another secret of the agents' access key. */
+  /** Restarts the server after `kill`, so that it expects a different secret for the agents' access key. */
   readonly startWithSecret: (secretAccessKey: string) => Promise<void>
 }
 
@@ -67,7 +67,7 @@ export async function startGcs(context: Context, name: string): Promise<StoreSer
   return { ...server, url: `gs://${bucket}/${prefix}?endpoint=${served().endpoint}`, env: {} }
 }
 
-/** It stays: see above. */
+/** This server has no `kill`, because Azurite would lose its data. */
 export async function startAzure(context: Context, name: string): Promise<Pick<StoreServer, "url" | "env">> {
   const folder = join(context.dir, name)
   mkdirSync(folder)
@@ -98,7 +98,7 @@ export async function startExpress(context: Context, zoneId: string, region: str
   }
 }
 
-/** Started now, ended with the test, and started anew on demand. */
+/** Starts a server that can be killed and restarted, and that stops when the test ends. */
 async function kept<A extends Served>(
   context: Context,
   begin: (secretAccessKey?: string) => Promise<A>

@@ -1,8 +1,8 @@
 /**
- * What a system test is: a name, what it needs on the machine, and a function that throws when something is wrong.
+ * A system test has a name, a list of requirements, and a function that throws if something is wrong.
  *
- * A test owns nothing global. It works in `context.dir`, starts clusters through the context only (so that the runner
- * can end them), says by `onEnd` how to end what else it starts, and gives every step a deadline.
+ * A test uses no global state. It works in `context.dir`, and starts clusters only through the context, so that the
+ * runner can stop them. It registers the cleanup of anything else with `onEnd`, and gives every step a deadline.
  */
 import { type Cluster, type ClusterOptions } from "./harness.ts"
 import { type Against, type Need } from "./requirements.ts"
@@ -10,7 +10,7 @@ import { type Against, type Need } from "./requirements.ts"
 export interface SystemTest {
   readonly name: string
   readonly needs: readonly Need[]
-  /** The whole test fails after so long; every step inside has a deadline of its own too. */
+  /** The deadline of the whole test. Each step also has its own deadline. */
   readonly deadlineMs: number
   /** The test runs files with vitest, which records the duration of each. */
   readonly runsTestFiles?: true
@@ -19,13 +19,15 @@ export interface SystemTest {
 
 export interface Context {
   readonly against: Against
-  /** An empty folder of this test. */
+  /** An empty directory for this test. */
   readonly dir: string
-  /** A figure or a remark for whoever reads the output. */
+  /** Prints a measurement or a note in the runner's output. */
   readonly say: (line: string) => void
   readonly startCluster: (options?: ClusterOptions) => Promise<Cluster>
-  /** To be called when the test is over, however it ended: after its clusters have stopped, the last one first. */
+  /**
+   * Registers a cleanup. Whatever the test's outcome, cleanups run in reverse order after its clusters have stopped.
+   */
   readonly onEnd: (end: () => Promise<void>) => void
-  /** To be asked when the test has failed, before anything is ended: what there is to see. */
+  /** Registers a function whose lines are printed if the test fails. It is called before anything is stopped. */
   readonly onFailure: (describe: () => Promise<readonly string[]>) => void
 }

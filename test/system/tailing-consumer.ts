@@ -1,4 +1,4 @@
-/** A consumer that reads a topic of numbered records as they come, through whatever happens; kcat without an end. */
+/** Runs kcat continuously, to read a topic of numbered records as they arrive, through any faults. */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
 import { eachLine, start, stop } from "../peers/child-process.ts"
@@ -12,7 +12,10 @@ const deadlineMs = 60_000
 export interface TailingConsumer {
   /** The records that it has read so far. */
   readonly seen: readonly ConsumedRecord[]
-  /** To be called when all is acknowledged: waits for the last ones, decides, and gives how many there were. */
+  /**
+   * Call this after the last acknowledgement. It waits for the remaining records, verifies all, and returns their
+   * count.
+   */
   readonly sawAll: (acknowledged: readonly Acknowledgement[]) => Promise<number>
 }
 

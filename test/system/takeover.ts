@@ -1,11 +1,13 @@
 /**
- * The sequencer is lost under load, and another agent takes over: killed by SIGKILL, or frozen by SIGSTOP and continued later.
+ * The sequencer fails under load, and another agent takes over. It is either killed with SIGKILL, or frozen with
+ * SIGSTOP and resumed later.
  *
- * Before each fault, every region's producer writes through the agent of its region. Two producers therefore see only the
- * takeover, and their pauses have limits. The third is a client of the lost agent, and its pause is only printed.
+ * Before each fault, every region's producer writes through the agent of its region. Two producers therefore see only
+ * the takeover, and their pauses have limits. The third is a client of the lost agent, and its pause is only printed.
  *
- * Invariant 3 by hand: a sequencer that is continued gets nothing acknowledged. Its epoch appends no row behind the one that
- * begins the next; what it had taken from its clients is settled once, by whoever has taken over, or not at all.
+ * The tests also check fencing: a deposed sequencer that resumes gets nothing acknowledged. Its epoch appends no row
+ * after the first row of the next epoch. Each write that it had accepted is committed once by its successor, or not at
+ * all.
  */
 import { strict as assert } from "node:assert"
 import { join } from "node:path"
@@ -20,12 +22,12 @@ import { flowing, decide, oneInEachRegion, startStreams, type Stream } from "./n
 import { type Context, type SystemTest } from "./system-test.ts"
 
 export const recordsPerSecond = 500
-/** Of each stream, between faults. */
+/** How many acknowledgements each stream must get between faults. */
 export const enough = 750
 const rounds = 5
 /**
- * How long it stays frozen after another has taken over; the longer ones outlast a membership too. `isHeld`: the appends that it
- * has on its way reach the server only after it was continued.
+ * `extraMs` is how long the sequencer stays frozen after the takeover. The longer freezes also outlast its membership.
+ * With `isHeld`, its in-flight appends reach the database only after it has resumed.
  */
 const freezes = [
   { isHeld: true, extraMs: 0 },
@@ -34,7 +36,7 @@ const freezes = [
   { isHeld: false, extraMs: 0 },
   { isHeld: true, extraMs: 1_000 }
 ]
-/** Long enough for an append to set out. */
+/** Long enough for the sequencer to send an append. */
 const heldForMs = 100
 const refusedDeadlineMs = 10_000
 const followsDeadlineMs = 20_000
@@ -43,7 +45,7 @@ const statusDeadlineMs = 20_000
 const pauseP50MaxMs = 2_000
 const pauseMaxMs = 5_000
 
-/** A fault of the sequencer, and what the clients of the other agents saw. */
+/** A failure of the sequencer, and the takeover that followed it. */
 export interface Loss {
   readonly name: string
   readonly lost: Agent
@@ -128,7 +130,7 @@ async function awaitProducersAtHome({ agents }: DatabaseCluster, streams: readon
   })
 }
 
-/** Ends when another process sequences; the agents that live can serve clients all the while. */
+/** Applies `lose` to the sequencer, and waits until another process has taken over. The other agents must be ready. */
 export async function loseSequencer(
   { sequencer, agents }: DatabaseCluster,
   name: string,
@@ -138,7 +140,7 @@ export async function loseSequencer(
   const pid = lost.pid()
   const atMs = Date.now()
   await lose(lost)
-  // One that was killed may be back before anyone misses it, and takes over from its former self.
+  // A killed agent may restart before another one takes over, and then succeed its own earlier process.
   const { agent: next } = await sequencer(epoch, (agent) => agent !== lost || !isAgent(pid))
   const takeoverMs = Date.now() - atMs
   for (const agent of agents) {
@@ -147,7 +149,7 @@ export async function loseSequencer(
   return { name, lost, next, atMs, takeoverMs }
 }
 
-/** The agent knows of the newest epoch, and that it is not its own, unless the log was handed back to it. */
+/** Waits until the agent knows the newest epoch. It then follows that epoch, unless it has become sequencer again. */
 async function followsAgain({ sequencer }: DatabaseCluster, agent: Agent): Promise<void> {
   const { epoch } = await sequencer(0, (other) => other !== agent)
   await until(`${agent.name} knows of epoch ${epoch}`, followsDeadlineMs, async () => {
@@ -159,7 +161,7 @@ async function followsAgain({ sequencer }: DatabaseCluster, agent: Agent): Promi
 const othersThan = (streams: readonly Stream[], { region }: Agent): Stream[] =>
   streams.filter((stream) => stream.region !== region)
 
-/** Says what the loss cost, and answers with the longest pauses of the other agents' clients. */
+/** Prints the takeover time and the pauses. Returns the longest pause of each producer that uses another agent. */
 export function tellLoss(context: Context, streams: readonly Stream[], loss: Loss, more = ""): number[] {
   const { name, lost, next, atMs, takeoverMs } = loss
   const pauseOf = ({ producer }: Stream): number => longestPauseMs(producer.acknowledged, atMs)
@@ -183,7 +185,7 @@ function requirePauses(context: Context, fault: string, pausesMs: readonly numbe
   assert(max <= pauseMaxMs, `the produce gap's maximum is ${max} ms, above ${pauseMaxMs} ms`)
 }
 
-/** `meridian metadata status` names who sequences. */
+/** Checks that `meridian metadata status` reports the current sequencer and epoch. */
 async function requireStatus({ sequencer, cluster }: DatabaseCluster): Promise<void> {
   const args = [bundle, "metadata", "status", "--config", join(cluster.dir, "topology.yaml")]
   await until("meridian metadata status names the sequencer", statusDeadlineMs, async () => {
@@ -194,7 +196,7 @@ async function requireStatus({ sequencer, cluster }: DatabaseCluster): Promise<v
   })
 }
 
-/** Nothing lost, nothing doubled, and no epoch reaches into the next. */
+/** Verifies that no record is lost or duplicated, and that no epoch has appended a row after the next one started. */
 export async function decideAll(
   context: Context,
   database: DatabaseCluster,

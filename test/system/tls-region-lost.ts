@@ -1,4 +1,4 @@
-/** A playground with TLS alone. A consumer with a certificate knows one region only, which is killed. */
+/** A playground with only mutual TLS. A consumer bootstraps from one region, and must continue when it is killed. */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,9 +1,10 @@
 /**
- * Kafka's tools print the same of Meridian as of Apache Kafka: each command runs against both, and what it prints is compared, errors included.
+ * Kafka's tools must print the same for Meridian as for Apache Kafka. Each command runs against both, and its output is
+ * compared, including errors.
  *
- * Each command asks another region than the one before: what was changed through one is read through another.
- * Names and numbers that are each cluster's own are made alike first (`alike`). What still differs must be said with its reason beside the
- * command, and everything else is the same; one that no longer differs fails too.
+ * Consecutive commands go to different regions, so a change made through one region is read through another. `alike`
+ * first normalizes the names and numbers that each cluster chooses itself. Any other difference must be declared with
+ * its reason in the command's `differs`. A declared difference that no longer occurs also fails the test.
  */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
@@ -18,9 +19,9 @@ const learnedMs = 5_000
 
 export interface Command {
   readonly tool: string
-  /** Without the address. */
+  /** The arguments, without `--bootstrap-server`. */
   readonly args: string
-  /** Of a tool that sends what it has read when its process ends: it gets one of its own. */
+  /** The tool's standard input. Such a tool sends its input only when it exits, so it runs in its own process. */
   readonly input?: string
   /** Removes what each cluster chooses itself from the standard output, before the replacements for all tools. */
   readonly normalize?: (stdout: string) => string
@@ -29,7 +30,7 @@ export interface Command {
 
 interface Difference {
   readonly why: string
-  /** All that may differ, on either side. */
+  /** Matches all text that may differ, in either output. */
   readonly where: RegExp
 }
 
@@ -41,7 +42,9 @@ const minIsr = {
   where: /^(Topic: orders .*Configs: .*| min\.insync\.replicas=1 .*)\n/gm
 }
 
-/** In order: later ones see what earlier ones did. `DIR` is a folder with the files below. */
+/**
+ * The commands run in this order, and later ones depend on earlier ones. `DIR` is the directory with the files below.
+ */
 const commands: ReadonlyArray<Command> = [
   { tool: "topics", args: "--create --topic orders --partitions 3" },
   { tool: "topics", args: "--create --topic orders --partitions 3" },
@@ -195,7 +198,7 @@ const withSortedAcls = (text: string): string =>
         .join("")
     )
 
-/** Without what each cluster calls by names of its own, and without what the tools log beside their answer. */
+/** Masks the names and ids that each cluster chooses itself, and removes the tools' log lines and stack traces. */
 const alike = (text: string): string =>
   withSortedAcls(text)
     .replaceAll(/^(\d\d:\d\d:\d\d\.\d{3} |\tat |exit \d|ToolShell\$Ended).*\n/gm, "")
@@ -243,7 +246,7 @@ export const toolOutputs: SystemTest = {
   }
 }
 
-/** Runs the commands against both, with Kafka's shell first in `shells`. Returns a text for each that is not as expected. */
+/** Runs the commands against both clusters, with Kafka's shell first in `shells`. Returns a report of each mismatch. */
 export async function differingOutputs(
   compared: ReadonlyArray<Command>,
   place: {
@@ -260,7 +263,7 @@ export async function differingOutputs(
     const words = args.replaceAll("DIR", dir).split(" ")
     const said = async (side: number): Promise<string> => {
       const address = ["--bootstrap-server", addresses[side]!]
-      // Where a tool has commands, most take the address before them.
+      // Most tools with subcommands expect the address before the subcommand.
       const all = tool === "cluster" ? [...words, ...address] : [...address, ...words]
       if (input !== undefined) return alike((await kafkaTool(tool, all, { deadlineMs, input })).stdout.toString())
       const { code, stdout, stderr } = await shells[side]!.call(tool, all, deadlineMs)
@@ -271,7 +274,7 @@ export async function differingOutputs(
     const [first, ours] = await Promise.all([said(0), said(1)])
     let theirs = first
     assert.doesNotMatch(theirs, /^usage:/m, `not a command of the tool: ${shown}`)
-    // Kafka's brokers learn of a change a moment after it was confirmed. Meridian's agents have no such excuse.
+    // Kafka's brokers apply a change shortly after confirming it, so Kafka is retried. Meridian must be right at once.
     const endMs = performance.now() + learnedMs
     while (rest(theirs) !== rest(ours) && /--describe|--list/.test(args) && performance.now() < endMs)
       theirs = await said(0)

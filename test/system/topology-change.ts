@@ -1,9 +1,11 @@
 /**
- * The topology file changes while clients write and read, and all agents take it by themselves. Clients must not notice.
+ * The topology file changes while clients write and read, and all agents apply it by themselves. Clients must not
+ * notice.
  *
- * Each region has one agent, so its clients go to another region and come home. An idempotent producer of librdkafka and a consumer of
- * kafkajs in each know the addresses of that region only. No record may fail, get lost or doubled, or leave its order; no consumer
- * may give up; never may two agents be away at a time. The longest pause of each producer is printed.
+ * Each region has one agent, so its clients fail over to another region and then fail back. In each region, an
+ * idempotent librdkafka producer and a kafkajs consumer bootstrap only from that region. No record may fail, or be
+ * lost, duplicated or reordered. No consumer may crash, and two agents may never be unavailable at the same time. The
+ * test prints each producer's longest pause.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -18,7 +20,7 @@ import { decide, flowing, startStreams } from "./numbered-streams.ts"
 import { type SystemTest } from "./system-test.ts"
 
 const recordsPerSecond = 100
-/** Acknowledgements of each stream before the change, and after it. */
+/** How many acknowledgements each stream must get before and after the change. */
 const enough = 300
 const takenDeadlineMs = 120_000
 const readDeadlineMs = 60_000
@@ -74,7 +76,7 @@ function changeTopology({ dir }: Cluster): void {
   writeFileSync(file, readFileSync(file, "utf8").replace("# num.partitions: 3", `num.partitions: ${partitionsThen}`))
 }
 
-/** Each has started with the new settings and is ready; at most one was away at any time. */
+/** Waits until every agent is ready with the new settings. At most one agent may be unavailable at a time. */
 async function allTaken({ dir }: Cluster, agents: readonly Agent[]): Promise<void> {
   const hasTaken = (log: string, { name }: Agent): boolean => {
     const own = log.split("\n").filter((line) => line.startsWith(`${name} |`))

@@ -1,4 +1,7 @@
-/** Runs docs/tutorial.md: a real Kafka is mirrored and promoted, and Kafka's console clients continue through the loss of their region. */
+/**
+ * Runs docs/tutorial.md: a real Kafka is mirrored and promoted, and Kafka's console clients continue through the loss
+ * of their region.
+ */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

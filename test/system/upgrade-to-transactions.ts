@@ -1,8 +1,8 @@
 /**
  * A rolling upgrade under load from the release with format level 4, which has no transactions.
  *
- * An exactly-once application starts while old and new agents run side by side. It gets a retriable error and keeps waiting. Once the
- * format level is raised, the same process works, and processes all of its input exactly once.
+ * An exactly-once application starts while old and new agents run side by side. It gets a retriable error and keeps
+ * waiting. Once the format level is raised, the same process works, and processes all of its input exactly once.
  */
 import { strict as assert } from "node:assert"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
@@ -32,7 +32,7 @@ export const upgradeToTransactions: SystemTest = {
   needs: ["released-meridian", "kcat", "kafka", "confluent-kafka", "meridian"],
   deadlineMs: 600_000,
   run: async (context) => {
-    // The producer is older than the format level, so it may use either protocol generation.
+    // The producer starts before the format level is raised, so it may use either transaction protocol.
     const application = { ...javaNewest, usesVersion2: undefined }
     const launch = await application.install()
     const cluster = await startVersionCluster(context, "released", { releasedCommit: FORMAT_4_COMMIT })

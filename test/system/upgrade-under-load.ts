@@ -1,9 +1,11 @@
 /**
- * A rolling upgrade from the release with format level 4, while clients write and read, and while index flushing, merging,
- * compaction and garbage collection run with short delays. Three of the five agents share a region and get roles.
+ * A rolling upgrade from the release with format level 4, while clients write and read, and while index flushing,
+ * merging, compaction and garbage collection run with short delays. Three of the five agents share a region and get
+ * roles.
  *
- * The two versions divide background work by different rules, so the test checks after every restart that each kind of work still
- * makes progress. A restart draws a new session id, so the version that leads differs between steps and between runs.
+ * The two versions divide background work by different rules, so the test checks after every restart that each kind of
+ * work still makes progress. A restart draws a new session id, so the version that leads differs between steps and
+ * between runs.
  */
 import { strict as assert } from "node:assert"
 import { isDeepStrictEqual } from "node:util"
@@ -39,7 +41,10 @@ const SETTINGS = {
 /** With frequent checkpoints, a restarted agent starts from a checkpoint that the other version may have written. */
 const LIMITS = { ...SHORT_TIMES.limits, rewriteCheckMs: 1_000, hiddenPagesKeptMs: 2_000, checkpointEntries: 100 }
 
-/** The counters that show the progress of background work. A merge reads only runs that an index flush has written to pages. */
+/**
+ * The counters that show the progress of background work. A merge reads only runs that an index flush has written to
+ * pages.
+ */
 const WORK = {
   merging: (metrics: Metrics) => metrics.sum("meridian_rewrites_total", 'kind="merge",outcome="swapped"'),
   compaction: (metrics: Metrics) => metrics.sum("meridian_rewrites_total", 'kind="compact",outcome="swapped"'),
@@ -123,7 +128,10 @@ class Upgrade {
     await this.requireProgress(`${agent.name} runs the ${how.version} version`)
   }
 
-  /** Waits until the producers have made progress, and until each kind of background work has done so on one of `leaders`. */
+  /**
+   * Waits until the producers have made progress, and until each kind of background work has done so on one of
+   * `leaders`.
+   */
   async requireProgress(phase: string, leaders = this.#cluster.agents): Promise<void> {
     const before = await Promise.all(leaders.map(readMetrics))
     await this.#overwriteKeys()
@@ -191,7 +199,10 @@ async function untilStatus(
   )
 }
 
-/** The status must list the current version of every agent, so that a cached status from before a restart does not count. */
+/**
+ * The status must list the current version of every agent, so that a cached status from before a restart does not
+ * count.
+ */
 async function untilHealthy(agent: VersionedAgent, all: readonly VersionedAgent[]): Promise<void> {
   const expected = new Map(all.map(({ name, version }) => [name, version()]))
   await untilStatus(agent, "the cluster is healthy", ({ state, regions }) => {
@@ -202,8 +213,8 @@ async function untilHealthy(agent: VersionedAgent, all: readonly VersionedAgent[
 }
 
 /**
- * Checks that `agent` has served blocks and has received blocks, and that no request has failed meanwhile. It is the only agent of
- * its version in its region, so all of these requests were between the two versions.
+ * Checks that `agent` has served blocks and has received blocks, and that no request has failed meanwhile. It is the
+ * only agent of its version in its region, so all of these requests were between the two versions.
  */
 async function requireBlocksExchanged(
   { agents }: VersionCluster,

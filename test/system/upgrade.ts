@@ -1,8 +1,10 @@
 /**
- * Agents of a released program and of today's are one cluster, while each is restarted as the other, in both
- * directions: producers and groups at work in all regions lose nothing, and no agent ends by itself, whichever version sequences.
+ * Agents of a released version and of the current version form one cluster, during a rolling upgrade and a rollback.
+ * Producers and groups in all regions must lose nothing, and no agent may exit by itself, whichever version is the
+ * sequencer.
  *
- * Once all agents are new, the log's format level is raised. From then on an old agent is refused, and nobody is harmed.
+ * Once all agents are upgraded, the log's format level is raised. From then on, an old agent is refused without harm to
+ * the cluster.
  */
 import { strict as assert } from "node:assert"
 import { type Acknowledged, changeData, requireAcknowledged } from "../goldens/format-1/history.ts"
@@ -20,7 +22,7 @@ import { type Context, type SystemTest } from "./system-test.ts"
 import { type Restart, startVersionCluster, type VersionCluster } from "./version-cluster.ts"
 
 const recordsPerSecond = 200
-/** Acknowledgements of each stream after each restart. */
+/** How many acknowledgements each stream must get after each restart. */
 const enough = 200
 /** Without an interval, the agents write as many segments as the CPU allows, which slows down every restart. */
 const settings = { "flush.interval.ms": 100 }
@@ -74,8 +76,9 @@ export const upgradeFromFirstRelease = upgradeFrom(RELEASED_COMMIT)
 export const upgradeFromLastRelease = upgradeFrom(FORMAT_5_COMMIT)
 
 /**
- * One that does not sequence comes first: so each version sequences for agents of the other, and hands over to what is there. The
- * last one is killed, and comes back under a name that it still has.
+ * Restarts every agent. A non-sequencer goes first, so that each version is the sequencer for agents of the other, and
+ * hands over to whichever version remains. The last agent is killed instead of stopped, so it returns while its name is
+ * still registered.
  */
 export async function restartAll(
   context: Context,
@@ -96,7 +99,7 @@ export async function restartAll(
   }
 }
 
-/** Topics, records, configs and quotas, changed by way of one region after the other; all regions must tell the same of them. */
+/** Changes topics, records, configs and quotas through each region in turn. All regions must then report the same. */
 class Changes {
   readonly #bootstrap: readonly string[]
   readonly #acknowledged: Acknowledged[] = []
@@ -129,9 +132,9 @@ class Changes {
 }
 
 interface Members {
-  /** All are heard of again. */
+  /** Waits until every member has made another successful commit or heartbeat. */
   readonly goOn: () => Promise<void>
-  /** Nobody had to join again. */
+  /** Asserts that no member has had to rejoin. */
   readonly requireSteady: () => void
 }
 

@@ -1,6 +1,8 @@
 /**
- * Goal: a cluster with SASL listeners only gets its first administrator, and the users of a real Kafka log in with their old passwords.
- * Method: the commands as documented, on each form of Kafka's and ZooKeeper's data; kcat logs in.
+ * Goal: a cluster with only SASL listeners gets its first administrator, and users imported from a real Kafka
+ * authenticate with their existing passwords.
+ * Method: the documented commands import each form of KRaft and ZooKeeper data, and kcat then authenticates as each
+ * user.
  */
 import { strict as assert } from "node:assert"
 import { readFileSync, writeFileSync } from "node:fs"

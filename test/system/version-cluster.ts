@@ -1,8 +1,8 @@
 /**
- * A cluster of three regions whose agents each run either a released version or the present one, and can be restarted as the other.
- * The database is PostgreSQL if a server is installed, and otherwise an SQLite file.
+ * A cluster of three regions in which each agent runs either a released version or the current one, and can be
+ * restarted as the other. The database is PostgreSQL if a server is installed, and otherwise a SQLite file.
  *
- * Invariant: agents end when they are asked to, and never by themselves: `requireRunning` tells.
+ * Invariant: agents exit when they are asked to, and never by themselves. `requireRunning` checks that.
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -23,18 +23,18 @@ export interface VersionedAgent extends Agent {
   readonly port: number
   readonly peerPort: number
   readonly httpPort: number
-  /** Its own topology file. */
+  /** The path of this agent's own topology file. */
   readonly config: string
-  /** Writes that file with another `security`, while the agent runs. */
+  /** Rewrites that file with a different `security` section, while the agent runs. */
   readonly edit: (security: object) => void
-  /** Stopped as an operator does it, or killed; started again, and ready. */
+  /** Stops the agent with SIGTERM or SIGKILL, restarts it, and waits until it is ready. */
   readonly restart: (how: Restart) => Promise<void>
 }
 
 export interface Restart {
   readonly version: Version
   readonly end: "stopped" | "killed"
-  /** Of this start. */
+  /** Settings that apply only to this start. */
   readonly settings?: Settings
   readonly security?: object
   /** The value of `--roles`, which released versions do not have. */
@@ -54,10 +54,10 @@ export interface VersionClusterOptions {
 export interface VersionCluster extends ClientCluster {
   /** The first agent of each region, followed by the other agents of the first region. */
   readonly agents: readonly VersionedAgent[]
-  /** Of one more agent: how it ends, and what it says. It must end by itself. */
+  /** Starts one more agent, which is expected to exit by itself. Returns its exit code and its log. */
   readonly tryAgent: (name: string, version: Version) => Promise<{ readonly code: unknown; readonly log: string }>
   readonly requireRunning: () => void
-  /** All that agents have logged, each line with its agent's name before it. */
+  /** Returns the logs of all agents. Each line starts with its agent's name. */
   readonly log: () => string
 }
 
@@ -186,7 +186,7 @@ function startAgent(launcher: Launcher, place: Place, version: Version): Version
   }
 }
 
-/** In the words of the released program, which refuses fields and settings that it does not know. */
+/** Uses only fields and settings that the released version knows, because it rejects all others. */
 const topologyOf = (metadata: string, { settings, security }: Partial<Restart>): object => ({
   cluster: "versions",
   regions: regions.map((name) => ({ name })),

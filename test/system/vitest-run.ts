@@ -1,4 +1,4 @@
-/** Runs files of tests by vitest as one system test: their counts are printed, and each that fails is named. */
+/** Runs vitest on some test files as one system test. It prints the counts, and names each test that fails. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -25,7 +25,7 @@ interface Report {
 }
 
 export interface VitestRun {
-  /** From the root of the repository; by default that of the tests on real servers. */
+  /** The config file, relative to the repository's root. The default is the config for tests on real servers. */
   readonly config?: string
   /** Only files whose path contains one of these. */
   readonly files: readonly string[]
@@ -36,7 +36,7 @@ export interface VitestRun {
   readonly deadlineMs: number
 }
 
-/** Runs the files that match; fails with the names of what failed, or when nothing ran. */
+/** Runs the matching files. Throws with the names of the failed tests, or if no test ran. */
 export async function runVitest(context: Context, options: VitestRun): Promise<void> {
   const report = join(context.dir, "report.json")
   const { config = "test/vitest.servers.config.ts", files, exclude = [], flags = [], env, deadlineMs } = options

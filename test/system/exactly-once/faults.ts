@@ -1,8 +1,10 @@
 /**
- * Exactly-once applications run on three regions while the sequencer, each region and the applications themselves are killed.
+ * Exactly-once applications run on three regions while the sequencer, each region and the applications themselves are
+ * killed.
  *
- * The applications of a test share the cluster and the input. Each fault lasts until all applications have committed output for
- * input that was written after the fault started. Pauses are reported, but have no limit, because they depend on the machine.
+ * The applications of a test share the cluster and the input. Each fault lasts until all applications have committed
+ * output for input that was written after the fault started. Pauses are reported, but have no limit, because they
+ * depend on the machine.
  */
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import * as applications from "../../peers/exactly-once/applications.ts"
@@ -41,7 +43,10 @@ interface Plan {
   readonly settings?: Readonly<Record<string, string>>
 }
 
-/** Waits for a sequencer in a later epoch than the given one. Returns undefined for Apache Kafka, which has no sequencer. */
+/**
+ * Waits for a sequencer in a later epoch than the given one. Returns undefined for Apache Kafka, which has no
+ * sequencer.
+ */
 async function findSequencer({ agents }: Cluster, afterEpoch = 0): Promise<Sequencer | undefined> {
   return agents.length === 0 ? undefined : await sequencerAmong(agents, afterEpoch, () => true)
 }
@@ -72,7 +77,9 @@ const sequencerRegionDown: Fault = {
   cause: async (scene) => await continueWithout((await findSequencer(scene.cluster))?.agent.region ?? 0, scene)
 }
 
-/** The open transactions lose both their producers and the sequencer. The pause includes the restart of the application. */
+/**
+ * The open transactions lose both their producers and the sequencer. The pause includes the restart of the application.
+ */
 const applicationsCrash: Fault = {
   name: "application and sequencer killed",
   cause: async ({ cluster, pipelines }) => {

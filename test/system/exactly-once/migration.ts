@@ -1,9 +1,9 @@
 /**
  * A Kafka Streams application with `exactly_once_v2` moves from Apache Kafka to Meridian, and every count is right.
  *
- * The application crashes once at the source while the mirror is running. It is stopped before its input is, so it has a backlog
- * when it starts on Meridian. It starts there without local state, and depends on the mirrored changelog, repartition topic and
- * committed offsets.
+ * The application crashes once at the source while the mirror is running. It is stopped before its input is, so it has
+ * a backlog when it starts on Meridian. It starts there without local state, and depends on the mirrored changelog,
+ * repartition topic and committed offsets.
  */
 import { join } from "node:path"
 import { startKafka } from "../../peers/apache-kafka/kafka.ts"

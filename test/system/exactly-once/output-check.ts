@@ -1,8 +1,8 @@
 /**
  * Compares the committed output of an exactly-once application with its input, record by record.
  *
- * The position of a record in its partition determines the value that it must have. A lost record, a duplicate, an aborted record
- * and a wrong state all make a value differ from the expected one.
+ * The position of a record in its partition determines the value that it must have. A lost record, a duplicate, an
+ * aborted record and a wrong state all make a value differ from the expected one.
  */
 import { type Application } from "../../peers/exactly-once/applications.ts"
 

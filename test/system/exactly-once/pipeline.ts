@@ -1,8 +1,8 @@
 /**
  * One exactly-once application on a cluster, together with a `read_committed` consumer that follows its output.
  *
- * The consumer runs during the faults. It therefore also sees a record that is visible only briefly, for example while a new
- * sequencer takes over.
+ * The consumer runs during the faults. It therefore also sees a record that is visible only briefly, for example while
+ * a new sequencer takes over.
  */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync } from "node:fs"
@@ -28,7 +28,9 @@ export const INPUT = "numbers"
 const RECORDS_PER_SECOND = 100
 const deadlineMs = 120_000
 
-/** A new cluster first has to raise its format level. Clients that connected before that would use the older protocol. */
+/**
+ * A new cluster first has to raise its format level. Clients that connected before that would use the older protocol.
+ */
 export async function untilTransactionVersion2({ bootstrap }: ClientCluster): Promise<void> {
   for (const address of bootstrap) {
     const client = await KafkaClient.connect(Number(address.split(":")[1]))
@@ -121,8 +123,9 @@ export class Pipeline {
   }
 
   /**
-   * Waits until the committed offsets point exactly to the end of the committed output. The wait is necessary because the last
-   * request of a crashed application can take effect between the two reads, and because an open transaction hides later ones.
+   * Waits until the committed offsets point exactly to the end of the committed output. The wait is necessary because
+   * the last request of a crashed application can take effect between the two reads, and because an open transaction
+   * hides later ones.
    */
   async untilOffsetsMatchOutput(): Promise<void> {
     const { name, readOffsets } = this.application

@@ -1,8 +1,9 @@
 /**
  * The applications of a migration. They all write or read the topic `orders`, in which each record has a unique number.
  *
- * An application moves by a restart with other bootstrap servers. Each start is a *run*, and the application keeps what its runs
- * have reported, so that checks.ts can compare those reports with both clusters. The runner kills all runs when the test ends.
+ * An application moves by a restart with other bootstrap servers. Each start is a *run*, and the application keeps what
+ * its runs have reported, so that checks.ts can compare those reports with both clusters. The runner kills all runs
+ * when the test ends.
  */
 import { strict as assert } from "node:assert"
 import { mkdtempSync } from "node:fs"
@@ -123,7 +124,10 @@ export class Group {
   }
 }
 
-/** The counting application of ../../peers/apache-kafka/StreamsApp.java, which has a repartition topic and a changelog topic. */
+/**
+ * The counting application of ../../peers/apache-kafka/StreamsApp.java, which has a repartition topic and a changelog
+ * topic.
+ */
 export class StreamsApplication {
   readonly name: "exactly_once_v2" | "at_least_once"
   readonly output: string

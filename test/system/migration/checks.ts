@@ -64,8 +64,8 @@ export async function checkRecords(sides: Sides, applications: Applications, all
 }
 
 /**
- * Unless an earlier batch has failed, this error means that Meridian has reordered a producer's batches. The Java client recovers
- * from that and only logs it, but it is fatal for librdkafka.
+ * Unless an earlier batch has failed, this error means that Meridian has reordered a producer's batches. The Java
+ * client recovers from that and only logs it, but it is fatal for librdkafka.
  */
 export function requireNoSequenceErrors(dir: string): void {
   for (const name of readdirSync(dir).filter((each) => each.endsWith("-on-Meridian.log"))) {

@@ -1,5 +1,6 @@
 /**
- * Applications move from Apache Kafka to Meridian one at a time, some of them return after a rollback, and all of them move again.
+ * Applications move from Apache Kafka to Meridian one at a time, some of them return after a rollback, and all of them
+ * move again.
  *
  * | application | first move | after the rollback | second move |
  * |---|---|---|---|
@@ -9,8 +10,8 @@
  * | franz-go group | after the promotion | returns | after the promotion |
  * | transactional producer, Streams with `exactly_once_v2` | at the promotion | return | at the promotion |
  *
- * Transactions and late records make the offsets of the two clusters differ, so every move after the first promotion depends on
- * translated offsets. checks.ts decides the result.
+ * Transactions and late records make the offsets of the two clusters differ, so every move after the first promotion
+ * depends on translated offsets. checks.ts decides the result.
  */
 import { strict as assert } from "node:assert"
 import { until } from "../../until.ts"
@@ -152,7 +153,9 @@ async function killAgentAndBroker({ source, cluster, operator }: Migration): Pro
   await operator.untilProgress("a source broker was killed and restarted")
 }
 
-/** The transactional applications are stopped for the promotion. All other producers are on Meridian, and keep running. */
+/**
+ * The transactional applications are stopped for the promotion. All other producers are on Meridian, and keep running.
+ */
 async function promote(migration: Migration): Promise<void> {
   const { operator, meridian, java, librdkafka, franzGo, transactional, exactlyOnce } = migration
   await Promise.all([transactional.stop(), operator.stopConsumer(exactlyOnce)])

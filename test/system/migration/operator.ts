@@ -1,4 +1,7 @@
-/** Performs the single steps of a migration as docs/migration.md describes them, and waits for their effects on the applications. */
+/**
+ * Performs the single steps of a migration as docs/migration.md describes them, and waits for their effects on the
+ * applications.
+ */
 import { strict as assert } from "node:assert"
 import { until } from "../../until.ts"
 import { type Cluster } from "../harness.ts"
@@ -70,7 +73,10 @@ export class Operator {
     this.say(after)
   }
 
-  /** Runs a command that changes the owner of the topics. Returns its output, and the longest pause of the given producers. */
+  /**
+   * Runs a command that changes the owner of the topics. Returns its output, and the longest pause of the given
+   * producers.
+   */
   async switchOwner(action: "promote" | "rollback", producers: ReadonlyArray<Producer>) {
     const startedAtMs = Date.now()
     const output = await askMirror(this.#cluster, action, "old")

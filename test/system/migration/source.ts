@@ -1,8 +1,8 @@
 /**
  * Starts the source of a migration: an Apache Kafka that requires SASL and enforces ACLs.
  *
- * The applications' user may do everything with topics, groups and transactional ids. The mirror's user has only the permissions
- * that docs/migration.md lists, and starts without Write.
+ * The applications' user may do everything with topics, groups and transactional ids. The mirror's user has only the
+ * permissions that docs/migration.md lists, and starts without Write.
  */
 import { join } from "node:path"
 import kafkajs, { type Admin } from "kafkajs"

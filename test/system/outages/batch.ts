@@ -1,6 +1,6 @@
 /**
- * Takes one cluster and a batch of clients through a series of faults. outages.ts runs this program in a network of its own, with
- * a `Batch` as its argument. The program prints its progress, and writes a `BatchResult`.
+ * Takes one cluster and a batch of clients through a series of faults. outages.ts runs this program in a network of its
+ * own, with a `Batch` as its argument. The program prints its progress, and writes a `BatchResult`.
  */
 import { writeFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -37,7 +37,9 @@ export interface BatchResult {
 
 /** A fault lasts at least this long, so that a redirected client has lost its old connections. */
 const FAULT_MS_MIN = 3_000
-/** Clients return 10 s after their region has recovered, and agents close the remaining connections a few seconds later. */
+/**
+ * Clients return 10 s after their region has recovered, and agents close the remaining connections a few seconds later.
+ */
 const RETURN_MS = 14_000
 /** At this point of a round, the writes are in flight. */
 const INTO_ROUND_MS = 120

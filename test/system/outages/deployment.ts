@@ -1,4 +1,7 @@
-/** The system under test: Meridian, or Apache Kafka as a control. On Kafka, a region has one broker in place of its agents. */
+/**
+ * The system under test: Meridian, or Apache Kafka as a control. On Kafka, a region has one broker in place of its
+ * agents.
+ */
 import { type Region } from "./network.ts"
 
 export interface Deployment {

@@ -1,4 +1,7 @@
-/** The faults of the outage test. Unless a fault says otherwise, it hits `home`, which has the clients, the primary and the sequencer. */
+/**
+ * The faults of the outage test. Unless a fault says otherwise, it hits `home`, which has the clients, the primary and
+ * the sequencer.
+ */
 import { setTimeout as sleep } from "node:timers/promises"
 import { type Deployment } from "./deployment.ts"
 import { agentHostsOf, allHostsOf, filterPackets, healNetwork, type Region, signalRegion } from "./network.ts"
@@ -9,8 +12,8 @@ export interface Fault {
   /** Returns the repair, if the fault needs one. Clients must continue before the repair. */
   readonly inject: (deployment: Deployment) => Promise<Repair | void>
   /**
-   * The fault hits while every transaction is about to end, and heals while a later one is half written. The clients' kernels
-   * then retransmit the old EndTxn requests.
+   * The fault hits while every transaction is about to end, and heals while a later one is half written. The clients'
+   * kernels then retransmit the old EndTxn requests.
    */
   readonly delaysRequests?: true
 }

@@ -1,6 +1,7 @@
 /**
- * The control: three nodes of Apache Kafka, one in each region. It shows whether a client's problem is specific to Meridian.
- * As in Meridian, `home` coordinates all groups and transactions. A drain is a controlled shutdown, and an upgrade is a rolling restart.
+ * The control: three nodes of Apache Kafka, one in each region. It shows whether a client's problem is specific to
+ * Meridian. As in Meridian, `home` coordinates all groups and transactions. A drain is a controlled shutdown, and an
+ * upgrade is a rolling restart.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"

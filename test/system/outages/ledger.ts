@@ -1,13 +1,16 @@
 /**
  * The safety checks of the outage test. They compare what a producer was told with what consumers read.
  *
- * A producer writes the numbers 0, 1, 2, … and each number goes to every partition of its topic. A transactional producer writes
- * one number in each transaction, and also commits that number as a consumer offset.
+ * A producer writes the numbers 0, 1, 2, … and each number goes to every partition of its topic. A transactional
+ * producer writes one number in each transaction, and also commits that number as a consumer offset.
  */
 
 export const PARTITIONS = Array.from({ length: 12 }, (_, partition) => partition)
 
-/** `aborted`: the application never requested a commit. `unknown`: the write or the commit returned an error, or did not return. */
+/**
+ * `aborted`: the application never requested a commit. `unknown`: the write or the commit returned an error, or did not
+ * return.
+ */
 export type Outcome = "acknowledged" | "aborted" | "unknown"
 
 export interface Ledger {
@@ -56,7 +59,10 @@ export function checkTopic({ guarantee, outcomes, hasOffset }: Ledger, records: 
   return problems
 }
 
-/** Returns the differences between a topic and what a consumer has read. A group may read a record again after a rebalance. */
+/**
+ * Returns the differences between a topic and what a consumer has read. A group may read a record again after a
+ * rebalance.
+ */
 export function checkReads(records: readonly NumberRecord[], reads: readonly NumberRecord[]): string[] {
   const describe = ({ number, partition, offset }: NumberRecord): string =>
     `${number} at offset ${offset} of partition ${partition}`

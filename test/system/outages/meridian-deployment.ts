@@ -1,4 +1,7 @@
-/** Three regions, each with two agents, an S3 server, and PostgreSQL under Patroni with etcd. Nothing restarts an agent that exits. */
+/**
+ * Three regions, each with two agents, an S3 server, and PostgreSQL under Patroni with etcd. Nothing restarts an agent
+ * that exits.
+ */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,6 +1,7 @@
 /**
- * The network of the outage test. Each region is a network namespace, and the clients have another one, so they outlive every
- * region. The test's own namespace is the router between them. The kernel forwards the packets, and nftables drops them.
+ * The network of the outage test. Each region is a network namespace, and the clients have another one, so they outlive
+ * every region. The test's own namespace is the router between them. The kernel forwards the packets, and nftables
+ * drops them.
  *
  * This code must run in a network of its own (test/peers/own-network.ts).
  */

@@ -1,4 +1,7 @@
-/** The outage test: every client library goes through every kind of outage, with a database that fails over. See README.md. */
+/**
+ * The outage test: every client library goes through every kind of outage, with a database that fails over. See
+ * README.md.
+ */
 import { strict as assert } from "node:assert"
 import { mkdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -25,7 +28,9 @@ interface Selection {
   readonly batchClientsMax?: number
 }
 
-/** What two cores can carry while a whole region restarts. With more clients, the test measures the lack of CPU time. */
+/**
+ * The most clients that two cores can run while a region restarts. With more, the test would measure CPU starvation.
+ */
 const BATCH_CLIENTS_MAX = 9
 const PATIENCE_MS = { timed: 20_000, untimed: 180_000 }
 const COMMON_CLIENTS = /confluent-kafka 2\.16|Java 4/

@@ -33,7 +33,10 @@ const isLate = ({ isStalled, beyondDatabaseMs }: Pause): boolean => isStalled ||
 const describePause = ({ activity, isStalled, beyondDatabaseMs }: Pause): string =>
   `${activity} ${isStalled ? "stalled" : "paused"} for ${seconds(beyondDatabaseMs)} s beyond the database`
 
-/** Returns the reasons to fail the test. A busy machine causes pauses and timeouts, so these count only if `isTimed` is set. */
+/**
+ * Returns the reasons to fail the test. A busy machine causes pauses and timeouts, so these count only if `isTimed` is
+ * set.
+ */
 export function judge({ client, fault, pauses, errors }: Measurement, isTimed: boolean): string[] {
   const late = pauses.filter(
     (pause) => (isTimed ? isLate(pause) : pause.isStalled) && !isKnownPause(client, fault, pause.activity)

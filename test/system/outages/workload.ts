@@ -1,6 +1,7 @@
 /**
- * The application that every client library runs: a producer, a transactional producer, and a group that reads both topics.
- * The group's second member is in another region. After an error, the application replaces the producer or consumer.
+ * The application that every client library runs: a producer, a transactional producer, and a group that reads both
+ * topics. The group's second member is in another region. After an error, the application replaces the producer or
+ * consumer.
  */
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -97,7 +98,10 @@ export class Workload {
     )
   }
 
-  /** Returns the activities without progress since then. A round adds two times to each series, and may have been under way. */
+  /**
+   * Returns the activities without progress since then. A round adds two times to each series, and may have been under
+   * way.
+   */
   stalledSince(timeMs: number): Activity[] {
     const stalled = this.progress.filter(({ timesMs }) => (timesMs.at(-3) ?? 0) <= timeMs)
     return [...new Set(stalled.map(({ activity }) => activity))]
@@ -136,7 +140,10 @@ export class Workload {
     this.#producing.delete("producer")
   }
 
-  /** Transaction N commits the offset N. The partitions take turns, which leaves time to read each offset before it is replaced. */
+  /**
+   * Transaction N commits the offset N. The partitions take turns, which leaves time to read each offset before it is
+   * replaced.
+   */
   async #transact({ name, ledger: { outcomes, hasOffset } }: Topic): Promise<void> {
     const call = this.#process.call.bind(this.#process, "transactions")
     const offsetReads = PARTITIONS.map(() => Promise.resolve())
@@ -168,7 +175,10 @@ export class Workload {
     this.#producing.delete("transactions")
   }
 
-  /** The loop never ends on an error, because only the next producer resolves the transaction that the error has left open. */
+  /**
+   * The loop never ends on an error, because only the next producer resolves the transaction that the error has left
+   * open.
+   */
   async #runProducer(
     actor: Activity,
     openArgs: readonly string[],

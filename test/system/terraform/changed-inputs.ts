@@ -1,4 +1,7 @@
-/** Each input of the module is changed in turn, after an apply: no plan touches a bucket, and what would have to is refused. */
+/**
+ * After an apply, changes each input of the module in turn. No plan may delete or replace a bucket, and a change that
+ * would require that must be rejected.
+ */
 import { strict as assert } from "node:assert"
 import { TEST_AUTHORITY } from "../../certificates.ts"
 import { ACCOUNT } from "../../peers/moto/moto.ts"
@@ -15,7 +18,7 @@ const inWest = (fields: object) => ({ regions: { ...regions, "us-west-2": { ...r
 const { cert, key } = TEST_AUTHORITY.certificate
 const topic = `arn:aws:sns:us-west-2:${ACCOUNT}:alarms`
 
-/** Inputs that are of no use alone go together. */
+/** Inputs that have no effect on their own are changed together. */
 const planned: readonly object[] = [
   { image: `${ACCOUNT}.dkr.ecr.{region}.amazonaws.com/meridian:2` },
   { home_region: "eu-west-1", secondary_region: "us-east-1" },

@@ -1,4 +1,7 @@
-/** What can be said of the modules and examples without an account: format, lint, policies, reference, rules, schemas, own tests. */
+/**
+ * Checks of the modules and examples that need no cloud account: formatting, lint, security policies, reference docs,
+ * input validation, provider schemas, and the modules' own tests.
+ */
 import { strict as assert } from "node:assert"
 import { copyFileSync, existsSync, readdirSync } from "node:fs"
 import { join } from "node:path"
@@ -36,7 +39,7 @@ export const terraformRules: SystemTest = {
   }
 }
 
-/** The module that is made of the others. */
+/** Tests the top-level module, which is composed of the others. */
 export const terraformModule: SystemTest = {
   name: "terraform: the module passes its tests on the providers' schemas, and agents take its topologies",
   needs: ["micromamba", "meridian"],
@@ -62,7 +65,7 @@ export const terraformFolders: SystemTest = {
   deadlineMs: 1_800_000,
   run: async ({ dir, say }) => {
     const terraform = prepareTerraform(await installTerraform(), dir)
-    // With the policies that are built in, and a home of its own.
+    // Trivy uses only its built-in policies, and its own cache directory.
     const offline = ["--skip-check-update", "--skip-version-check", "--disable-telemetry", "--cache-dir", dir]
     await terraform.tool("trivy", ".", ["config", ...offline, "--quiet", "--exit-code", "1", "examples"])
     for (const folder of folders) {
@@ -102,7 +105,7 @@ async function test(terraform: Terraform, folder: string): Promise<TestResults> 
   }
 }
 
-/** MERIDIAN_WRITE_DOCS=1 writes the tables of inputs and outputs anew. */
+/** Checks the README's tables of inputs and outputs. With MERIDIAN_WRITE_DOCS=1, it regenerates them instead. */
 async function checkReference(terraform: Terraform, folder: string): Promise<void> {
   const isWritten = process.env["MERIDIAN_WRITE_DOCS"] === "1"
   const flags = ["--config", join(terraform.root, ".terraform-docs.yml"), ...(isWritten ? [] : ["--output-check"])]

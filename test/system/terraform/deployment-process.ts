@@ -1,6 +1,6 @@
 /**
- * Real applies of examples against moto. A program of its own, in a network of its own (deployment.ts): what it
- * prints is said, and it ends with 1 when something is wrong.
+ * Runs real `terraform apply` commands on the examples, against moto. deployment.ts starts this program in its own
+ * network namespace, and forwards its output. The exit code is 1 if a check fails.
  */
 import { strict as assert } from "node:assert"
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -21,7 +21,7 @@ import { ecs, makeNetwork, runTasks, secret, serviceOf } from "./tasks.ts"
 export interface DeploymentPlan {
   readonly scenario: keyof typeof scenarios
   readonly dir: string
-  /** Where they are installed. */
+  /** The paths at which Terraform and moto are installed. */
   readonly terraform: string
   readonly moto: string
 }
@@ -49,7 +49,7 @@ async function applied(
   return example
 }
 
-/** Does what the command in this output would do. */
+/** Reads the secret that the AWS CLI command in this Terraform output would read. */
 async function readSecret(example: Example, output: string): Promise<string> {
   const [, region, arn] = /--region (\S+) --secret-id (\S+)/.exec(await example.output(output))!
   return await secret(account, region!, arn!)
@@ -79,7 +79,7 @@ async function firstRecord(): Promise<void> {
   say(`another setting, after a region was scaled to 10: ${await example.apply()}`)
   assert.equal((await serviceOf(account, west, CLUSTER)).desiredCount, 10)
 
-  // As docs/deployment.md has these two.
+  // The next two procedures follow docs/deployment.md: an apply while one region's APIs are down, and a destroy.
   account.refuse(east)
   example.override({ settings: { "num.partitions": 24 } })
   const target = `-target=module.meridian.module.agents["${west}"]`
@@ -96,7 +96,7 @@ async function firstRecord(): Promise<void> {
   )
 }
 
-/** With nothing but the outputs. */
+/** Uses the cluster as a client would, with only the module's outputs. */
 async function useCluster(example: Example, password: string, token: string): Promise<void> {
   const tasks = await runTasks(account, { cluster: CLUSTER, regions: REGIONS, dir })
   const [servers, files] = [await example.output("bootstrap_servers"), await example.output("client_properties")]
@@ -123,7 +123,7 @@ async function useCluster(example: Example, password: string, token: string): Pr
     assert(stdout.toString() === input, `${name} has read what was written`)
   }
   await kafkaTool("topics", [...as(east), "--create", "--topic", "packages"], options)
-  // The tool's own flags stand above the file.
+  // The console producer's own flags override the properties file.
   const batches = ["--batch-size", "1000000", "--request-timeout-ms", "30000"]
   await kafkaTool("console-producer", [...as(east), "--topic", "packages", ...batches], { ...options, input })
   await read(ireland)

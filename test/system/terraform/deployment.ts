@@ -1,4 +1,4 @@
-/** Terraform makes a cluster in moto's account of AWS: see deployment-process.ts, which runs in a network of its own. */
+/** Terraform creates a cluster in an AWS account that moto emulates. The scenarios are in deployment-process.ts. */
 import { join } from "node:path"
 import { installKafka } from "../../peers/apache-kafka/installation.ts"
 import { eachLine, stop } from "../../peers/child-process.ts"
@@ -15,7 +15,7 @@ const deployment = (scenario: DeploymentPlan["scenario"], name: string, needs: r
   needs: ["micromamba", "pip", "network-namespaces", ...needs, "meridian"],
   deadlineMs: 3_600_000,
   run: async ({ dir, say, onEnd }) => {
-    // Nothing can be fetched in there.
+    // Everything is installed first, because nothing can be downloaded inside the network namespace.
     const plan: DeploymentPlan = { scenario, dir, terraform: await installTerraform(), moto: await installMoto() }
     if (needs.includes("kafka")) await Promise.all([installKafka(), build()])
     const args = [join(import.meta.dirname, "deployment-process.ts"), JSON.stringify(plan)]

@@ -1,4 +1,4 @@
-/** An example on an account of moto, as it stands, but for what a test overrides. */
+/** Runs one of the Terraform examples against moto. The example is unchanged, except for a test's overrides. */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,7 +13,7 @@ export const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 export const DATABASE_PORT = 5432
 export const DATABASE_URL = `postgres://${POSTGRES_USER}@${HERE}:${DATABASE_PORT}/postgres`
 
-/** Most of the time is spent waiting, as the provider would for AWS. */
+/** An apply mostly waits, because the provider polls as it would on real AWS. */
 const parallelism = "-parallelism=50"
 const ownDatabase: Readonly<Record<string, string>> = {
   existing_database_url: DATABASE_URL,
@@ -46,7 +46,7 @@ export class Example {
     await this.run(["init", `-backend-config=path=${this.stateFile}`])
   }
 
-  /** Inputs of the module, in place of those before. moto runs no tasks, so nothing waits for them. */
+  /** Overrides inputs of the module, replacing earlier overrides. moto runs no tasks, so nothing waits for agents. */
   override(inputs: object): void {
     const blocks = {
       terraform: { backend: { local: {} } },
@@ -63,7 +63,7 @@ export class Example {
     return this.#terraform.run(this.#folder, args, { env, exitCodes })
   }
 
-  /** Gives the last line: how much was changed. */
+  /** Returns Terraform's summary of the changed resources, and the duration. */
   async apply(...flags: readonly string[]): Promise<string> {
     const { stdout, durationMs } = await this.run(["apply", "-auto-approve", parallelism, ...flags])
     return `${/Resources: (.*)\./.exec(stdout.toString())![1]} in ${Math.round(durationMs / 1000)} s`

@@ -1,4 +1,4 @@
-# The networks that a user of the example existing-network has already.
+# The networks that a user of the `existing-network` example would already have.
 
 provider "aws" {
   region = "us-east-1"

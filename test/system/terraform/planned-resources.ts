@@ -1,6 +1,6 @@
 /**
- * Assertions about the resources that the runs of modules/meridian/tests plan in child modules, which `terraform test` cannot refer
- * to. They use the plans of those runs, because each further run would load the AWS provider again.
+ * Assertions about the resources that the runs of modules/meridian/tests plan in child modules, which `terraform test`
+ * cannot refer to. They use the plans of those runs, because each further run would load the AWS provider again.
  */
 import { strict as assert } from "node:assert"
 

@@ -1,6 +1,6 @@
 /**
- * States that the released modules created keep working with the current modules: no plan deletes data, clients keep their bootstrap
- * addresses, and agents leave Cloud Map before it is deleted.
+ * States that the released modules created keep working with the current modules: no plan deletes data, clients keep
+ * their bootstrap addresses, and agents leave Cloud Map before it is deleted.
  */
 import { strict as assert } from "node:assert"
 import { cpSync, rmSync } from "node:fs"

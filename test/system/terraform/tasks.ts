@@ -1,6 +1,7 @@
 /**
- * What ECS, Route 53 and the load balancers would do with what Terraform has made, since moto only keeps it: a task of each region's
- * service runs as a process, with the command, variables and secrets of its definition, at an address of its subnet.
+ * Stands in for ECS, Route 53 and the load balancers, because moto only stores the resources that Terraform creates.
+ * One task of each region's service runs as a process, with the command, environment and secrets of its task
+ * definition, at an address in its subnet.
  */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
@@ -12,7 +13,7 @@ import { ACCOUNT, type Account } from "../../peers/moto/moto.ts"
 import { until } from "../../until.ts"
 import { bundle } from "../harness.ts"
 
-/** This process's own, on the network of the tasks. */
+/** This process's address on the tasks' network. */
 export const HERE = "10.0.0.1"
 
 const deadlineMs = 120_000
@@ -28,7 +29,7 @@ export const serviceOf = async (account: Account, region: string, cluster: strin
 
 const ip = (words: string) => run("ip", words.split(" "), { deadlineMs })
 
-/** One network for all regions, as if they were peered. Gives this process's place in it. */
+/** Creates one network for all regions, as if they were peered. Returns this process's host in it. */
 export async function makeNetwork(): Promise<Host> {
   await ip("link add name vpcs up type bridge")
   await ip(`address add ${HERE}/8 dev vpcs`)
@@ -36,7 +37,7 @@ export async function makeNetwork(): Promise<Host> {
   return { address: HERE, network: "here" }
 }
 
-/** Ends when each passes its health check. */
+/** Starts one task in each region, and waits until each passes its health check. */
 export async function runTasks(
   account: Account,
   { cluster, regions, dir }: { readonly cluster: string; readonly regions: readonly string[]; readonly dir: string }
@@ -55,7 +56,7 @@ export async function runTasks(
   const amazon = new TestAuthority()
   account.serveBuckets(amazon.sign("s3", bucketHosts.join(",")))
   writeFileSync(join(dir, "amazon.crt"), amazon.certificate.cert)
-  // In place of the task's role, and of the public authorities.
+  // These stand in for the task's IAM role and for the public certificate authorities.
   const aws = { AWS_ACCESS_KEY_ID: "task", AWS_SECRET_ACCESS_KEY: "task", NODE_EXTRA_CA_CERTS: join(dir, "amazon.crt") }
   const tasks = new Map<string, Running>()
   for (const [index, { region, address, command, variables }] of containers.entries()) {

@@ -1,6 +1,7 @@
 /**
- * Every rule of the module's inputs refuses at plan time, with its sentence, and every check of warnings.tf warns. They need no
- * provider, so they are planned without the resources, in a fraction of a second each.
+ * Every validation rule of the module's inputs must reject a wrong input at plan time with its own message, and every
+ * check in warnings.tf must warn. The rules need no provider, so they are planned without the resources, in a fraction
+ * of a second each.
  */
 import { strict as assert } from "node:assert"
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"

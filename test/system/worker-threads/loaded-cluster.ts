@@ -56,7 +56,9 @@ export async function startLoadedCluster(
   }
 }
 
-/** Starts producers, and a consumer that follows them. It fails on a lost, duplicated, reordered or corrupted record. */
+/**
+ * Starts producers, and a consumer that follows them. It fails on a lost, duplicated, reordered or corrupted record.
+ */
 export async function startVerifiedLoad(
   dir: string,
   target: LoadTarget,
@@ -83,6 +85,6 @@ export async function startVerifiedLoad(
   }
 }
 
-/** An agent under load may miss the deadline of a request. */
+/** Retries, because an agent under load may miss the deadline of a request. */
 export const readMetrics = (agent: ProductionAgent): Promise<Metrics> =>
   until(`${agent.name} returns its metrics`, agent.metrics)

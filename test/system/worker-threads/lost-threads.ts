@@ -46,7 +46,9 @@ export const lostThreads: SystemTest = {
   }
 }
 
-/** Returns the threads that were lost. A thread that gets the work after a fault shows that the lost one was replaced. */
+/**
+ * Returns the threads that were lost. A thread that gets the work after a fault shows that the lost one was replaced.
+ */
 async function injectAll(faults: ThreadFaults, work: Work): Promise<string[]> {
   const lost: string[] = []
   for (const fault of ALL_FAULTS) lost.push(await faults.inject(work, fault))

@@ -56,7 +56,10 @@ function collectOnSignal() {
   })
 }
 
-/** The first messages of a connection are spared, so that faults hit records instead of the handshakes of clients that reconnect. */
+/**
+ * The first messages of a connection are spared, so that faults hit records instead of the handshakes of clients that
+ * reconnect.
+ */
 const SETUP_MESSAGES = 12
 
 const sleep = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
@@ -68,7 +71,8 @@ const FAULTS = {
     throw new Error("injected fault")
   },
   hang: () => sleep(Infinity),
-  // A thread cannot be terminated in a system call. The call later writes garbage to the buffer that the work was to fill.
+  // A thread cannot be terminated in a system call. The call later writes garbage to the buffer that the work was to
+  // fill.
   block: (id, body) => {
     const target = body?.target ?? body?.request?.into ?? Buffer.alloc(1)
     readSync(openSync(join(dir, `fifo.${id}`), "r"), target)

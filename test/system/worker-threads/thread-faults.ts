@@ -1,4 +1,6 @@
-/** Injects faults into the worker threads of bundled agents. preload.mjs is the agents' side, and describes the files. */
+/**
+ * Injects faults into the worker threads of bundled agents. preload.mjs is the agents' side, and describes the files.
+ */
 import { existsSync, lstatSync, mkdirSync, readlinkSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { open } from "node:fs/promises"
 import { join } from "node:path"
@@ -58,8 +60,8 @@ export class ThreadFaults {
   }
 
   /**
-   * Injects the fault into the next thread of any agent that has this work. Returns the thread's name when its agent has
-   * given up on it. Each kind of work can have one pending fault.
+   * Injects the fault into the next thread of any agent that has this work. Returns the thread's name when its agent
+   * has given up on it. Each kind of work can have one pending fault.
    */
   async inject({ priority, service }: Work, fault: ThreadFault): Promise<string> {
     const id = this.#nextId++
@@ -77,7 +79,10 @@ export class ThreadFaults {
     return thread
   }
 
-  /** Runs a full garbage collection in the agent, so that its counter of leaks includes all leases that it has forgotten. */
+  /**
+   * Runs a full garbage collection in the agent, so that its counter of leaks includes all leases that it has
+   * forgotten.
+   */
   async collectGarbage(pid: number): Promise<void> {
     process.kill(pid, "SIGUSR2")
     await this.#untilExists(`collected.${pid}`)
