@@ -1,8 +1,9 @@
 /**
  * How fast a Java consumer reads a partition with 100,000 aborted transactions, at both isolation levels.
  *
- * The partition is written in waves. In each wave, 500 producers each write a record of 1 KiB in a transaction, a plain producer
- * writes as many records, and all transactions abort. The two isolation levels then take turns at reading the whole partition.
+ * The partition is written in waves. In each wave, 500 producers each write a record of 1 KiB in a transaction, a plain
+ * producer writes as many records, and all transactions abort. The two isolation levels then take turns at reading the
+ * whole partition.
  */
 import { strict as assert } from "node:assert"
 import { loadavg } from "node:os"

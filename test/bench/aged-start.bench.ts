@@ -1,9 +1,11 @@
 /**
- * Does an agent's start grow with the age of the data? From its command until it is ready, and has served the oldest and the newest record.
- * Method: the bundle as a process, on SQLite and three directories. The log and the index flusher write as many index pages and
- * segment lists as merging leaves of 100 MB/s, one of each for 10 s, but with one run in place of 256: a year would take 50 GB.
- * The last 12 minutes are full load on 100 partitions, so checkpoint and log have their real size. Buckets have only the two
- * segments that are read: npm run bench -- aged-start
+ * Measures whether an agent's startup time grows with the age of its data. The time runs from the command until the
+ * agent is ready, and until it has served the oldest and the newest record: `npm run bench -- aged-start`.
+ *
+ * Method: the bundle runs as a process, on SQLite and three directories. The log and the index flusher write as many
+ * index pages and segment lists as remain after merging at 100 MB/s, which is one of each per 10 s. Each has one run
+ * instead of 256, because a year would otherwise take 50 GB. The last 12 minutes have the full load on 100 partitions,
+ * so the checkpoint and the log have their real size. The buckets contain only the two segments that are read.
  */
 import assert from "node:assert/strict"
 import { mkdirSync, rmSync, writeFileSync } from "node:fs"
@@ -39,12 +41,12 @@ import { startAgentProcess } from "../agent-process.ts"
 
 const PARTITIONS = 100
 const HOST = "127.0.0.1"
-/** Longer than segments are remembered. */
+/** The duration of the full load. It is longer than the time for which the log state remembers a segment. */
 const LOAD_MS = limits.orphanHorizonMs + 2 * MINUTE_MS
 const OLD_SEGMENTS_PER_ENTRY = 50
 const READY_DEADLINE_MS = 60_000
 
-/** One record of partition 0 that the buckets have. */
+/** Writes one record to partition 0, in a segment that really exists in the buckets. */
 const writeRecord = Effect.fnUntraced(function* (history: WrittenHistory, stores: ReadonlyArray<ObjectStore>) {
   const createdAtMs = Math.floor(history.nowMs)
   const builder = new SegmentBuilder()
@@ -56,7 +58,7 @@ const writeRecord = Effect.fnUntraced(function* (history: WrittenHistory, stores
   yield* history.submit({ kind: "commit-segment", ...address, ackedBuckets: BUCKETS, segmentBytes, blockOffsets, runs })
 })
 
-/** Answers with the newest offset of partition 0. */
+/** Writes the history, and returns the newest offset of partition 0. */
 const writeHistory = Effect.fnUntraced(function* (dir: string, days: number) {
   const store = yield* Sqlite.make({ file: join(dir, "metadata.db"), fsync: false })
   const stores = yield* Effect.forEach(BUCKETS, (bucket) =>

@@ -1,8 +1,9 @@
 /**
- * What a backfill costs the production agents, when it reads through an agent group and when it reads through them.
+ * Measures what a backfill costs the production agents, both when it reads through a separate agent group and when it
+ * reads through the production agents themselves.
  *
  * Two production agents carry a fixed load: producers, consumers at the tail, and consumers that lag by 1.6 s and
- * therefore depend on the cache. The backfill reads a backlog that is larger than the caches, over and over.
+ * therefore depend on the cache. The backfill repeatedly reads a backlog that is larger than the caches.
  *
  * In a real cluster, an agent group has its own machines. Here the production agents get one half of the cores, and the
  * agent group and the clients share the other half. Both halves still share the CPU's cache and the memory, so any load
@@ -110,7 +111,9 @@ const openLiveLoad = async (leaders: ReadonlyArray<string>) => {
   }
 }
 
-/** Reads the backlog at full speed, with one consumer for each partition. Returns a function that stops the backfill. */
+/**
+ * Reads the backlog at full speed, with one consumer for each partition. Returns a function that stops the backfill.
+ */
 const startBackfill = async (leaders: ReadonlyArray<string>, batches: number) => {
   const { topic, batchRecords } = BACKLOG
   const state = { bytes: 0, isStopped: false }

@@ -1,11 +1,11 @@
 /**
- * One agent over object stores that speak S3: its produce latency over zones of an S3 Express kind, and its throughput into an
- * S3 server on the same machine, each beside what the store gives without it.
+ * Measures one agent on S3-compatible object stores: its produce latency on emulated S3 Express zones, and its
+ * throughput to a local S3 server. Each figure is compared with that of the store alone.
  *
- * Agent, its database (in memory) and the clients are one process, so a commit costs next to nothing, and what the agent
- * takes of the processor has the clients in it. The Express store is the project's fake, in the same process too, which waits
- * 5 to 10 ms before each answer. Where the machine is busy, the store's own p99 is far above that, and being near to it says
- * little: so the distance to what it waits at most stands beside.
+ * The agent, its in-memory database and the clients share one process. A commit therefore costs almost nothing, and the
+ * agent's CPU time includes the clients. The Express store is the project's S3 fake, which also runs in this process
+ * and delays each response by 5 to 10 ms. On a busy machine, the store's own p99 is far higher and makes a poor
+ * baseline, so the table also compares the agent with the maximum configured delay.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -33,7 +33,7 @@ const EXPRESS_PRODUCERS = 16
 const LOOP_RESOLUTION_MS = 5
 const SEGMENT_BYTES = 4 * MiB
 const SEGMENTS_IN_FLIGHT = 8
-/** Requests of 1 MB each: enough for all segments under way and the one that gathers. */
+/** Each producer has one request of 1 MB in flight. Together they fill all segments in flight and the open segment. */
 const PRODUCERS = 40
 
 const agentOver = (
@@ -50,7 +50,7 @@ const agentOver = (
     return agent
   })
 
-/** Each producer sends one request after the other until the time is up, or all together have sent so many. */
+/** Each producer sends one request at a time, until the producers have sent `load.requests` in total. */
 const produce = async (
   agent: TestAgent,
   load: { readonly producers: number; readonly records: number; readonly requests: number }
@@ -72,7 +72,7 @@ const produce = async (
   return { timesMs, bytes: load.requests * batch.length }
 }
 
-/** How long puts of the store take without an agent, so many at a time. */
+/** Returns the latencies of `count` PUTs that go directly to the store, `parallel` at a time. */
 const barePuts = (
   store: ObjectStore,
   prefix: string,
@@ -127,7 +127,7 @@ export const expressProduce = ({ quick }: BenchmarkOptions): Promise<Figures> =>
     yield* Effect.promise(() => produce(agent, { producers: EXPRESS_PRODUCERS, records: 1, requests: 200 }))
     const requests = quick ? 300 : 4_000
     const load = { producers: EXPRESS_PRODUCERS, records: 1, requests }
-    // Without it nobody could tell a slow agent from a machine that has no time for it.
+    // The event loop delay distinguishes a slow agent from an overloaded machine.
     const loop = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS })
     loop.enable()
     const { timesMs } = yield* Effect.promise(() => produce(agent, load))
@@ -182,7 +182,7 @@ const throughput = async (work: () => Promise<number>): Promise<Throughput> => {
   return { mebibytesPerSecond: mebibytes / seconds, cpuMsPerMebibyte: (user + system) / 1_000 / mebibytes }
 }
 
-/** The SDK alone: so many puts at a time of bodies of this size, as it does them by itself. */
+/** Uploads segment-sized objects with the SDK alone, at the agent's concurrency. Returns the bytes written. */
 const sdkPuts = async (client: S3Client, bucket: string, round: number, objects: number): Promise<number> => {
   const body = randomBatch(SEGMENT_BYTES / KiB).subarray(0, SEGMENT_BYTES)
   let next = 0
@@ -236,7 +236,7 @@ const compare = (
     const load = { producers: PRODUCERS, records: 1_000, requests }
     const byAgent = async (): Promise<number> => (await produce(agent, load)).bytes
     const rounds: Array<{ readonly sdk: Throughput; readonly agent: Throughput }> = []
-    // Each once before it counts: connections, the server's compiler.
+    // Each side runs once unmeasured, to open its connections and to warm up the server's JIT compiler.
     yield* Effect.promise(() => sdkPuts(client, bucket, 0, SEGMENTS_IN_FLIGHT))
     yield* Effect.promise(byAgent)
     for (let round = 1; round <= (quick ? 1 : 7); round++) {
@@ -248,7 +248,7 @@ const compare = (
       median(({ sdk }) => sdk.mebibytesPerSecond),
       median((round) => round.agent.mebibytesPerSecond)
     ]
-    // Rates of both swing with whatever else the machine does: one good round must not pass for all.
+    // Both rates vary with other load on the machine, so the report has the medians and the range over all rounds.
     const share = agentMiB / sdkMiB
     const shares = rounds.map((round) => round.agent.mebibytesPerSecond / round.sdk.mebibytesPerSecond)
     const [shareMin, shareMax] = [Math.min(...shares), Math.max(...shares)]

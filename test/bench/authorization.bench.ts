@@ -1,8 +1,10 @@
 /**
- * What authorizing adds to a produce request, with 10,000 ACLs. The bar is 2 %.
- * Method: the checks of the handler are timed alone, because two whole runs differ by more than they cost. They are compared with the
- * processor time of a whole request at an agent without ACLs. Its buckets and database are in memory, so that time is a lower bound:
- * npm run bench -- authorization
+ * Measures the CPU time that authorization adds to a produce request, with 10,000 ACLs. The target is at most 2 %. Run
+ * it with `npm run bench -- authorization`.
+ *
+ * Method: the handler's checks are timed in isolation, because they cost less than the noise between two whole runs.
+ * They are compared with the CPU time of a whole request on an agent without ACLs. That agent's buckets and database
+ * are in memory, so its time is a lower bound.
  */
 import { connect } from "node:net"
 import { Effect, Logger } from "effect"
@@ -27,7 +29,7 @@ const CONNECTIONS = 20
 const IN_FLIGHT = 5
 const BAR_PERCENT = 2
 
-/** Teams with ten each: prefixes of many lengths, topics, and denials on all topics. */
+/** Builds ten ACLs for each team: prefixes of many lengths, literal topics, and a denial on all topics. */
 const aclsOf = (count: number): ReadonlyArray<string> =>
   Array.from({ length: count / 10 }, (_, team) => [
     `Allow app-${team} Write Topic team-${team}.+`,
@@ -42,7 +44,7 @@ const microsSince = (before: NodeJS.CpuUsage): number => {
   return user + system
 }
 
-/** Each name is a new string, as from a decoder: its hash is not known yet. */
+/** Returns the nanoseconds per check. Each name is a new string without a cached hash, as a decoder would return it. */
 const nanosOf = (rounds: number, check: (name: string, index: number) => boolean): number => {
   const bytes = Buffer.from(TOPIC)
   const round = (): number => {
@@ -61,7 +63,7 @@ const CALLERS = Array.from({ length: 1_000 }, (_, port) => ({
   clientId: "c"
 }))
 
-/** All that Produce asks about a topic. */
+/** All the authorization checks that Produce runs for a topic. */
 const checksOf =
   ({ log: { state } }: TestAgent, authorizer: Authorizer | undefined) =>
   (name: string, index: number): boolean => {
@@ -70,7 +72,10 @@ const checksOf =
     return allowsTopic(state, access, "Write", reference) && authorizeTopic(state, access, "Write", reference)
   }
 
-/** The clients run in this process, so they do next to nothing: they send one frame again and again, and count bytes. */
+/**
+ * Returns the CPU microseconds per request. The clients run in this process, so they only resend one frame and count
+ * the bytes of the responses.
+ */
 const requestMicros = async (
   { port, metrics: { counters } }: TestAgent,
   records: number,

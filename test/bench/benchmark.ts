@@ -1,25 +1,25 @@
-/** What a benchmark is, and the little arithmetic and printing that all of them share. */
+/** The interface of a benchmark, and the statistics and printing helpers that all benchmarks share. */
 import { randomFillSync } from "node:crypto"
 import { buildBatch } from "../build-batch.ts"
 import { type ThroughputOptions } from "./throughput/flags.ts"
 
-/** Nested numbers by name: what ends up in the last line of the output. */
+/** A benchmark's results by name. They are printed as JSON in the last line of the output. */
 export interface Figures {
   readonly [name: string]: number | Figures
 }
 
 export interface BenchmarkOptions {
-  /** A few seconds instead of minutes: shows that it runs, says little about speed. */
+  /** Runs for seconds instead of minutes. This shows that the benchmark works, but its figures mean little. */
   readonly quick: boolean
-  /** An empty folder of this benchmark. */
+  /** An empty directory for this benchmark's files. */
   readonly dir: string
-  /** How much old data `reads` catches up with, where that was asked for. */
+  /** The amount of old data that consumers catch up on, if `--old-mib` was given. */
   readonly oldMebibytes?: number | undefined
   /** The age of the backup that `recovery` restores, if one was given. */
   readonly backupMinutes?: number | undefined
   /** The number of segments per second that `recovery` writes after its backup. */
   readonly segmentRate?: number | undefined
-  /** The names, or the beginnings of the names, of the cases that `scale`, `produce-consume`, `placement-latency` and `merge` run. */
+  /** The names or name prefixes of the cases that `scale`, `produce-consume`, `placement-latency` and `merge` run. */
   readonly cases?: ReadonlyArray<string> | undefined
   readonly throughput?: ThroughputOptions
   readonly soakMinutes?: number | undefined
@@ -29,7 +29,7 @@ export interface BenchmarkOptions {
 
 export interface Benchmark {
   readonly name: string
-  /** Whether a real Apache Kafka is needed beside Meridian. */
+  /** Whether the benchmark needs a real Apache Kafka. */
   readonly needsKafka: boolean
   /** The benchmark takes so long that it runs only if it is named. */
   readonly isOnRequest?: true
@@ -49,7 +49,7 @@ export function exactMedian(values: readonly number[]): number {
   return (median(values) - median(values.map((value) => -value))) / 2
 }
 
-/** The value that so large a part of all values does not exceed. */
+/** Returns the value that the fraction `part` of all values does not exceed. */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = values.toSorted((a, b) => a - b)
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? Number.NaN
@@ -59,7 +59,7 @@ export function rounded(value: number, digits = 2): number {
   return Number(value.toFixed(digits))
 }
 
-/** As tables say it of a figure that has a bar. */
+/** Returns the table cell that shows whether a figure is within its upper limit. */
 export function isMet(value: number, bar: number): "yes" | "NO" {
   return value <= bar ? "yes" : "NO"
 }

@@ -1,6 +1,6 @@
 /**
- * Writing to buckets: quorum PUTs over emulated regions beside their floor (quorum-puts.ts), one agent over zones of an S3
- * Express kind and over an S3 server on this machine (agent-over-stores.ts).
+ * Measures writes to buckets: quorum PUTs across emulated regions, compared with the lowest possible latency
+ * (quorum-puts.ts), and one agent on emulated S3 Express zones and on a local S3 server (agent-over-stores.ts).
  */
 import { expressProduce, serverThroughput } from "./agent-over-stores.ts"
 import { type BenchmarkOptions, type Figures } from "./benchmark.ts"

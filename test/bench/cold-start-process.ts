@@ -1,4 +1,4 @@
-/** The processes of the benchmark `cold-start`: one that makes a history in a database, and ones that start over it. */
+/** The child process of `cold-start`. It either writes a history to a database, or starts from that history. */
 import { randomBytes } from "node:crypto"
 import { readFileSync } from "node:fs"
 import { Effect, References, type Scope } from "effect"
@@ -24,11 +24,11 @@ const topicId = "70".repeat(16)
 const idleTopicId = "71".repeat(16)
 const busyPartitions = 200
 const idlePartitions = 10_000
-/** Segments of one entry: group commit of several agents. */
+/** Each log entry is a group commit of the segments of several agents. */
 const segmentsPerEntry = 4
 const runsPerSegment = busyPartitions / segmentsPerEntry
 const recordsPerBatch = 100
-/** Of the emulated clock, between two entries. */
+/** The simulated time between two entries. */
 const entryMs = 70
 
 const openStore = (database: string): Effect.Effect<Store, MetadataError, Scope.Scope> => {
@@ -94,7 +94,7 @@ const commitOf = (first: number, nowMs: number): CommitSegment => ({
   }))
 })
 
-/** Sequences of idempotent producers go on by themselves. */
+/** Sets the sequence numbers that the idempotent producers have reached in this round. */
 const withSequences = (command: CommitSegment, round: number): CommitSegment => ({
   ...command,
   runs: command.runs.map((run) => ({
@@ -133,7 +133,7 @@ const make = Effect.fnUntraced(function* (database: string, batchesWanted: numbe
         Effect.orDie(append(store, logState, [command], nowMs)),
         ([answer]) => answer as { result: "indexed" }
       ),
-    // The emulated clock is far ahead of the real one: entries alone decide.
+    // The simulated clock is unrelated to the real one, so only the number of entries decides what is trimmed.
     options: { homeRegion: "east", keepMs: 0 }
   })
   const rounds = Math.ceil(batchesWanted / busyPartitions)
@@ -199,7 +199,7 @@ const start = Effect.fnUntraced(function* (database: string) {
 
 const peakKiB = (): number => Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1])
 
-/** Every hundredth of the offsets of some partitions is in a page, or in memory. */
+/** Checks that 100 evenly spaced offsets in each of three partitions are found in an index page or in memory. */
 const lookAround = Effect.fnUntraced(function* (store: Store, logState: MutableLogState) {
   for (const partition of [0, 57, busyPartitions - 1]) {
     const state = logState.topicById(topicId)!.partitions[partition]!

@@ -1,12 +1,13 @@
 /**
- * How an agent starts with very many committed batches behind it: from its process to a log state that has everything, and the
- * most memory that it ever held, against 5 s and 512 MiB. 10 million batches; 1.5 million in quick mode.
+ * Measures an agent's startup after 10 million committed batches (1.5 million in quick mode): the time from the start
+ * of the process until the log state is up to date, and the peak memory. The targets are 5 s and 512 MiB.
  *
- * The history is made by the product's own decide, apply and index flusher through the real store: index pages, checkpoints,
- * and a log that is trimmed. Then a new process, set up as an agent's, starts over it several times as an agent does: newest
- * checkpoint, restore, the log's tail. It has no listener and no caches, which an agent has besides. When it is ready it looks
- * for records at the beginning, in the middle and at the end. SQLite in a folder of its own, or a PostgreSQL
- * database given by URL in MERIDIAN_BENCH_POSTGRES_URL, which must be empty.
+ * The product's own `decide`, `apply` and index flusher write the history to a real store, so it has index pages,
+ * checkpoints and a trimmed log. Several new processes with an agent's Node flags then start from it as an agent does:
+ * they restore the newest checkpoint and apply the tail of the log. Unlike an agent, they have no listener and no
+ * caches. Once ready, each process looks up offsets across the whole history.
+ *
+ * The database is a SQLite file, unless MERIDIAN_BENCH_POSTGRES_URL has the URL of an empty PostgreSQL database.
  */
 import { fork } from "node:child_process"
 import { join } from "node:path"
@@ -21,11 +22,11 @@ export interface HistoryMade {
 }
 
 export interface Started {
-  /** From the start of the process. */
+  /** The time since the start of the process. */
   readonly readyMs: number
-  /** Of the processor, by then: what a machine that is busy with other things does not change. */
+  /** The CPU time until ready. Unlike `readyMs`, it does not depend on other load on the machine. */
   readonly cpuMs: number
-  /** Where the time went, in order; together `readyMs`. */
+  /** The duration of each phase, in order. They add up to `readyMs`. */
   readonly phases: Readonly<Record<string, number>>
   readonly peakMiB: number
   readonly batches: number
@@ -33,7 +34,7 @@ export interface Started {
   readonly tailRows: number
 }
 
-/** Never imported, not even for its types: it is a program, and an import would run it. */
+/** Do not import this file, even for its types: it is a program, and an import would run it. */
 const program = join(import.meta.dirname, "cold-start-process.ts")
 const readyLimitSeconds = 5
 const memoryLimitMiB = 512
@@ -88,7 +89,7 @@ export const coldStart: Benchmark = {
   }
 }
 
-/** Ends when the process has told and ended. */
+/** Runs the program in a child process. Resolves with its report after it has exited. */
 function inProcess<A>(...args: ReadonlyArray<string>): Promise<A> {
   return new Promise((resolve, reject) => {
     const child = fork(program, [...args], { execArgv: [...NODE_FLAGS], env: { ...process.env, ...ENVIRONMENT } })

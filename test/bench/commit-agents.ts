@@ -1,8 +1,9 @@
 /**
- * A process of the benchmark `commit`: some agents' commit logs, with what is below them in the product, and their load.
+ * A child process of the benchmark `commit`. It runs the commit logs of some agents, and generates their load.
  *
- * The product's own code from the submitter down to real sockets and a real database; only segments are made up, because
- * nothing here reads them. Its parent says by messages when to begin and gets the figures; without a parent it ends.
+ * Everything from the submitter down to the sockets and the database is the product's code. Only the segments are
+ * synthetic, because nothing here reads them. The parent starts the measurement and receives the figures through IPC
+ * messages. The process exits when its parent does.
  */
 import { monitorEventLoopDelay, performance } from "node:perf_hooks"
 import { type Context, Effect, Layer, References, Result, type Scope } from "effect"
@@ -39,7 +40,10 @@ export type Database =
   | { readonly kind: "postgresql"; readonly url: string }
   | { readonly kind: "sqlite"; readonly file: string }
 
-/** `flush`: one segment in each interval, whatever became of the last. `saturate`: so many under way at all times. */
+/**
+ * `flush` submits one segment per interval, without waiting for the previous commit. `saturate` keeps `inFlight`
+ * commits in flight at all times.
+ */
 export type Load =
   | { readonly kind: "none" }
   | { readonly kind: "flush"; readonly intervalMs: number; readonly runs: number }
@@ -48,9 +52,9 @@ export type Load =
 export interface AgentsOptions {
   readonly database: Database
   readonly homeRegion: string
-  /** All of them. */
+  /** The agents of all processes. */
   readonly agents: ReadonlyArray<AgentPlace>
-  /** Which of them are in this process, from index to before index. */
+  /** The range of indexes in `agents` that run in this process. The end is exclusive. */
   readonly here: readonly [first: number, after: number]
   readonly wan: Wan
   readonly load: Load
@@ -59,29 +63,32 @@ export interface AgentsOptions {
 }
 
 export interface AgentsFigures {
-  /** Of commits that were submitted and answered in the time measured. */
+  /** The latencies of the commits that were submitted and completed during the measurement. */
   readonly latenciesMs: ReadonlyArray<number>
   readonly submitted: number
   readonly answered: number
-  /** Commits that were not settled in their time, and batches that were not accepted: none where all is well. */
+  /** `failed` counts failed commits, and `refused` counts rejected batches. Both are 0 in a healthy run. */
   readonly failed: number
   readonly refused: number
-  /** Rows appended to the log meanwhile, as these agents applied them. */
+  /** The number of log rows that these agents applied during the measurement. */
   readonly rows: number
-  /** How long appends took these agents: the database, the quorum's delay, and how late timers were. */
+  /** The durations of these agents' appends. They include the database, the emulated quorum delay, and timer lag. */
   readonly appendsMs: ReadonlyArray<number>
-  /** Whether the sequencer was here all the time, or never. */
+  /** Whether the sequencer stayed in this process, stayed in another one, or moved during the measurement. */
   readonly sequencer: "here" | "elsewhere" | "moved"
   readonly cpuMs: number
-  /** Part of the time in which the event loop was busy, and how late it was. */
+  /** The event loop's utilization, from 0 to 1. */
   readonly loopBusy: number
   readonly loopLateP99Ms: number
   readonly elapsedMs: number
 }
 
-/** What the parent says. */
+/** A message from the parent. */
 export type Order = "go" | "end"
-/** What it is told, in this order: the agents run; they know each other and the sequencer; the load is over. */
+/**
+ * The messages to the parent, in order: the agents are running, they have discovered each other and the sequencer, and
+ * the measurement is complete.
+ */
 export type Report =
   | { readonly kind: "up" }
   | { readonly kind: "ready" }
@@ -109,7 +116,7 @@ const storeLayer = ({ database, agents, homeRegion }: AgentsOptions): Layer.Laye
   )
 }
 
-/** Of this process, in the time measured. */
+/** The durations of this process's appends during the measurement. */
 let appendsMs: Array<number> = []
 
 const timedAppends = (store: MetadataStore["Service"]): MetadataStore["Service"] => ({
@@ -121,7 +128,7 @@ const timedAppends = (store: MetadataStore["Service"]): MetadataStore["Service"]
     })
 })
 
-/** An agent's log as bin/ puts it together, behind the delays of its region. */
+/** Assembles an agent's log as bin/ does, and adds the network delays of its region. */
 const agentLayer = (options: AgentsOptions, place: AgentPlace) => {
   const { homeRegion, wan, agents } = options
   const oneWayMs = (region: string): number => roundTripMs(wan, place.region, region) / 2
@@ -180,7 +187,7 @@ interface Count {
   refused: number
 }
 
-/** Submits, and counts what falls into the time measured. */
+/** Submits a commit, and records its outcome in `count`. */
 const submit = async (agent: Agent, command: CommitSegment, count: Count): Promise<void> => {
   const startedAtMs = performance.now()
   count.submitted++
@@ -200,7 +207,7 @@ const flush = async (agent: Agent, load: Load & { kind: "flush" }, stop: Stop, c
     const submitted = submit(agent, commands.next(load.runs), count())
     underWay.add(submitted)
     void submitted.finally(() => underWay.delete(submitted))
-    // By chance a little more or less, so that agents and ticks do not stay in step.
+    // Jitter keeps the agents from synchronizing with each other and with periodic timers.
     await delay(load.intervalMs * (0.9 + 0.2 * Math.random()))
   }
   await Promise.all(underWay)
@@ -217,7 +224,7 @@ const saturate = async (
     producerId: -1,
     baseSequence: -1
   }))
-  // Made once: the load must cost less than what it loads.
+  // The command is built once, because the load generator must be cheaper than the code that it measures.
   const command = commitOf(batches)
   const one = async (): Promise<void> => {
     while (!stop.isOver) {
@@ -228,7 +235,7 @@ const saturate = async (
   await Promise.all(Array.from({ length: load.inFlight }, one))
 }
 
-/** Until when the load lasts. */
+/** Signals the end of the load. */
 class Stop {
   isOver = false
   end: () => void = () => {}
@@ -298,7 +305,7 @@ const ordered = (order: Order): Promise<void> =>
     process.on("message", take)
   })
 
-/** All know each other, the sequencer and the topic. */
+/** Waits until every agent knows all other agents, the sequencer and the topic. */
 const untilReady = async (options: AgentsOptions, agents: ReadonlyArray<Agent>): Promise<void> => {
   await until("the agents know each other, the sequencer and the topic", readyDeadlineMs, () =>
     agents.every(
@@ -325,7 +332,7 @@ const main = (options: AgentsOptions): Effect.Effect<never, unknown, Scope.Scope
 
 if (import.meta.main) {
   process.once("disconnect", () => process.exit(1))
-  // At once: nobody needs what is in the database, nor an orderly goodbye.
+  // Exit without a graceful shutdown, because the database is discarded anyway.
   void ordered("end").then(() => process.exit(0))
   const options = JSON.parse(process.argv[2]!) as AgentsOptions
   await Effect.runPromise(

@@ -1,4 +1,4 @@
-/** Commands of a made-up load: commits of segments over the partitions of one topic. */
+/** Builds a synthetic load of segment commits for the partitions of one topic. */
 import { randomBytes } from "node:crypto"
 import { type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
 
@@ -22,7 +22,7 @@ export interface Batch {
   readonly baseSequence: number
 }
 
-/** One segment with one batch of 100 records for each. */
+/** Builds the commit of one segment, with one run of 100 records for each of `batches`. */
 export const commitOf = (batches: ReadonlyArray<Batch>): CommitSegment => {
   const nowMs = Date.now()
   return {
@@ -42,17 +42,17 @@ export const commitOf = (batches: ReadonlyArray<Batch>): CommitSegment => {
   }
 }
 
-/** Commits with idempotent producers of its own, one per partition. */
+/** Generates commits from its own idempotent producers, one per partition. */
 export class IdempotentLoad {
   readonly #firstProducerId: number
   readonly #sequences = Array.from({ length: PARTITIONS }, () => 0)
 
-  /** `load`: from 0, another one for each. */
+  /** `load` is an index from 0. It must be unique, because it determines the producer ids. */
   constructor(load: number) {
     this.#firstProducerId = 1_000 + load * PARTITIONS
   }
 
-  /** The partitions from one chosen by chance, as many as are wanted. */
+  /** Builds a commit for `runs` consecutive partitions, starting at a random one. */
   next(runs: number): CommitSegment {
     const first = Math.floor(Math.random() * PARTITIONS)
     return commitOf(

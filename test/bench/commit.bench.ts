@@ -1,10 +1,12 @@
 /**
- * What a commit takes: its latency over an emulated wide-area network, with 3, 9 and 36 agents that flush every 250 ms; and
- * without a network how many a second the sequencer does, and what each costs it.
+ * Measures commits in two parts. The first measures their latency over an emulated wide-area network, with 3, 9 and 36
+ * agents that flush every 250 ms. The second has no network delays, and measures the sequencer's commit rate and its
+ * CPU time per commit.
  *
- * Method: a real PostgreSQL; a process for the sequencer's agent, one per region for the others (commit-agents.ts, the
- * product's own code), between them and before the database the delays of wan.ts. A figure counts only while no process is short of processor: so each table
- * says how busy the busiest event loop was, how late its timers were, and how idle the machine.
+ * Method: the sequencer's agent has its own process, and the other agents share one process per region
+ * (commit-agents.ts). They use a real PostgreSQL, and wan.ts delays the traffic between agents and to the database. The
+ * figures are valid only if no process is short of CPU, so the tables also report the load of the machine, and the
+ * utilization and timer lag of the event loops.
  *
  * node test/bench/commit.bench.ts [--quick] [--wan | --local]
  */
@@ -31,21 +33,24 @@ type Region = (typeof REGIONS)[number]
 
 const NO_WAN = { quorumMs: 0, roundTripsMs: {} }
 const FLUSH = { kind: "flush", intervalMs: 250, runs: 50 } as const
-/** Of each agent. Not more: of 65,536 segments that were made within a second none more is committed (segmentsRemembered). */
+/**
+ * The commits in flight per agent. A much higher number could exceed `logLimits.segmentsRemembered` within a second,
+ * and the sequencer would then reject further segments of the same age.
+ */
 const IN_FLIGHT = 16
 const CONNECTIONS = 600
 const stepDeadlineMs = 120_000
 
-/** p50 and p99 by agents and region, of an emulation in SQL alone that was made before anything was built. */
+/** The design's predicted p50/p99 in ms, by number of agents and region. They come from an emulation in plain SQL. */
 const DESIGN: Readonly<Record<number, Readonly<Record<Region, string>>>> = {
   9: { home: "107/144", west: "188/217", eu: "172/223" },
   36: { home: "110/152", west: "171/215", eu: "187/232" }
 }
 
-/** What all processes of one round had, by the name of each. */
+/** The results of one round, with one element of `figures` per process. */
 interface Round {
   readonly figures: ReadonlyArray<AgentsFigures>
-  /** Of the machine's processors. */
+  /** The utilization of all the machine's cores, from 0 to 1. */
   readonly machineBusy: number
 }
 
@@ -67,7 +72,7 @@ const openPorts = async (count: number): Promise<ReadonlyArray<number>> => {
   return ports
 }
 
-/** So many in all, evenly over the regions; those of a region follow each other. */
+/** Distributes `count` agents evenly over the regions. The agents of a region are adjacent in the result. */
 const placesOf = async (count: number, regions: ReadonlyArray<string>): Promise<ReadonlyArray<AgentPlace>> => {
   const ports = await openPorts(count)
   const perRegion = count / regions.length
@@ -77,7 +82,7 @@ const placesOf = async (count: number, regions: ReadonlyArray<string>): Promise<
   })
 }
 
-/** Busy and all time of the machine's processors so far, in ticks. */
+/** Returns the machine's busy and total CPU time since boot, in ticks. */
 const processorTicks = (): { readonly busy: number; readonly all: number } => {
   const fields = readFileSync("/proc/stat", "latin1").split("\n")[0]!.trim().split(/\s+/).slice(1).map(Number)
   const all = fields.slice(0, 8).reduce((sum, ticks) => sum + ticks, 0)
@@ -151,7 +156,7 @@ class AgentsProcess {
   }
 }
 
-/** One process for each part of the agents; the first part's first agent begins, so the sequencer is in it. */
+/** Runs one process for each of `parts`. The first process starts before the others, so it gets the sequencer. */
 const runAgents = async (
   common: Omit<AgentsOptions, "here" | "load">,
   parts: ReadonlyArray<Pick<AgentsOptions, "here" | "load">>,
@@ -223,7 +228,7 @@ const overWan = async (
     const agents = await placesOf(count, REGIONS)
     const database: Database = { kind: "postgresql", url: await makeDatabase(server.url()) }
     const perRegion = count / REGIONS.length
-    // The sequencer's process has no other agents, whose applying would make it late.
+    // The sequencer's agent is alone in its process, because other agents would delay it when they apply entries.
     const ends = [1, ...REGIONS.map((_, index) => (index + 1) * perRegion)].filter((end, index) => index < 1 || end > 1)
     const parts = ends.map((end, index) => ({ here: [ends[index - 1] ?? 0, end] as const, load: FLUSH }))
     const common = { database, homeRegion: REGIONS[0], agents, wan: WAN, ...times }
@@ -276,7 +281,7 @@ const overWan = async (
   return all
 }
 
-/** Whose commands come: the sequencer's own agent's, or those of so many others. */
+/** The sources of the commands: the sequencer's own agent, or the given number of other agents. */
 const SUBMITTERS = [
   ["its own", 0],
   ["3 others", 3],
@@ -342,7 +347,7 @@ interface Options {
   readonly quick?: boolean
   /** An empty folder for logs and database files. */
   readonly dir: string
-  /** Both, unless one is chosen. */
+  /** The part to run. By default, both run. */
   readonly part?: "wan" | "local" | undefined
 }
 

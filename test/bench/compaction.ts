@@ -1,8 +1,9 @@
 /**
- * Compaction of one partition with ten million keys, beside Kafka's cleaner: time, processor and memory.
+ * Compares the compaction of one partition with ten million keys with Kafka's log cleaner, in time, CPU and memory.
  *
- * Each key is written once, and every fourth once more. Then the topic's policy becomes `compact`. It is done when the
- * last record but one is gone, which the last replaces. Meridian is one agent on one directory, as Kafka is one broker.
+ * Each key is written once, and every fourth key a second time. The topic's `cleanup.policy` then changes to `compact`.
+ * The last two of the written records share a key, so compaction is complete when the first of them is gone. Meridian
+ * runs as one agent on one directory, to match Kafka's single broker.
  */
 import { join } from "node:path"
 import { writeCrc } from "#core/records/batch-header.ts"
@@ -95,7 +96,7 @@ async function measure(address: string, pid: number, keys: number): Promise<Resu
     let writtenAtMs = 0
     await until("the partition is compacted", deadlineMs, async () => {
       peakMiB = Math.max(peakMiB, residentMiB(pid))
-      // Kafka closes a segment when a record comes, once it knows the new config.
+      // Kafka rolls a segment only when a record arrives after the broker has applied the new config.
       if (performance.now() - before.ms < 2_000 && performance.now() - writtenAtMs > 300) {
         writtenAtMs = performance.now()
         await send(connection, batchWithKey("later"))
@@ -118,7 +119,9 @@ async function measure(address: string, pid: number, keys: number): Promise<Resu
   }
 }
 
-/** One batch, whose keys are written over each time: building so many records would take longer than compacting them. */
+/**
+ * Reuses one batch and overwrites its keys, because building so many records would take longer than compacting them.
+ */
 function numberedBatches(): (first: number, step: number) => Buffer {
   const record = { key: Buffer.from("user-00000000"), value: Buffer.alloc(20, ".") }
   const batch = buildBatch({ records: Array.from({ length: recordsPerBatch }, () => record), timestampMs: Date.now() })

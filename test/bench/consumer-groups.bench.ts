@@ -1,7 +1,9 @@
 /**
- * What groups of the consumer protocol (KIP-848) cost their coordinator: memory of a member, time of a heartbeat, of an assignment of
- * 10,000 partitions to 300 members, and of a whole rebalance until all have reached it, without the network and the log.
- * Method: CPU time, the median of rounds after a warm-up: npm run bench -- consumer-groups
+ * Measures what groups of the consumer protocol (KIP-848) cost their coordinator, without the network and the log: the
+ * memory per member, and the CPU time of a heartbeat, of assigning 10,000 partitions to 300 members, and of a whole
+ * rebalance until the group is stable.
+ *
+ * Assignment and rebalance times are medians over several rounds. Run it with `npm run bench -- consumer-groups`.
  */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
@@ -46,7 +48,7 @@ const topicsOf = (count: number, partitions: number): GroupTopics => {
   return { topicByName: (name) => byName.get(name), topicById: (id) => byId.get(id), topics: () => topics }
 }
 
-/** One member more than before, again and again. */
+/** Returns the median CPU time of an assignment. Each round adds one member. */
 const assignMs = (assignor: Assignor, mixed: boolean): number => {
   const topics = topicsOf(TOPICS, PARTITIONS).topics()
   const partitionsOf = new Map(topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
@@ -126,7 +128,7 @@ interface Member {
   has: ConsumerHeartbeatResponse["assignment"]
 }
 
-/** All join, and send heartbeats until all have reached their groups' epochs. */
+/** Joins all members, and sends heartbeats until every group is stable. */
 const settle = (clients: Clients, members: ReadonlyArray<Member>, names: ReadonlyArray<string>): void => {
   const isStable = (): boolean => [...clients.groups.all()].every(({ state }) => state === "Stable")
   for (let round = 0; round === 0 || !isStable(); round += 1) {
@@ -142,7 +144,7 @@ const settle = (clients: Clients, members: ReadonlyArray<Member>, names: Readonl
 
 const memberOf = (groupId: string, index: number): Member => ({ groupId, id: memberId(index), epoch: 0, has: null })
 
-/** Groups of three with ten partitions each; a third of the group itself is in it. */
+/** Measures groups of three members with ten partitions each. A member's memory includes a third of its group's. */
 const memory = (): { readonly memberBytes: number; readonly heartbeatMicros: number } => {
   const clients = new Clients(topicsOf(1, 30))
   const members = Array.from({ length: 3 * GROUPS }, (_, index) => memberOf(`group-${Math.floor(index / 3)}`, index))

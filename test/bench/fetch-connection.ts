@@ -1,4 +1,4 @@
-/** Fetches, one at a time, whose answers are read into one buffer: a consumer that costs next to nothing. */
+/** A very cheap consumer. It sends one fetch at a time, and reads every response into the same buffer. */
 import { once } from "node:events"
 import { connect } from "node:net"
 import { connect as connectTls } from "node:tls"
@@ -29,7 +29,7 @@ export async function openFetchConnection(port: number, ca?: string) {
   socket.on("error", (error) => waiting?.reject(error))
   socket.on("close", () => waiting?.reject(new Error("the connection was closed")))
   return {
-    /** Its records are good until the next fetch. */
+    /** The records in the response are valid only until the next fetch. */
     fetch: async (body: RequestInput<typeof Fetch>): Promise<ResponseOf<typeof Fetch>> => {
       waiting = Promise.withResolvers()
       socket.write(Buffer.concat(encodeRequest({ ...FETCH, correlationId: 0, clientId: "bench", body }).chunks))

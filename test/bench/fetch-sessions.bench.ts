@@ -1,8 +1,10 @@
 /**
- * What a fetch in a session costs where one partition is busy, by how many are in the session: bar 2 times the cost of one.
+ * Measures how the cost of a fetch grows with the number of partitions in its session, when only one partition is busy.
+ * The target is at most twice the cost of a session with one partition.
  *
- * Method: the agent's own dispatcher over a real apply in this process, without sockets, buckets or database. A fetch waits; an
- * entry with one record is applied, which is not timed; what the waiting fetch and its answer cost is. The median of many.
+ * Method: the agent's own dispatcher runs on a real log state in this process, without sockets, buckets or a database.
+ * In each round, a fetch waits until an entry with one record is applied. The time covers the fetch and its response,
+ * but not applying the entry. The figures are medians over many rounds.
  */
 import { Effect } from "effect"
 import { fetchFrame, makeFetchAgent, partitionsAt, readAnswer } from "../unit/fetch/fetch-agent.ts"
@@ -40,7 +42,7 @@ const measure = async (partitions: number, rounds: number): Promise<number> => {
 export const run = async ({ quick }: Pick<BenchmarkOptions, "quick">): Promise<Figures> => {
   const rounds = quick ? 400 : 20_000
   const figures: Record<string, number> = {}
-  // The first one warms up for all.
+  // This run warms up the code for all sizes.
   await measure(1, rounds)
   for (const partitions of SIZES) figures[`partitions${partitions}Us`] = rounded(await measure(partitions, rounds), 1)
   const one = figures["partitions1Us"]!

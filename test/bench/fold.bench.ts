@@ -1,9 +1,13 @@
 /**
- * What a log state costs an agent: memory of a partition that nothing happens in, bytes of it in a checkpoint, and how long a
- * checkpoint of 10,000 partitions keeps everything else waiting (its capture, and the longest of the slices that follow),
- * with as much in memory and remembered as the bounds allow; bytes and time of a window's index pages and segment lists.
- * Method: everything real but the database; each measurement in a process of its own, after a collection of garbage:
- * node test/bench/fold.bench.ts [--quick]
+ * Measures what the log state costs an agent:
+ *
+ * - The memory of an idle partition, and its size in a checkpoint.
+ * - How long a checkpoint of 10,000 partitions blocks the event loop, in its capture and in its longest slice. The
+ *   largest case has as many resident runs and remembered segments as the limits allow.
+ * - The size of a window's index pages and segment lists, and the time to write them.
+ *
+ * Method: everything but the database is real. Each measurement has its own process, and memory is read after a garbage
+ * collection. Run it with `node test/bench/fold.bench.ts [--quick]`.
  */
 import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -23,7 +27,10 @@ const partitionCount = 10_000
 const startMs = 1_790_000_000_000
 const topicId = "70".repeat(16)
 
-/** Answers with the entry's bytes, which a log state keeps for retried commits (logLimits.entriesRememberedBytes, all together). */
+/**
+ * Applies the commands as one entry, and returns its size. The log state keeps recent entries for retried commits, up
+ * to `logLimits.entriesRememberedBytes` in total.
+ */
 function logState(state: MutableLogState, commands: Parameters<typeof decide>[1], nowMs: number): number {
   const entry = encodeEntry(decide(state, commands, { nowMs }).effects)
   const nonce = randomBytes(16).toString("hex")
@@ -35,7 +42,7 @@ function createTopic(state: MutableLogState, id: string, name: string, partition
   logState(state, [{ kind: "create-topic", topicId: id, name, partitions, configs: [] }], startMs)
 }
 
-/** Buffers are given back some time after the collection that found them unused: ask until nothing changes any more. */
+/** V8 frees buffers some time after a garbage collection, so this repeats until the usage is stable. */
 async function usedBytes(): Promise<number> {
   const collect = (globalThis as { readonly gc?: () => void }).gc
   if (collect === undefined) throw new Error("the measurement needs --expose-gc")
@@ -50,7 +57,7 @@ async function usedBytes(): Promise<number> {
   return last
 }
 
-/** Bytes a partition: of one topic with all of them; and what is added by 10,000 topics of one, names and all. */
+/** Measures the memory per idle partition, for one topic of 10,000 partitions and for 10,000 topics of one each. */
 async function idleMemory(): Promise<Figures> {
   createTopic(createLogState(0), topicId, "warm-up", partitionCount)
   const state = createLogState(0)
@@ -71,7 +78,7 @@ async function idleMemory(): Promise<Figures> {
   }
 }
 
-/** After records went through all partitions and their runs left for index pages: idle again. */
+/** Measures partitions that are idle again, after they received records and their runs moved to index pages. */
 async function emptiedMemory(): Promise<Figures> {
   await fillAndEmpty(createLogState(0))
   const before = await usedBytes()
@@ -85,7 +92,7 @@ async function emptiedMemory(): Promise<Figures> {
   }
 }
 
-/** Entries of commits are not a partition's state: they are counted apart. */
+/** Remembered commit entries are not part of a partition's state, so their bytes are counted separately. */
 async function fillAndEmpty(
   state: MutableLogState,
   before = 0
@@ -122,7 +129,7 @@ function commitOf(first: number, runs: number, nowMs: number): CommitSegment {
   }
 }
 
-/** With so many runs in memory and segments remembered. */
+/** Times a checkpoint of a state with the given numbers of resident runs and remembered segments. */
 function checkpointTimes(runs: number, segments: number, rounds: number): Figures {
   const state = createLogState(0)
   createTopic(state, topicId, "orders", partitionCount)
@@ -174,8 +181,8 @@ function checkpointTimes(runs: number, segments: number, rounds: number): Figure
 }
 
 /**
- * 30 s of 36 agents with 4 segments a second each, and so many partitions in each segment, through the index flusher to a
- * store that takes all at once. `listsPauseMs`: the longest that the event loop was kept meanwhile.
+ * Flushes a 30 s window in which 36 agents each wrote 4 segments per second, with `partitions` partitions in each
+ * segment. The store has no latency. `listsPauseMs` is the longest event loop pause while the lists are written.
  */
 async function windowCosts(partitions: number): Promise<Figures> {
   const state = createLogState(0)

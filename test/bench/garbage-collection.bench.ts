@@ -2,7 +2,8 @@
  * How soon is deleted data collected, and what does that cost? Run it with `npm run bench -- garbage-collection`.
  *
  * The first part runs the index flusher and the garbage collector on a SQLite file, with a delay of 30 minutes and an
- * accelerated clock. Its buckets only count deletions. The second part runs the collector on a year of history (gc-year/).
+ * accelerated clock. Its buckets only count deletions. The second part runs the collector on a year of history
+ * (gc-year/).
  */
 import assert from "node:assert/strict"
 import { join } from "node:path"
@@ -32,7 +33,10 @@ const SEGMENTS_PER_MINUTE = 240
 const MINUTE_MS = 60_000
 const topicId = idOf("topic", 2)
 
-/** Writes for so many minutes, deletes the older half at once, and collects garbage at the default interval until none is left. */
+/**
+ * Writes for `minutes`, deletes the older half of the records, and collects garbage at the default interval until none
+ * is left.
+ */
 const measure = Effect.fnUntraced(function* (store: MetadataStore["Service"], minutes: number) {
   const state = stateWithTopic()
   settle(state, [createTopicOf("wide", 2, PARTITIONS), { kind: "raise-format", level: 5 }])

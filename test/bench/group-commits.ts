@@ -1,9 +1,10 @@
 /**
- * 1,000 groups that commit ten partitions each second, each at its own moment, beside a real Apache Kafka: how long a commit takes,
- * how many entries it makes of the log, each one INSERT, and what the processor has to do.
+ * Compares offset commits with a real Apache Kafka. Each of 1,000 groups commits ten partitions per second, at
+ * staggered times. The benchmark reports the commit latency, the log entries (one INSERT each), and the CPU time.
  *
- * Groups are of one member with one connection, spread over three regions. Sides take turns. Processor time is that of all three
- * agents with their emulated network, beside that of one Kafka. What a group takes of memory: `groups`, `offsets`.
+ * Each group has one member with one connection, and the groups are spread over three regions. The two sides take
+ * turns. Meridian's CPU time covers all three agents and their network emulation, and Kafka's covers one broker. The
+ * benchmarks `groups` and `offsets` measure a group's memory.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { type Benchmark, type Figures, printTable, quantile, rounded } from "./benchmark.ts"

@@ -1,9 +1,9 @@
 /**
- * Members of classic groups that cost little: raw connections, and no records. Each joins, assigns where it leads, sends
- * heartbeats, and joins again when it is told to, as every client does.
+ * Lightweight members of classic groups, which use raw connections and fetch no records. Like a real client, each one
+ * joins, assigns if it is the leader, sends heartbeats, and rejoins when the coordinator requires it.
  *
- * Versions are the last without tagged fields, as raw-connection.ts wants them. A member may be away from who answers it: then each of
- * its requests, and each answer, comes later by that.
+ * Requests use the last versions without tagged fields, as raw-connection.ts requires. To emulate a distant broker, a
+ * member can delay each request and each response by the one-way latency.
  */
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
@@ -24,9 +24,12 @@ const clientId = "bench"
 /** Longer than any pause between the requests of a member that sends no heartbeats. */
 const sessionTimeoutMs = 300_000
 const rebalanceTimeoutMs = 60_000
-/** While there is no coordinator yet. Not sooner: thousands who ask again at once keep a busy agent from ever being one. */
+/**
+ * The retry backoff while there is no coordinator yet. With a shorter one, the retries of thousands of members keep a
+ * busy agent from becoming the coordinator.
+ */
 const retryMs = 500
-/** Who connect, or join groups of their own, at the same moment. */
+/** The number of members that connect, or join their own groups, concurrently. */
 const atOnce = 50
 const retriable: ReadonlyArray<number> = [
   errorCodes.COORDINATOR_LOAD_IN_PROGRESS,
@@ -35,13 +38,13 @@ const retriable: ReadonlyArray<number> = [
   errorCodes.UNKNOWN_TOPIC_OR_PARTITION
 ]
 
-/** Where a region's clients connect, and how long it takes from them to there. */
+/** The address that a region's clients connect to, and their one-way latency to it. */
 export interface Place {
   readonly address: string
   readonly oneWayMs: number
 }
 
-/** A member, or without generation and id somebody who commits for a group that has none. */
+/** A group member or, without a generation and a member id, a client that commits for an empty group. */
 export interface Committer {
   readonly groupId: string
   readonly generation: number
@@ -81,7 +84,7 @@ export class GroupConnection {
     while ((await this.ask(FindCoordinator, 2, { key: groupId })).errorCode !== errorCodes.NONE) await delay(retryMs)
   }
 
-  /** So many partitions of a topic at once. */
+  /** Commits `offset` for the first `offsets` partitions of the topic, in one request. */
   async commit(by: Committer, topic: string, offsets: number, offset: number): Promise<void> {
     const partitions = Array.from({ length: offsets }, (_, partitionIndex) => {
       return { partitionIndex, committedOffset: offset, committedMetadata: "" }
@@ -102,13 +105,13 @@ export class GroupConnection {
   }
 }
 
-/** Evenly over places; not all at the same moment, for which servers have no room. */
+/** Spreads `count` connections evenly over `places`. They open in batches, so that they do not overload a server. */
 export async function openAll(places: ReadonlyArray<Place>, count: number): Promise<ReadonlyArray<GroupConnection>> {
   const wanted = Array.from({ length: count }, (_, index) => places[index % places.length]!)
   return await inTurns(wanted, (place) => GroupConnection.open(place))
 }
 
-/** Each in a group of its own, with its assignment. */
+/** Joins each connection to its own group, and waits for its assignment. */
 export async function joinAlone(connections: ReadonlyArray<GroupConnection>): Promise<ReadonlyArray<GroupMember>> {
   return await inTurns(connections, async (connection, index) => {
     const member = new GroupMember(connection)
@@ -130,14 +133,14 @@ async function inTurns<A, B>(
   return done
 }
 
-/** What a consumer of one topic says of itself, and is given. */
+/** The subscription and the assignment of a consumer of one topic. */
 const protocols = [{ name: "range", metadata: encodeSubscription(0, { topics: ["group"] }) }]
 const assignment = Buffer.alloc(40)
 
 export class GroupMember {
   readonly connection: GroupConnection
   memberId = ""
-  /** Of which it has its assignment; -1: of none. */
+  /** The generation of the member's assignment, or -1 if it has none. */
   generation = -1
   groupId = ""
 
@@ -145,7 +148,7 @@ export class GroupMember {
     this.connection = connection
   }
 
-  /** Once. False: another rebalance has begun meanwhile, or it must begin anew. */
+  /** Makes one attempt to join and sync. Returns false if the member must retry, for example in a new rebalance. */
   async join(groupId: string): Promise<boolean> {
     this.groupId = groupId
     this.generation = -1
@@ -163,7 +166,7 @@ export class GroupMember {
     return true
   }
 
-  /** False: it must join again. */
+  /** Sends a heartbeat. Returns false if the member must rejoin. */
   async beat(): Promise<boolean> {
     const { groupId, generation: generationId, memberId } = this
     const { errorCode } = await this.connection.ask(Heartbeat, 3, { groupId, generationId, memberId })

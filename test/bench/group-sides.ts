@@ -1,6 +1,6 @@
 /**
- * The same clients on both sides: agents of Meridian in three regions, and a real Apache Kafka that is as far from its clients as
- * Meridian's coordinator is from them. Distances are those of wan.ts.
+ * The two sides of the group benchmarks, which get the same clients: Meridian agents in three regions, and a real
+ * Apache Kafka that is as far from its clients as Meridian's coordinator is. The latencies come from wan.ts.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
@@ -15,10 +15,10 @@ import { roundTripMs, WAN } from "./wan.ts"
 
 export interface Side {
   readonly name: "Meridian" | "Kafka"
-  /** Of each region's clients. The coordinator is in the first region. */
+  /** The endpoint for each region's clients. The coordinator is in the first region. */
   readonly places: ReadonlyArray<Place>
   readonly pids: ReadonlyArray<number>
-  /** Of the commit log so far; Kafka has none. */
+  /** Returns the number of entries in the commit log so far, or NaN for Kafka. */
   readonly entries: () => Promise<number>
   readonly stop: () => Promise<void>
 }
@@ -27,7 +27,7 @@ const regions = [0, 1, 2]
 const names = ["home", "west", "eu"] as const
 const reportDeadlineMs = 60_000
 
-/** Meridian first, then Kafka, or Meridian alone where there is no Kafka. They end with what is done with them. */
+/** Starts Meridian and, if it is available, Kafka. Passes them to `use` in that order, and stops them afterwards. */
 export async function withSides<A>(dir: string, use: (sides: ReadonlyArray<Side>) => Promise<A>): Promise<A> {
   const sides = [await startMeridian(join(dir, "meridian"))]
   try {
@@ -35,7 +35,7 @@ export async function withSides<A>(dir: string, use: (sides: ReadonlyArray<Side>
     if (missing === undefined) sides.push(await startKafkaSide(join(dir, "kafka")))
     else console.log(`  without a real Kafka beside it: ${missing}`)
     for (const { places } of sides) {
-      // There is no place for groups before someone asks for it.
+      // Group coordination is set up lazily, on the first FindCoordinator request.
       const connection = await GroupConnection.open(places[0]!)
       await connection.findCoordinator("any")
       connection.close()
@@ -54,7 +54,7 @@ async function startKafkaSide(dir: string): Promise<Side> {
   return { name: "Kafka", places, pids, entries: () => Promise.resolve(Number.NaN), stop }
 }
 
-/** One agent in each region. The first sequences the log, and so coordinates. */
+/** Starts one agent in each region. The first becomes the sequencer, and therefore the coordinator. */
 async function startMeridian(dir: string): Promise<Side> {
   mkdirSync(dir, { recursive: true })
   const base = await freePorts()
@@ -96,7 +96,7 @@ class AgentProcess {
     const log = openSync(logFile, "a")
     this.process = fork(join(import.meta.dirname, "region-agent.ts"), [JSON.stringify(options)], {
       stdio: ["ignore", log, log, "ipc"],
-      // A session of its own, as the Kafka has: Linux shares a busy processor out by sessions.
+      // Like Kafka, each agent gets its own process session, because Linux divides a busy CPU between sessions.
       detached: true,
       execArgv: ["--disable-warning=ExperimentalWarning"]
     })

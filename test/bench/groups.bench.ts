@@ -1,8 +1,9 @@
 /**
- * What groups cost their coordinator: memory of an idle group and of a member, time of a heartbeat, and of a whole rebalance
- * (all members join, sync and are assigned), without the network and the log.
- * Method: 10,000 groups are loaded, memory after a collection of garbage; rebalances: the median of rounds after a warm-up:
- * npm run bench -- groups
+ * Measures what classic groups cost their coordinator, without the network and the log: the memory of an idle group and
+ * of a member, and the time of a heartbeat and of a whole rebalance, in which all members join and sync.
+ *
+ * Method: memory is read after loading 10,000 groups and running a garbage collection. Rebalance times are medians over
+ * the rounds after a warm-up. Run it with `npm run bench -- groups`.
  */
 import { encodeGroupSnapshot } from "#core/groups/group-record.ts"
 import { type GroupAction, type GroupSnapshot } from "#core/groups/group-types.ts"
@@ -25,7 +26,7 @@ const memberId = (index: number): string =>
   `consumer-group-1-00000000-0000-0000-0000-${String(index).padStart(12, "0")}`
 const groupId = (index: number): string => `group-${index}`
 
-/** As a consumer of one topic is persisted; texts of each group are its own, as those of a request are. */
+/** Builds the persisted form of a group that consumes one topic. As with real requests, groups share no strings. */
 const snapshotOf = (members: number): GroupSnapshot => ({
   protocolType: "consumer",
   generation: 3,
@@ -43,7 +44,7 @@ const snapshotOf = (members: number): GroupSnapshot => ({
   }))
 })
 
-/** So many groups of so many members, as their coordinator has them. */
+/** Loads `count` groups of `members` members each into a coordinator's state. */
 export const load = (count: number, members: number): Groups => {
   const groups = new Groups(defaultGroupSettings)
   const records = new Map([["classic", encodeGroupSnapshot(snapshotOf(members))]])
@@ -87,7 +88,7 @@ const rebalanceMs = (members: number): number => {
   for (let token = 1; token <= members; token += 1) {
     take(groups.join(token, { ...client, ...timeouts, groupId: "g", protocols, freshId: String(token) }, 0))
   }
-  // The delay of the first rebalance is extended once, by those who came behind the first member.
+  // The members that join after the first one extend the initial rebalance delay once.
   for (let wakes = 0; wakes < 2; wakes += 1) take(groups.wake("g", 0))
   const assignments = ids.map((id) => ({ memberId: id, assignment: new Uint8Array(60) }))
   const sync = { groupId: "g", version: 4, generationId: 1, instanceId: null, protocolType: null, protocolName: null }

@@ -1,9 +1,9 @@
 /**
- * What clients cost that do next to nothing: 2,000 connections (200 in quick mode) to one agent, open and silent, then each
- * waiting for records that do not come, while others' records do, then each a member of a group that sends its heartbeat every
- * three seconds.
+ * Measures what idle clients cost an agent, with 2,000 connections (200 in quick mode). The connections are first
+ * silent. Then each one long-polls an empty partition while another topic receives records. Finally, each one is a
+ * group member that sends a heartbeat every three seconds.
  *
- * Memory is what the kernel says is resident now, of the agent; processor time is its own, by /proc.
+ * The agent's resident memory and CPU time come from /proc.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { startPlayground } from "../system/harness.ts"
@@ -15,7 +15,7 @@ import { RawConnection, checkProduced, fetchFrame, produceFrame } from "./raw-co
 const partitionCount = 100
 const heartbeatMs = 3_000
 const pollMs = 500
-/** Records that concern nobody who waits: so many requests a second. */
+/** The rate of produce requests to a topic that no waiting consumer reads. */
 const otherRecordsPerSecond = 20
 
 export const idleConnections: Benchmark = {
@@ -68,7 +68,7 @@ function report(phases: ReadonlyArray<readonly [name: string, Phase]>, connectio
 }
 
 async function measure(pid: number, durationMs: number): Promise<Phase> {
-  // What has just begun is not what it costs to go on.
+  // Skip the start of the phase, to measure only its steady state.
   await sleep(durationMs / 4)
   const startedAtMs = performance.now()
   const before = cpuSeconds(pid)

@@ -1,11 +1,11 @@
 /**
- * How long one record waits for its acknowledgement when nothing else is under way.
+ * Measures the produce latency of one record on an otherwise idle cluster.
  *
- * One connection, one record of 1 KiB at a time over a raw socket. Spaced: with a pause before each, as an idle system
- * sees it. Back to back: each right after the answer to the one before, which is what a client without batching does.
+ * One raw connection sends one record of 1 KiB at a time. In the `spaced` case, it pauses before each record. In the
+ * `back-to-back` case, it sends each record right after the previous response, as a client without batching does.
  *
- * Once on a playground as it is, which writes to its directories at once, and once with the flush settings that agents have by
- * default on S3, Google Cloud Storage and Azure. The time that such a store takes for a PUT is not in it.
+ * Both cases run on a default playground, which writes to its directories immediately, and again with the default flush
+ * settings for S3, Google Cloud Storage and Azure. The figures do not include the PUT latency of such a store.
  */
 import { join } from "node:path"
 import { startPlayground } from "../system/harness.ts"

@@ -1,8 +1,12 @@
 /**
- * What the commit log costs: commits a second on SQLite, alone and with three processes on one file, with and without
- * fsync; deciding, encoding and applying per batch; bytes of a run in an entry; memory of a run in the log state.
- * Method: everything real but the segments, which nothing reads; run it alone on a quiet machine:
- * node test/bench/log.bench.ts [--quick]
+ * Measures what the commit log costs:
+ *
+ * - Commits per second on SQLite, with one and with three processes on one file, and with and without fsync.
+ * - The time per batch to decide, encode and apply a commit.
+ * - The size of a run in an entry, and its memory in the log state.
+ *
+ * Everything is real except the segments, which nothing reads. Run it alone on a quiet machine:
+ * `node test/bench/log.bench.ts [--quick]`.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -30,7 +34,7 @@ import { closedBlockServer, passingWriteCheck, unpublishedMetrics } from "../sta
 import { type Figures, printTable, quantile, rounded } from "./benchmark.ts"
 import { commitOf, createTopic, PARTITIONS, RECORDS_PER_BATCH, TOPIC } from "./commit-commands.ts"
 
-/** `sequence`: of its idempotent producers; negative without idempotence. */
+/** `sequence` counts the earlier batches of each idempotent producer. A negative value disables idempotence. */
 const commitOfRuns = (runs: number, sequence = -1): CommitSegment =>
   commitOf(
     Array.from({ length: runs }, (_, index) => {
@@ -50,7 +54,7 @@ interface Throughput {
   readonly cpuMicrosecondsPerCommit: number
 }
 
-/** Submits for some time with so many commands under way at once. */
+/** Submits commits for `durationMs`, with `concurrency` of them in flight. */
 const commitFor = (options: { file: string; fsync: boolean; durationMs: number; concurrency: number }) =>
   Effect.gen(function* () {
     const log = yield* CommitLog
@@ -84,7 +88,7 @@ const commitFor = (options: { file: string; fsync: boolean; durationMs: number; 
     } satisfies Throughput
   }).pipe(Effect.provide(agentLog(options)), Effect.provideService(References.MinimumLogLevel, "Error"))
 
-/** The log as an agent has it, with a port for the others. */
+/** Assembles the log as an agent does, with a peer port for the other processes. */
 const agentLog = ({ file, fsync }: { readonly file: string; readonly fsync: boolean }) =>
   Layer.unwrap(
     Effect.map(Effect.promise(freePort), (peerPort) => {
@@ -114,7 +118,7 @@ const agentLog = ({ file, fsync }: { readonly file: string; readonly fsync: bool
     })
   )
 
-/** In a child: all begin together, when the parent says so. */
+/** Reports this child as ready, and waits for the parent's signal, so that all children start together. */
 const ready = (): Promise<void> =>
   new Promise((resolve) => {
     process.once("message", () => resolve())
@@ -123,7 +127,7 @@ const ready = (): Promise<void> =>
 
 type CommitOptions = Parameters<typeof commitFor>[0]
 
-/** The same in so many processes on one file at once. */
+/** Runs `commitFor` concurrently in `count` processes that share one database file. */
 const commitInProcesses = async (count: number, options: CommitOptions): Promise<ReadonlyArray<Throughput>> => {
   const children = Array.from({ length: count }, () => fork(import.meta.filename, ["--child", JSON.stringify(options)]))
   const messageOf = <A>(child: ChildProcess): Promise<A> =>
@@ -194,7 +198,7 @@ const rowAfter = (state: MutableLogState, entry: Uint8Array) => ({
   entry
 })
 
-/** Microseconds per batch, and bytes per run, of segments with so many runs. */
+/** Measures the microseconds per batch and the bytes per run, for segments with `runs` runs. */
 const pureCosts = (runs: number, rounds: number): Figures => {
   const state = newState()
   const spent = { decide: 0, encode: 0, state: 0 }
@@ -224,7 +228,7 @@ const pureCosts = (runs: number, rounds: number): Figures => {
   }
 }
 
-/** Bytes of heap and buffers per run of a log state with many. */
+/** Measures the heap and buffer bytes per run in a large log state. */
 const memoryPerRun = (segments: number): Figures => {
   const collect = (globalThis as { readonly gc?: () => void }).gc
   collect?.()

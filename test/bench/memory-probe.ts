@@ -1,4 +1,7 @@
-/** Loaded into agents by `--import`: at SIGUSR2 it writes the bytes that stay after a collection into a file named by the process id. */
+/**
+ * Reports an agent's live memory. Agents load this file with `--import`. On SIGUSR2, it runs a garbage collection, and
+ * writes the bytes still in use to a file that is named after the process id.
+ */
 import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { collectGarbage } from "../collect-garbage.ts"
@@ -6,7 +9,7 @@ import { collectGarbage } from "../collect-garbage.ts"
 const file = join(new URL(import.meta.url).searchParams.get("dir")!, String(process.pid))
 
 process.on("SIGUSR2", () => {
-  // The second frees what the first has finalized.
+  // The second collection frees the objects that the first one finalized.
   collectGarbage()
   collectGarbage()
   const { heapUsed, external } = process.memoryUsage()

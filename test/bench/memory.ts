@@ -1,9 +1,9 @@
 /**
  * Measures the peak memory of an agent under full load, with 1 GiB and with 4 GiB as its `memory.bytes`.
  *
- * One agent serves 64 producers, which keep more requests in flight than its budget allows, 64 consumers, and a consumer
- * that never reads its socket. All agents merge meanwhile. The peak is the kernel's figure for resident memory (VmHWM).
- * The benchmark fails if an agent exceeds its memory.
+ * One agent serves 64 producers, which keep more requests in flight than its budget allows, 64 consumers, and a
+ * consumer that never reads its socket. All agents merge meanwhile. The peak is the kernel's figure for resident memory
+ * (VmHWM). The benchmark fails if an agent exceeds its memory.
  */
 import { readFileSync } from "node:fs"
 import { rm } from "node:fs/promises"
@@ -109,7 +109,7 @@ async function consume(address: string, partition: number, endMs: number): Promi
   return bytes
 }
 
-/** Asks for everything there is, again and again, and takes none of it. */
+/** Keeps sending large fetches, and never reads the responses. */
 async function neverRead(address: string, endMs: number): Promise<number> {
   const connection = await RawConnection.open(address)
   connection.stopReading()

@@ -1,6 +1,6 @@
 /**
- * An agent of the merge benchmark, as a process of its own: put together as in integration tests, over a database file and three
- * buckets on this machine's disk. It does what its parent tells it, answers each time with a report, and ends with its parent.
+ * An agent process for the merge benchmark. It is assembled as in the integration tests, on a SQLite file and three
+ * directory buckets. It executes its parent's orders, responds to each with a report, and exits with its parent.
  */
 import { join } from "node:path"
 import { Effect, Queue, References } from "effect"
@@ -24,12 +24,12 @@ export type Order = "report" | "be ready" | "flush" | "slow down buckets" | "all
 export interface Report {
   readonly port: number
   readonly atMs: number
-  /** Of all its threads. */
+  /** The CPU time of all the agent's threads. */
   readonly processorMs: number
   readonly loopBusyMs: number
   readonly ownGets: number
   readonly ownPutBytes: number
-  /** To and from the buckets of other regions. */
+  /** The bytes read from and written to the buckets of other regions. */
   readonly otherGetBytes: number
   readonly otherPutBytes: number
 }

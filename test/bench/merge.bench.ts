@@ -1,8 +1,9 @@
 /**
- * Measures what merging costs (merge-cost.ts), and what it gains. `--case` selects `catch-up` or the cases of the cost.
+ * Measures what merging costs (merge-cost.ts), and how much it speeds up reads. `--case` selects `catch-up` or one of
+ * the cost cases.
  *
- * For `catch-up`, three regions each have one agent (merge-agent.ts), and each request to a bucket takes 30 ms more. A
- * consumer catches up in the first region before and after the merge. The other agents would have their own machines,
+ * For `catch-up`, three regions each have one agent (merge-agent.ts), and each request to a bucket is delayed by 30 ms.
+ * A consumer catches up in the first region before and after the merge. The other agents would have their own machines,
  * so they run at the lowest priority.
  */
 import { fork } from "node:child_process"
@@ -22,7 +23,7 @@ import { COST_CASES, measureCosts } from "./merge-cost.ts"
 import { checkProduced, produceFrame, RawConnection } from "./raw-connection.ts"
 
 const MiB = 1024 * 1024
-/** Of the consumer before the merge, which is slow. */
+/** The consumer reads only this much before the merge, because reading unmerged segments is slow. */
 const BEFORE_MIB = 32
 const CATCH_UP = "catch-up"
 
@@ -40,7 +41,7 @@ const SHAPES: Readonly<Record<string, Shape>> = {
 
 interface Agent {
   readonly port: number
-  /** One at a time. */
+  /** Sends an order and waits for its report. Calls must not overlap. */
   readonly tell: (order: Order) => Promise<Report>
 }
 
@@ -74,7 +75,10 @@ const write = async (agent: Agent, { partitions, segmentRecords }: Shape, segmen
 
 const between = (before: Report, after: Report, figure: keyof Report): number => after[figure] - before[figure]
 
-/** As Kafka's consumer: 1 MiB for each partition, and those that got records go to the end of the next request. */
+/**
+ * Reads as Kafka's consumer does: it fetches 1 MiB per partition, and moves the partitions that returned records to the
+ * end of the next request.
+ */
 const catchUp = Effect.fnUntraced(function* (agent: Agent, partitions: number, bytes: number) {
   const connection = yield* Effect.promise(() => openFetchConnection(agent.port))
   const before = yield* Effect.promise(() => agent.tell("report"))

@@ -1,8 +1,9 @@
 /**
- * What it costs to tell a client about 10,000 partitions: bar 20 ms of CPU, each time.
+ * Measures the CPU time of a Metadata response with 10,000 partitions. The target is at most 20 ms per response.
  *
- * Method: the agent's own dispatcher over a real apply in this process, without sockets and database, with six agents in the
- * region. `first` is asked after a topic was created, so that everything is made anew; `again` is what all others cost.
+ * Method: the agent's own dispatcher runs on a real log state in this process, without sockets or a database. The
+ * region has six agents. `first` is the request right after a topic was created, which rebuilds the cached metadata.
+ * `again` is the cost of every later request.
  */
 import { Effect } from "effect"
 import { MetadataCache } from "#core/agent/metadata-cache.ts"

@@ -1,8 +1,9 @@
 /**
- * What a mirror on three agents takes, of them and of a real Kafka.
+ * Measures the load that a mirror puts on its three agents and on its source, a real Kafka.
  *
- * - Limit: the rate of one partition, so of one agent, under `limits.bytesPerSecond`; and the lag of a quiet topic meanwhile.
- * - Idle: memory, processor time and connections for 1,000 partitions without records, beyond those of agents without a mirror.
+ * - Limit: the rate at which one agent mirrors one partition under `limits.bytesPerSecond`, and the lag of a quiet
+ *   topic during that time.
+ * - Idle: the memory, CPU time and connections that 1,000 empty partitions add, compared with agents without a mirror.
  */
 import { existsSync, readFileSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -19,7 +20,7 @@ import { connectionsTo } from "./process-cost.ts"
 const MiB = 1_024 * 1_024
 const bytesPerSecond = 2 * MiB
 const [idleTopics, partitionsEach] = [20, 50]
-/** With what a record and its share of a batch of 15 add. */
+/** A record's stored size includes its own header and its share of the header of a batch of 15. */
 const storedBytes = recordBytes + 13
 const settleMs = 5_000
 
@@ -58,7 +59,7 @@ export const mirrorLoad: Benchmark = {
 
 interface Setup {
   readonly copy: Cluster
-  /** Of the source. */
+  /** The port of the source broker. */
   readonly port: number
   readonly spanMs: number
 }
@@ -85,7 +86,7 @@ async function measureIdle({ copy, port, spanMs }: Setup, dir: string) {
   const { cores, bytes } = await cost()
   const connections = pids.reduce((sum, pid) => sum + connectionsTo(pid, port), 0)
   await askMirror(copy, "delete", "old", "--delete-topics")
-  // Afterwards, because agents that have just started still compile their code.
+  // The baseline is measured last, because agents that have just started still compile their code.
   const without = await cost()
   return {
     mib: rounded((bytes - withoutBytes) / MiB, 1),

@@ -1,13 +1,15 @@
 /**
- * Copying from a real Kafka: Meridian's mirror beside MirrorMaker 2, and beside a consumer that only reads from that source.
+ * Compares Meridian's mirror with MirrorMaker 2, and with a consumer that only reads. The source is a real Kafka.
  *
- * - First copy: records of 1 KiB in four partitions, from the first that has arrived to the last, and the processor time in
- *   between. What was on its way by then flatters both a little. Meridian's agents also store the records, in three buckets. So
- *   MirrorMaker's figure has a second column with the Kafka that it writes to, which stores them once.
- * - First record: from the end of `meridian mirror apply`, or from the start of MirrorMaker's process.
- * - Lag: one record at a time, from the source's acknowledgement until a waiting fetch of the copy answers.
+ * - Initial sync: the rate and the CPU time for records of 1 KiB in four partitions, from the arrival of the first
+ *   record to that of the last. Some data is already in flight at the start, so both tools look slightly faster than
+ *   they are. Meridian's agents also store the records, in three buckets. A second column therefore adds the CPU time
+ *   of MirrorMaker's target Kafka, which stores them once.
+ * - First record: the time from the end of `meridian mirror apply`, or from the start of MirrorMaker's process.
+ * - Lag: for one record at a time, the time from the source's acknowledgement until a waiting fetch at the target
+ *   returns the record.
  *
- * Rounds of all sides take turns, each with a new cluster to copy into.
+ * The sides take turns in each round, and each turn has a new target cluster.
  */
 import { mkdirSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -40,7 +42,7 @@ const partitions = 4
 export const copied = "records"
 export const followed = "lag"
 const latest = -1
-/** Between two records whose lag is measured. */
+/** The pause between two records whose lag is measured. */
 const pauseMs = 30
 
 const SIDES = [
@@ -51,14 +53,14 @@ const SIDES = [
 ] as const
 type Side = (typeof SIDES)[number][0]
 
-/** What copies, and where to. */
+/** A mirroring tool and its target cluster. */
 interface Copier {
-  /** A broker of the copy. */
+  /** The port of a broker of the target cluster. */
   readonly port: number
   readonly pids: ReadonlyArray<number>
-  /** Of the cluster that is written to, where that is another. */
+  /** The processes of the target cluster, unless they are the copier itself. */
   readonly targetPids: ReadonlyArray<number>
-  /** Begins to copy. */
+  /** Starts copying. */
   readonly begin: () => Promise<void>
   readonly stop: () => Promise<void>
 }
@@ -66,7 +68,7 @@ interface Copier {
 export interface Copy {
   readonly firstRecordMs: number
   readonly recordsPerSecond: number
-  /** Processor time of a record, in microseconds. */
+  /** The CPU time per record, in microseconds. */
   readonly copierMicros: number
   readonly allMicros: number
   readonly lagMs: ReadonlyArray<number>
@@ -163,7 +165,7 @@ const copiers: Readonly<Record<Side, (dir: string, source: number) => Promise<Co
       port,
       pids: [maker.pid],
       targetPids: target.pids,
-      // It has begun.
+      // MirrorMaker starts copying as soon as its process runs.
       begin: async () => {},
       stop: async () => {
         await stop(maker)
@@ -208,7 +210,7 @@ export async function measure(
 
 export const secondsOf = (pids: ReadonlyArray<number>): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
 
-/** 0 where there is no such topic yet. */
+/** Returns the sum of the end offsets of the first `count` partitions, or 0 if the topic does not exist yet. */
 export async function countOf(client: KafkaClient, topic: string, count: number): Promise<number> {
   const wanted = Array.from({ length: count }, (_, partitionIndex) => ({ partitionIndex, timestamp: latest }))
   const asked = { replicaId: -1, isolationLevel: 0, topics: [{ name: topic, partitions: wanted }] }
@@ -216,7 +218,7 @@ export async function countOf(client: KafkaClient, topic: string, count: number)
   return (topics[0]?.partitions ?? []).reduce((sum, { offset }) => sum + Math.max(0, offset), 0)
 }
 
-/** The first tenth is left out: the topic may just have been found. */
+/** Measures the lag of single records. Drops the first tenth, because the copier may only just have found the topic. */
 export async function lags(there: KafkaClient, here: KafkaClient, count: number): Promise<ReadonlyArray<number>> {
   const found: Array<number> = []
   const topicData = [{ name: followed, partitionData: [{ index: 0, records: randomBatch(1) }] }]
@@ -233,7 +235,7 @@ export async function lags(there: KafkaClient, here: KafkaClient, count: number)
   return found.slice(Math.ceil(count / 10))
 }
 
-/** When a consumer that waits for the offset gets it. */
+/** Returns the time at which a waiting consumer receives the record at `fetchOffset`. */
 async function arrival(client: KafkaClient, fetchOffset: number): Promise<number> {
   const topics = [{ topic: followed, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1 << 20 }] }]
   const body = { maxWaitMs: 5_000, minBytes: 1, topics, forgottenTopicsData: [] }

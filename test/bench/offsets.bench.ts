@@ -1,9 +1,12 @@
 /**
- * What committed offsets cost every agent: memory of a group and of an offset, and with what the coordinator has of the group; an entry
- * with the commits of 1,000 groups, at its sequencer and at whoever applies it; and a checkpoint of a million offsets, which keeps
- * everything else waiting for its capture and for the longest of its slices.
- * Method: everything real but the database; processor time, and memory after a collection of garbage; each part in a process of its own:
- * node test/bench/offsets.bench.ts [--quick]
+ * Measures what committed offsets cost every agent:
+ *
+ * - The memory per group and per offset, both without and with the coordinator's state of the group.
+ * - The CPU time of an entry with the commits of 1,000 groups, on the sequencer and on each agent that applies it.
+ * - How long a checkpoint of a million offsets blocks the event loop, in its capture and in its longest slice.
+ *
+ * Method: everything but the database is real. Each part has its own process, and memory is read after a garbage
+ * collection. Run it with `node test/bench/offsets.bench.ts [--quick]`.
  */
 import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
@@ -22,7 +25,7 @@ const partitionsPerTopic = 100
 const topicCount = 100
 const topicIds = Array.from({ length: topicCount }, (_, n) => `70${n.toString(16).padStart(30, "0")}`)
 
-/** Of this process so far: a busy machine makes things take longer, and not cost more. */
+/** Returns the CPU time of this process so far. Unlike wall time, it does not grow on a busy machine. */
 function processorMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1_000
@@ -62,7 +65,7 @@ function stateWithTopics(): MutableLogState {
   return state
 }
 
-/** Of one topic; each group begins at another partition. */
+/** Builds a commit of `offsets` partitions of one topic. The first partition depends on the group. */
 function commitOf(group: number, offsets: number, offset: number): Command {
   return {
     kind: "commit-offsets",
@@ -79,7 +82,7 @@ function commitOf(group: number, offsets: number, offset: number): Command {
   }
 }
 
-/** One entry for 250 groups. */
+/** Commits offsets for all groups, with one entry per 250 groups. */
 function commitAll(state: MutableLogState, groups: number, offsets: number, round: number): ReadonlyArray<Timed> {
   const timed: Array<Timed> = []
   for (let first = 0; first < groups; first += 250) {
@@ -122,7 +125,7 @@ async function memoryOf(groups: number, offsets: number): Promise<Figures> {
   }
 }
 
-/** 1,000 groups of 10 partitions in one entry. */
+/** Measures an entry in which 1,000 groups commit 10 partitions each. */
 function entryCosts(rounds: number): Figures {
   const state = stateWithTopics()
   const all: Array<Timed> = []
@@ -148,7 +151,7 @@ function checkpointCosts(groups: number, offsets: number, rounds: number): Figur
     const begunMs = processorMs()
     const slices = checkpointSlices(state)
     const captureMs = processorMs() - begunMs
-    // The first commits after the capture make copies of what it has.
+    // The first commits after the capture must copy the captured state before they change it.
     const next = commitAll(state, 250, offsets, round)[0]!
     let longestSliceMs = 0
     let totalMs = 0
@@ -179,7 +182,7 @@ function checkpointCosts(groups: number, offsets: number, rounds: number): Figur
   }
 }
 
-/** As many groups as a cluster may have, each at its own moment of every second, over the log of one agent. */
+/** Measures one agent's log while 1,000 groups each commit once per second, at random phases. */
 async function loadOf(insertMs: number, seconds: number): Promise<Figures> {
   const groups = 1_000
   const program = Effect.gen(function* () {
@@ -223,7 +226,7 @@ async function loadOf(insertMs: number, seconds: number): Promise<Figures> {
 }
 
 const OF_TEN = "1,000 groups x 10"
-/** Without its members. */
+/** The target for the memory of a group, not counting its members. */
 const GROUP_BYTES_BAR = 4_096
 const PARTS: Readonly<Record<string, (isQuick: boolean) => Figures | Promise<Figures>>> = {
   [OF_TEN]: () => memoryOf(1_000, 10),

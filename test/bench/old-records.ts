@@ -1,10 +1,10 @@
 /**
- * Catching up: one consumer of old records in small segments, from a bucket whose GETs take 30 ms. Nothing of it was read
- * before, so no cache has it.
+ * Measures one consumer that catches up on old records in small segments, from a bucket whose GETs take 30 ms. All
+ * caches are cold.
  *
- * A little of it lies in buckets in memory, and is read with nothing brought ahead as well. With `--old-mib` there is as much as
- * is asked for, in buckets of this machine's disk, and it is read once, as it is: by then the log's runs have left memory, so
- * index pages are read too.
+ * By default, a small amount of data is in memory buckets, and is read both with and without read-ahead. With
+ * `--old-mib`, the given amount is in directory buckets, and is read once, with read-ahead. By then the runs are no
+ * longer resident in memory, so the agent also reads index pages.
  */
 import { mkdtempSync, rmSync, statfsSync } from "node:fs"
 import { join } from "node:path"
@@ -24,9 +24,9 @@ import {
 } from "./benchmark.ts"
 
 const MiB = 1024 * 1024
-/** What a GET of the own region's bucket takes here, at least. */
+/** The delay that is added to each GET from the reader's regional bucket. */
 const GET_MS = 30
-/** One read that the disk, or a busy machine, kept waiting must not end a run of minutes. */
+/** The timeout is long, so that one read that a slow disk or a busy machine delays cannot fail a run of minutes. */
 const GET_TIMEOUT_MS = 60_000
 const TOPIC = "old"
 
@@ -34,11 +34,11 @@ export const catchUpWithOld = (options: BenchmarkOptions): Promise<Figures> =>
   Effect.runPromise(options.oldMebibytes === undefined ? little(options) : much(options.dir, options.oldMebibytes))
 
 interface Reading {
-  /** A segment each. */
+  /** The records per batch. Each batch becomes one segment. */
   readonly batchRecords: number
   readonly bytes: number
   readonly ahead: "with" | "without"
-  /** Where buckets are; undefined: in memory. */
+  /** The directory of the buckets. Without it, they are in memory. */
   readonly dir?: string
 }
 
@@ -47,13 +47,13 @@ interface CaughtUp {
   readonly gets: number
   readonly getsPerBlock: number
   readonly blocksAhead: number
-  /** Of the process, which is the consumer and all agents, in processors. */
+  /** The average number of cores used by this process, which runs the consumer and all agents. */
   readonly processors: number
-  /** Of the time in which its event loop had work. */
+  /** The event loop's utilization, from 0 to 1. */
   readonly loopBusy: number
 }
 
-/** A cluster of its own. */
+/** Starts a new cluster, writes the records, and measures how fast one consumer reads them. */
 const catchUp = ({ batchRecords, bytes, ahead, dir }: Reading): Effect.Effect<CaughtUp, unknown> =>
   Effect.scoped(
     Effect.gen(function* () {
@@ -93,7 +93,7 @@ const catchUp = ({ batchRecords, bytes, ahead, dir }: Reading): Effect.Effect<Ca
 
 type Replaceable<A> = { -readonly [Key in keyof A]: A[Key] }
 
-/** For whoever asks next, one at a time: there may be more of them than memory has room for. */
+/** Yields the copies lazily, because they may not all fit in memory. */
 function* copiesOf(batch: Buffer, count: number): Generator<Buffer> {
   for (let number = 0; number < count; number++) yield Buffer.from(batch)
 }
@@ -117,7 +117,7 @@ const little = Effect.fnUntraced(function* ({ quick }: BenchmarkOptions) {
     const without: Array<CaughtUp> = []
     const ahead: Array<CaughtUp> = []
     const reading = { batchRecords, bytes: mebibytes * MiB }
-    // In turns, so that both have the same share of what else the machine does.
+    // The two variants alternate, so that other load on the machine affects both equally.
     for (let round = 0; round < (quick ? 1 : 3); round++) {
       without.push(yield* catchUp({ ...reading, ahead: "without" }))
       ahead.push(yield* catchUp({ ...reading, ahead: "with" }))
@@ -143,7 +143,7 @@ const little = Effect.fnUntraced(function* ({ quick }: BenchmarkOptions) {
   return figures
 })
 
-/** MiB/s with one GET after the other. */
+/** Returns the MiB/s of sequential GETs. */
 const serialRate = (batchRecords: number): number => (batchRecords * recordBytes * 1_000) / MiB / GET_MS
 
 const much = Effect.fnUntraced(function* (parent: string, mebibytes: number) {

@@ -1,4 +1,6 @@
-/** Runs a benchmark program that starts distant regions. It is skipped if network namespaces or PostgreSQL are missing. */
+/**
+ * Runs a benchmark program that starts distant regions. It is skipped if network namespaces or PostgreSQL are missing.
+ */
 import { chmodSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"

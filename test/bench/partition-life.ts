@@ -1,9 +1,10 @@
 /**
- * Takes very many partitions through their life on three real agents, and measures each step: its duration, the CPU time
- * and the longest pause of the agents, and the highest latency of a steady producer on another topic.
+ * Takes very many partitions through their lifecycle on three real agents. For each step, it measures the duration, the
+ * agents' CPU time and longest pause, and the highest latency of a steady producer on another topic.
  *
- * The log has few entries, so the numbers of entries for a window and for a checkpoint are lowered. The agents run from
- * the sources for that reason. The steady producer sends a record every 100 ms to the last agent, which is never killed.
+ * The log has few entries, so the benchmark lowers the entry counts that trigger an index flush and a checkpoint. The
+ * agents run from the sources for that reason. The steady producer sends a record every 100 ms to the last agent, which
+ * is never killed.
  */
 import { strict as assert } from "node:assert"
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs"
@@ -90,7 +91,10 @@ class Measurements {
     this.memory["emptyResidentMiB"] = rounded(Math.max(...this.pids().map(peakResidentMiB)), 0)
   }
 
-  /** An agent that starts during the step counts with its CPU time. Its pauses do not count, because it serves nobody. */
+  /**
+   * Measures one step. An agent that starts during the step adds its CPU time, but not its pauses, because it has no
+   * clients yet.
+   */
   async step(name: string, work: () => Promise<unknown>): Promise<void> {
     await this.producer.takeHighestMs()
     const cpuBefore = new Map(this.pids().map((pid) => [pid, cpuSeconds(pid)]))

@@ -1,6 +1,7 @@
 /**
  * The cluster of the benchmarks `peer-bytes` and `agent-groups`: real agent processes of any version, with buckets in
- * directories and a SQLite database. One agent may run in a remote region. The measured region grows during a benchmark.
+ * directories and a SQLite database. One agent may run in a remote region. The measured region grows during a
+ * benchmark.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,6 +1,6 @@
 /**
- * The main-thread CPU time of requesting runs from the owner of their block, for both agents together. The agents run in this
- * process, over loopback without TLS, and the owner has the block in its cache.
+ * The main-thread CPU time of requesting runs from the owner of their block, for both agents together. The agents run
+ * in this process, over loopback without TLS, and the owner has the block in its cache.
  */
 import { Effect } from "effect"
 import { blockOf } from "#core/fetch/blocks.ts"

@@ -1,7 +1,8 @@
 /**
- * What a request between agents costs, over the loopback: one after the other, and as many in flight as a connection
- * takes. Client and server share this process, so a request's processor time is that of both sides together.
- * Method: rounds after a warm-up, the median; run it alone on a quiet machine: npm run bench -- peer
+ * Measures the cost of a request between agents over loopback, both one at a time and with the most requests in flight
+ * that a connection allows. Client and server share this process, so the CPU time covers both sides.
+ *
+ * The figures are medians over the rounds after a warm-up. Run it alone on a quiet machine: `npm run bench -- peer`.
  */
 import { Effect, Layer, Logger } from "effect"
 import * as tcp from "#backends/network/tcp.ts"

@@ -1,9 +1,9 @@
 /**
- * Measures the cases of placement-latency.bench.ts, which runs this program in its own network.
+ * Measures the cases of placement-latency.bench.ts, which runs this program in its own network namespace.
  *
  * One connection in each region sends records of 1 KiB. The sequencer has only one INSERT in flight, so the latency
  * depends on what else is committed. Most cases measure a quiet log: the regions take turns, and a record is sent when
- * the previous one is acknowledged. A continuous case measures the waits of producers for each other. The benchmark
+ * the previous one is acknowledged. A continuous case measures how long producers wait for each other. The benchmark
  * lists the log entries of each case, and its last two columns show how many of the records took the faster paths.
  */
 import { mkdirSync } from "node:fs"
@@ -42,7 +42,9 @@ const TIME_EFFECTS = new Set(["time-passed", "offsets-committed"])
 
 const topicOf = ({ name }: LatencyCase, region: RegionName): string => `${name}-${region}`
 
-/** Writes batches of the given number of records without waiting for responses, until the returned function is called. */
+/**
+ * Writes batches of the given number of records without waiting for responses, until the returned function is called.
+ */
 async function startBulkLoad(bootstrap: string, records: number, topic = BULK.topic): Promise<() => Promise<void>> {
   const connection = await RawConnection.open(bootstrap)
   const frame = produceFrame(topic, [{ partition: 0, batch: randomBatch(records) }])

@@ -1,4 +1,4 @@
-/** What a process costs, as the kernel counts it. */
+/** Reads the resource usage of processes from /proc. */
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs"
 
 const ticksPerSecond = 100
@@ -23,13 +23,13 @@ function statusMiB(pid: number, field: string): number {
   return Number(kibibytes) / 1_024
 }
 
-/** How long the process's first thread, which runs its JavaScript, was ready and had no processor. */
+/** Returns how long the process's main thread has been runnable but waiting for a CPU. */
 export function processorWaitSeconds(pid: number): number {
   const [, waitedNs = "0"] = readFileSync(`/proc/${pid}/schedstat`, "utf8").split(" ")
   return Number(waitedNs) / 1e9
 }
 
-/** The process's TCP connections to that port, over IPv4. */
+/** Counts the process's IPv4 TCP connections to the given remote port. */
 export function connectionsTo(pid: number, port: number): number {
   const files = readdirSync(`/proc/${pid}/fd`)
   const own = new Set(files.map((fd) => statSync(`/proc/${pid}/fd/${fd}`, { throwIfNoEntry: false })?.ino))

@@ -1,8 +1,9 @@
 /**
- * One principal writes with 5 million new producer ids in an hour, over 100 partitions. Is memory flat, and are the
- * producers of another principal on the same partitions unaffected?
- * Method: an agent's admission, the sequencer's verdict, the entry's bytes and the log state, with default limits and without
- * sockets or buckets. The hour passes as fast as it can: npm run bench -- producer-ids
+ * One principal writes to 100 partitions with 5 million new producer ids in an hour. The benchmark checks that memory
+ * stays flat, and that another principal's producers on the same partitions are unaffected.
+ *
+ * Method: the agent's admission control, the sequencer's decisions, the entry encoding and the log state are real, with
+ * default limits and without sockets or buckets. The hour is simulated. Run it with `npm run bench -- producer-ids`.
  */
 import assert from "node:assert/strict"
 import { collectGarbage } from "../collect-garbage.ts"
@@ -19,7 +20,7 @@ const heapMiB = (): number => {
   return process.memoryUsage().heapUsed / 2 ** 20
 }
 
-/** Each second, STEADY's producers write a batch to each partition, and LEAKY's new ones write their only one. */
+/** Each second, STEADY's producers write a batch to each partition, and each new producer of LEAKY writes one batch. */
 const measure = (seconds: number, idsPerSecond: number) => {
   const world = new ProducerWorld({ partitions: PARTITIONS })
   const [silent, busy] = [newProducers(0, PARTITIONS, PARTITIONS), newProducers(PARTITIONS, PARTITIONS, PARTITIONS)]

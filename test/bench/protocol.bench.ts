@@ -1,7 +1,9 @@
 /**
- * What decoding a Produce request and encoding a Fetch answer cost, with four partitions: the two hot messages.
- * Method: many calls after a warm-up, the median of several rounds; run it alone on a quiet machine:
- * node test/bench/protocol.bench.ts
+ * Measures the two hottest protocol operations: decoding a Produce request and encoding a Fetch response, each with
+ * four partitions.
+ *
+ * The figures are medians over several rounds of many calls. Run it alone on a quiet machine:
+ * `node test/bench/protocol.bench.ts`.
  */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -71,7 +73,7 @@ const measure = (run: () => unknown, calls: number): number => {
   return rounds.toSorted((left, right) => left - right)[ROUNDS >> 1]!
 }
 
-/** Prints nanoseconds per operation, a line each. */
+/** Prints the nanoseconds per operation, one line per case. */
 export const run = (): void => {
   const [v9, v13] = [produceFrame(9), produceFrame(13)]
   const cases: ReadonlyArray<readonly [string, number, () => unknown]> = [

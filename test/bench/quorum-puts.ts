@@ -1,10 +1,12 @@
 /**
- * Quorum writes over emulated regions: how long one takes beside its floor, the second fastest bucket's own PUT.
+ * Compares the latency of a quorum write across emulated regions with its floor, which is the PUT latency of the second
+ * fastest bucket.
  *
- * Buckets are in memory behind timers: the round trip to the region (design: us-east-1 to us-west-2 65 ms, to eu-west-1 80 ms)
- * and a store's own time, log-normal with a p50 of 40 and a p99 of 130 ms. The times of all buckets are drawn for each
- * write beforehand, asked or not, so that the floor is that of the same writes. One bucket, the nearest, is then ten times
- * slower, or hangs: the floor of such a write is what the other two give.
+ * The buckets are in memory. A timer delays each PUT by the round trip to its region (from us-east-1, 65 ms to
+ * us-west-2 and 80 ms to eu-west-1), plus a log-normal service time with a p50 of 40 ms and a p99 of 130 ms. The delays
+ * of all buckets are drawn in advance for each write, even if a bucket is not used, so the floor is computed for the
+ * same writes. In two further cases, the nearest bucket is ten times slower or hangs, and the other two determine the
+ * floor.
  */
 import { Context, Effect } from "effect"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
@@ -36,7 +38,7 @@ const lognormalMs = (): number => {
   return STORE_P50_MS * Math.exp(sigma * normal)
 }
 
-/** Of each write, by bucket; infinite where it hangs. */
+/** Draws the PUT latency of each write at each bucket. A bucket that hangs has a latency of Infinity. */
 const drawTimes = (count: number, trouble: Trouble): ReadonlyArray<ReadonlyArray<number>> =>
   Array.from({ length: count }, () =>
     PLACES.map(({ roundTripMs }, index) => {

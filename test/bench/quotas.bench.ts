@@ -1,8 +1,9 @@
 /**
- * What quotas add to a request, by what has been configured: nothing, a quota of another client, of this client, and one of
- * its time as well; and what 10,000 clients with quotas cost in memory.
- * Method: the agent's own counting, around a request that does nothing; the median of rounds after a warm-up:
- * npm run bench -- quotas
+ * Measures the time that quotas add to a request in four cases: no quota, a quota for another client, a byte rate quota
+ * for this client, and an additional request time quota. It also measures the memory of 10,000 clients with quotas.
+ *
+ * Method: the agent's own quota accounting runs around an empty request. The figures are medians over the rounds after
+ * a warm-up. Run it with `npm run bench -- quotas`.
  */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
@@ -69,7 +70,7 @@ const measure = Effect.fnUntraced(function* (rounds: number) {
   const before = usedBytes()
   for (let index = 0; index < 3 * agentLimits.quotaClientsMax; index += 1) request(many, `client-${index}`)
   figures["clientBytes"] = rounded((usedBytes() - before) / agentLimits.quotaClientsMax, 0)
-  // Until here they must be held, or there is nothing to measure.
+  // This call keeps `many` reachable, so that it is not garbage collected before the measurement above.
   request(many, "one more")
   return figures
 })

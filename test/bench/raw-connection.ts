@@ -1,9 +1,9 @@
 /**
- * A socket that sends Kafka requests whose bytes were made beforehand, and takes answers apart no further than needed.
+ * A socket that sends prebuilt Kafka requests, and parses only as much of each response as necessary.
  *
- * A load generator must cost less than what it loads: no client library, no decoding of records, one growing buffer
- * only for an answer that comes in pieces. Requests are of the last versions without tagged fields, which both Meridian
- * and Apache Kafka speak: Produce 7 and Fetch 11. Answers come in the order of their requests.
+ * A load generator must be cheaper than the server that it measures. This one uses no client library, decodes no
+ * records, and copies a response only if it arrives in pieces. Requests use the last versions without tagged fields,
+ * Produce 7 and Fetch 11, which both Meridian and Apache Kafka support. Responses arrive in request order.
  */
 import { connect, type Socket } from "node:net"
 import { connect as connectTls } from "node:tls"
@@ -45,7 +45,7 @@ export class RawConnection {
     return new RawConnection(socket)
   }
 
-  /** The answer's body after its correlation id: a view, good until the next answer of this connection. */
+  /** Resolves with the response after its correlation id. The view is valid until this connection's next response. */
   request(frame: Buffer): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       if (this.ended !== undefined) return reject(this.ended)
@@ -55,16 +55,16 @@ export class RawConnection {
     })
   }
 
-  /** Sends and expects nothing: for a peer that never reads. */
+  /** Sends a request without waiting for a response, for a client that never reads. */
   send(frame: Buffer): void {
-    // Its own copy of the first bytes: a frame is shared by many requests, the correlation id is not.
+    // Many requests share a frame, so the correlation id is written into a copy of its header.
     const head = Buffer.from(frame.subarray(0, 12))
     head.writeInt32BE(this.correlation++, 8)
     this.socket.write(head)
     this.socket.write(frame.subarray(12))
   }
 
-  /** From now on nothing is read from the socket. */
+  /** Stops reading from the socket. */
   stopReading(): void {
     this.socket.pause()
   }
@@ -113,7 +113,7 @@ export function produceFrame(
   return frame(produceKey, produceVersion, body)
 }
 
-/** Fails when any partition was refused. */
+/** Throws if any partition of a Produce response has an error. */
 export function checkProduced(answer: Buffer): void {
   let at = 4
   at += 2 + answer.readInt16BE(at)
@@ -142,11 +142,14 @@ export function fetchFrame(options: {
   return frame(fetchKey, fetchVersion, [...reader, ...noSession, ...wanted, int32(0), text("")])
 }
 
-/** Of the answer to a `fetchFrame`: bytes of records, and the offset after the last of them (-1 without records). */
+/**
+ * Parses the response to a `fetchFrame`. Returns the size of its records and the offset after the last of them, which
+ * is -1 if there are none.
+ */
 export function fetched(answer: Buffer): { readonly bytes: number; readonly next: number } {
   const code = answer.readInt16BE(4)
   if (code !== 0) throw new Error(`the fetch was refused: error ${code}`)
-  // throttle 4, error 2, session 4, topics 4, name, partitions 4
+  // Skips the throttle time (4 bytes), error (2), session id (4), topic count (4), name, and partition count (4).
   let at = 14
   at += 2 + answer.readInt16BE(at) + 4
   const partitionCode = answer.readInt16BE(at + 4)

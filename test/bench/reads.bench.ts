@@ -1,9 +1,9 @@
 /**
- * Reading at the tail by 1, 10 and 50 consumers in each of three regions, each region with three agents, all in one process
- * over real sockets: how often buckets are asked, and how many bytes cross regions, does not depend on how many read.
- * And catching up, with little or much: old-records.ts.
+ * Measures reads at the tail with 1, 10 and 50 consumers in each of three regions. The number of GETs and the
+ * cross-region bytes should not depend on the number of consumers. old-records.ts measures catch-up reads.
  *
- * Buckets are in memory. So rates say what the process can do with all of it at once, not what a cluster can.
+ * Each region has three agents. All of them run in one process, with real sockets and buckets in memory. The rates
+ * therefore show the capacity of this process, not that of a cluster.
  */
 import { Effect, Logger } from "effect"
 import { assert } from "#core/model/assert.ts"
@@ -24,9 +24,9 @@ interface Measured {
   readonly crossRegionPutBytes: number
   readonly crossRegionGetBytes: number
   readonly agentBytes: number
-  /** Of the GETs: second buckets asked, which counts also where they came too late. */
+  /** The hedged GETs to a second bucket, including those that finished too late to be used. */
   readonly hedges: number
-  /** Blocks that their owners did not give, so that the bucket was asked once more. */
+  /** The blocks that their owner did not return, each of which caused an extra GET. */
   readonly notGiven: number
   readonly bytes: number
   readonly consumedPerSecond: number
@@ -69,7 +69,7 @@ const figuresOf = ({ agents, asked }: TestCluster, bytes: number): Omit<Measured
   const sum = <A>(each: ReadonlyArray<A>, value: (one: A) => number): number =>
     each.reduce((total, one) => total + value(one), 0)
   return {
-    // One partition is one run of a segment, and one block.
+    // With one partition, each segment has one run and one block.
     blocks: state.runCount,
     mebibytes: bytes / MiB,
     bytes,

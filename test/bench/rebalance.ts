@@ -1,10 +1,11 @@
 /**
- * Groups over three regions, beside a real Apache Kafka: how long until a group of 3, 30 or 300 members is stable, from its start and
- * from a member's leave.
+ * Measures how long a group of 3, 30 or 300 members in three regions takes to become stable, after it starts and after
+ * a member leaves. The times are compared with a real Apache Kafka.
  *
- * Sides take turns, round by round, with the same clients (group-member.ts). All members of a group begin at once, with no initial
- * delay, and send a heartbeat every 100 ms, for by these they are told of a rebalance. The bar is 1.2 times Kafka's time and one
- * commit, which is measured too: of offsets, by a client beside the coordinator.
+ * The two sides take turns in each round, with the same clients (group-member.ts). All members of a group start at
+ * once, without an initial rebalance delay. They send a heartbeat every 100 ms, because that is how they learn of a
+ * rebalance. The target is 1.2 times Kafka's time plus one commit. The commit's latency is measured too, as an offset
+ * commit from a client in the coordinator's region.
  */
 import { delay } from "../peers/child-process.ts"
 import { type Benchmark, type Figures, isMet, median, printTable, rounded } from "./benchmark.ts"
@@ -46,7 +47,7 @@ async function compare(sides: ReadonlyArray<Side>, rounds: number): Promise<Figu
   return { commitMs, ...figures }
 }
 
-/** Times of each side, which take turns. */
+/** Runs the rounds with the sides taking turns, and returns the times of each side. */
 async function alternate(sides: ReadonlyArray<Side>, members: number, rounds: number) {
   const groups = await Promise.all(
     sides.map(async ({ places }) => ({ connections: await openAll(places, members), times: new Array<Times>() }))
@@ -72,7 +73,7 @@ async function commitOf({ places }: Side): Promise<number> {
   return median(timesMs.slice(1))
 }
 
-/** A group from its beginning to its end. */
+/** Starts a group, lets one member leave, and shuts the group down. Returns the times of the two rebalances. */
 async function measure(connections: ReadonlyArray<GroupConnection>, groupId: string): Promise<Times> {
   const members = connections.map((connection) => new GroupMember(connection))
   const group = new BenchGroup(groupId)
@@ -82,7 +83,7 @@ async function measure(connections: ReadonlyArray<GroupConnection>, groupId: str
   return { start, leave }
 }
 
-/** Members that live on until they leave. */
+/** A group whose members keep sending heartbeats and rejoining until they leave. */
 class BenchGroup {
   private readonly groupId: string
   private readonly present = new Set<GroupMember>()
@@ -95,7 +96,7 @@ class BenchGroup {
     this.groupId = groupId
   }
 
-  /** How long it takes from this change until all share a generation that comes after it. */
+  /** Makes the change, and returns the time until all members share a newer generation. */
   async untilStable(change: () => Promise<void>): Promise<number> {
     const startedAtMs = performance.now()
     const stable = new Promise<number>((resolve) => {

@@ -1,6 +1,6 @@
 /**
- * What validation, CRC, stamping and each codec cost, in MB/s. `run()` prints one line each; run it alone on a quiet
- * machine: `node test/bench/records.bench.ts`.
+ * Measures the throughput of validation, CRC, stamping and each codec in MB/s, and prints one line per case. Run it
+ * alone on a quiet machine: `node test/bench/records.bench.ts`.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "../build-batch.ts"

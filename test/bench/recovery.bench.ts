@@ -1,10 +1,12 @@
 /**
- * Does the memory of a recovery, or of the agent that starts after it, grow with the age of the backup?
- * Method: three agents have written four segments a second each since the backup, every one with an idempotent batch of one record for
- * each of 100 partitions. The bundle recovers them as a process, on SQLite and three directories. Then an agent starts, and serves the
- * oldest and the newest record. Memory is the kernel's peak RSS. The copies of a segment are hard links, so a day takes 28 GB of disk:
+ * Measures whether the memory of a recovery, or of the agent that starts after it, grows with the age of the backup.
  *
- *   npm run bench -- recovery [--backup-minutes 1440] [--segment-rate 12]
+ * Method: since the backup, three agents have each written four segments per second. Every segment has an idempotent
+ * batch of one record for each of 100 partitions. The bundle recovers them in its own process, on SQLite and three
+ * directories. An agent then starts, and serves the oldest and the newest record. Memory is the kernel's peak RSS. The
+ * copies of a segment are hard links, so a day takes 28 GB of disk.
+ *
+ * npm run bench -- recovery [--backup-minutes 1440] [--segment-rate 12]
  */
 import assert from "node:assert/strict"
 import { linkSync, mkdirSync, rmSync, writeFileSync } from "node:fs"

@@ -1,9 +1,10 @@
 /**
- * One agent of a region as a process of its own: put together as in integration tests, over real sockets, a database file that all
- * of them share, and buckets in memory that nobody writes to. What it asks of the others and of the database takes as long as over
- * the wide-area network (wan.ts).
+ * The process of one region's agent. It is assembled as in the integration tests, with real sockets, a SQLite file that
+ * all agents share, and memory buckets that stay empty. Its requests to other agents and to the database have the
+ * delays of a wide-area network (wan.ts).
  *
- * The process tells its parent where clients find it, then, whenever it is asked, how far its log is; it ends with its parent.
+ * The process reports its client port and the length of its log to its parent, once at startup and again on each
+ * message. It exits with its parent.
  */
 import { Effect, Layer, References, type Scope } from "effect"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
@@ -15,23 +16,23 @@ import { REGIONS, startAgent } from "../integration/cluster.ts"
 import { delayedConnector, delayedStore } from "./wan.ts"
 
 export interface RegionAgentOptions {
-  /** Of three; the first is the database's home. */
+  /** The index of the agent's region, from 0 to 2. Region 0 is the database's home. */
   readonly region: number
   readonly file: string
-  /** Of the agent of each region, for the others. */
+  /** The peer port of each region's agent. */
   readonly peerPorts: ReadonlyArray<number>
-  /** To each region. */
+  /** The one-way latency to each region. */
   readonly oneWayMs: ReadonlyArray<number>
   readonly quorumMs: number
 }
 
 export interface RegionAgentReport {
   readonly port: number
-  /** Of the commit log so far. */
+  /** The number of entries in the commit log so far. */
   readonly entries: number
 }
 
-/** As the Kafka beside them: groups begin at once. */
+/** Groups have no initial rebalance delay, as on the Kafka that the agents are compared with. */
 const settings = { ...defaultSettings, groupInitialRebalanceDelayMs: 0 }
 
 const main = (options: RegionAgentOptions): Effect.Effect<never, unknown, Scope.Scope> =>

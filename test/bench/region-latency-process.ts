@@ -1,10 +1,13 @@
 /**
- * Latency over real distances; a program, run by region-latency.bench.ts in a network of its own.
+ * Measures latency across distant regions. region-latency.bench.ts runs this program in its own network namespace.
  *
- * One connection to the agent of each region sends one record of 1 KiB at a time. The floor is the distance to the second
- * nearest bucket and to the sequencer, and a bare commit of the same database. Then a region is lost and comes back while the
- * others' clients go on. Last, a reader in another region waits for a writer's records: the time counts from the produce call to
- * the answer that has them. PUTs are not forwarded, as for large segments. placement-latency.bench.ts measures forwarding.
+ * - Produce: one connection to each region's agent sends one record of 1 KiB at a time. The floor is the sum of the
+ *   round trips to the second nearest bucket and to the sequencer, and a bare commit in the same database.
+ * - Return: a region fails and comes back, while the clients of the other regions keep producing.
+ * - Delivery: a consumer in another region waits for a producer's records. The time runs from the produce call to the
+ *   fetch response with the record.
+ *
+ * PUTs are not forwarded, as with large segments. placement-latency.bench.ts measures forwarding.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -33,13 +36,13 @@ const warmUps = 10
 const bars = { medianAboveFloorMs: 30, p99OverFloor: 1.3, busyMs: 600, quietMs: 350, returnOverBefore: 1.3 }
 const stepDeadlineMs = 120_000
 
-/** `commitMs`: of the database alone. The rest is distance. */
+/** Returns the lowest possible produce latency: the network round trips plus `commitMs`, a bare database commit. */
 const floorOf = (region: RegionName, commitMs: number): number => {
   const puts = DISTANT_REGIONS.map((bucket) => roundTripMs(WAN, region, bucket)).toSorted((a, b) => a - b)
   return rounded(puts[1]! + roundTripMs(WAN, region, home) + commitMs, 0)
 }
 
-/** A row in a table of its own, next to the server. */
+/** Times single-row INSERTs into a separate table, from a client next to the primary. */
 async function commitTimes({ primaryUrl }: DistantRegions, count: number): Promise<number[]> {
   const client = new pg.Client({ connectionString: primaryUrl })
   await client.connect()
@@ -63,7 +66,7 @@ async function producing(regions: DistantRegions, quick: boolean): Promise<Figur
   const rows = [["produce, one record at a time", "floor ms", "p50 ms", "p99 ms", "PUTs", "commit", "in their bars"]]
   const figures: Record<string, Figures> = {}
   for (const region of DISTANT_REGIONS) {
-    // Its metrics begin with its first segment.
+    // The agent exports these metrics only after its first segment.
     await produceTimes(regions.bootstrap[region], 1, 0)
     const before = await spentMs(regions, region)
     const [p50Ms, p99Ms] = quantiles(await produceTimes(regions.bootstrap[region], count, 0))
@@ -82,7 +85,7 @@ async function producing(regions: DistantRegions, quick: boolean): Promise<Figur
   return { commitMs: rounded(commitMs, 1), ...figures }
 }
 
-/** What an agent has waited for its segments' PUTs and commits so far. */
+/** Returns the agent's number of segments so far, and the total time of their PUTs and of their commits. */
 async function spentMs({ agents }: DistantRegions, region: RegionName) {
   const metrics = await agents[region].metrics()
   if (metrics === undefined) throw new Error(`the agent of ${region} does not answer`)
@@ -107,7 +110,7 @@ async function produceTimes(bootstrap: string, count: number, pauseMs: number): 
   return timesMs
 }
 
-/** From each produce call in one region to the answer with its record in another. */
+/** Measures the time from each produce call in one region to the fetch response with its record in another. */
 async function deliveryTimes(
   regions: DistantRegions,
   way: { readonly from: RegionName; readonly to: RegionName; readonly partition: number },
@@ -161,7 +164,7 @@ async function delivering(regions: DistantRegions, quick: boolean): Promise<Figu
   return figures
 }
 
-/** What clients of living regions notice when one comes back, and gets what it has missed. */
+/** Measures the produce latency in the surviving regions while a failed region returns and catches up. */
 async function returning(regions: DistantRegions, quick: boolean): Promise<Figures> {
   const lost = "eu"
   const count = quick ? 40 : 80
@@ -170,7 +173,7 @@ async function returning(regions: DistantRegions, quick: boolean): Promise<Figur
     (await Promise.all(living.map(async (region) => await produceTimes(regions.bootstrap[region], count, 50)))).flat()
   const before = quantiles(await measure())
   await regions.kill(lost)
-  // It misses these.
+  // The failed region misses these writes.
   await measure()
   await regions.bringBack(lost)
   const back = quantiles(await measure())

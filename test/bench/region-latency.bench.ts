@@ -1,6 +1,6 @@
 /**
- * What distance costs: real agents, buckets and databases in three regions, each a network namespace, with 65, 80 and 140 ms
- * between them (region-latency-process.ts). Left out where namespaces cannot be made.
+ * Measures latency with real agents, buckets and databases in three regions that are 65, 80 and 140 ms apart
+ * (region-latency-process.ts). Each region is a network namespace. The benchmark is skipped if it cannot create them.
  */
 import { type BenchmarkOptions, type Figures } from "./benchmark.ts"
 import { runInOwnNetwork } from "./own-network-run.ts"

@@ -1,9 +1,10 @@
 /**
- * The clients of returning-clients.ts, in a process of their own, so that what they cost does not delay those whose latency is
- * measured.
+ * The reconnecting clients of returning-clients.ts. They run in their own process, so that they do not delay the
+ * clients whose latency is measured.
  *
- * Each opens a connection, and again after a pause where it is refused or cut, as real clients do. Then it asks what a consumer asks
- * before it reads: ApiVersions, Metadata, FindCoordinator, JoinGroup, SyncGroup. All stay connected until the parent goes.
+ * Like a real client, each one connects, and retries after a pause if the connection is refused or closed. It then
+ * sends the requests with which a consumer starts: ApiVersions, Metadata, FindCoordinator, JoinGroup and SyncGroup. All
+ * clients stay connected until the parent disconnects.
  */
 import { type SecureContext, createSecureContext } from "node:tls"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -16,17 +17,17 @@ import { GroupConnection, GroupMember } from "./group-member.ts"
 export interface ReturningClients {
   readonly address: string
   readonly count: number
-  /** They come evenly within this time. */
+  /** The clients connect at an even rate within this time. */
   readonly withinMs: number
   readonly topic: string
-  /** They come over TLS, log in with SCRAM-SHA-256, and ask for metadata, as producers do. */
+  /** If set, the clients use TLS, authenticate with SCRAM-SHA-256 and request metadata, as producers do. */
   readonly secured?: { readonly ca: string; readonly user: string }
 }
 
 export interface Returned {
-  /** From the first connection until each was back, in order. */
+  /** The time from the first connection until each client was ready, in ascending order. */
   readonly backMs: ReadonlyArray<number>
-  /** Attempts that were refused or cut. */
+  /** The number of attempts that failed. */
   readonly retries: number
 }
 
@@ -95,7 +96,7 @@ async function main(clients: ReturningClients): Promise<void> {
 
 if (import.meta.main) {
   process.once("disconnect", () => process.exit(0))
-  // Pauses alone keep no process alive.
+  // The timers of `delay` do not keep the process alive, so the IPC channel must.
   process.channel!.ref()
   await main(JSON.parse(process.argv[2]!) as ReturningClients)
 }

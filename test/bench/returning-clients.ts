@@ -1,14 +1,15 @@
 /**
- * What a storm of clients that come back costs those who are served already: 2,000 consumers connect to one agent within a second
- * (200 in quick mode), as after a cut network or the restart of another agent.
+ * Measures how a reconnect storm affects the clients that are already connected. 2,000 consumers (200 in quick mode)
+ * connect to one agent within a second, as they would after a network partition or the restart of another agent.
  *
- * Beside them a few clients go on: some send heartbeats, others produce single records. Their latency is compared with that of the
- * time before, twice: `during` is until the last one is back, `after` is the same time with all of them connected.
+ * Meanwhile, a few established clients send heartbeats or produce single records. Their latency before the storm is
+ * compared with two phases: `during` lasts until the last consumer has connected, and `after` follows with all of them
+ * connected.
  *
- * All run on one machine, which is busier in a storm, whoever serves it. So the same storm comes to another cluster first: what that
- * costs those who are served here (`elsewhere`) is the machine's part, and only what `during` has beyond it is the agent's. The table
- * also says how busy the agent was, and for which part of the time it was ready and had no processor. Clients with a low priority
- * would not help: held up, they come all at once.
+ * Everything shares one machine, so a storm raises latency whichever agent serves it. As a control, the same storm
+ * first hits another cluster (`elsewhere`). Only the latency of `during` beyond that is attributed to the agent. The
+ * table also shows the agent's CPU use, and the share of time in which it waited for a CPU. Running the storm at a low
+ * priority would not help, because delayed clients then arrive all at once.
  */
 import { fork } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -22,7 +23,10 @@ import { checkProduced, produceFrame } from "./raw-connection.ts"
 import { type Returned, type ReturningClients } from "./returning-clients-process.ts"
 
 const servedCount = 10
-/** Between two requests of a client. Segments are dear: with more of them the agent would be busy before anybody comes. */
+/**
+ * The pause between a client's requests. Segments are expensive, so more produce requests would make the agent busy
+ * even before the storm.
+ */
 const pausesMs = { heartbeat: 20, produce: 100 }
 const backBarMs = 10_000
 
@@ -47,7 +51,7 @@ export const returningClients: Benchmark = {
   }
 }
 
-/** Prints its tables. It creates the topic `orders` in both clusters. */
+/** Runs the storm and prints its tables. It creates the topic `orders` in both clusters. */
 export async function measureStorm<C extends Cluster>(options: {
   readonly cluster: C
   readonly other: C
@@ -73,7 +77,7 @@ export async function measureStorm<C extends Cluster>(options: {
       )
     }
     const peaceMs = quick ? 1_000 : 10_000
-    // What comes first is slower: code is compiled, connections to buckets are opened.
+    // This phase is a warm-up, in which code is compiled and connections to the buckets are opened.
     await observed(pid, asks, sleep(peaceMs))
     const before = await observed(pid, asks, sleep(peaceMs))
     const stormElsewhere = comeBack(coming(other))
@@ -95,7 +99,7 @@ type Latencies = Readonly<Record<Asked, ReadonlyArray<number>>>
 
 interface Phase {
   readonly took: Latencies
-  /** Of the agent: processors that it used, and part of the time in which its JavaScript waited for one. */
+  /** `busy` is the cores that the agent used. `waited` is the share of time in which its main thread waited for one. */
   readonly busy: number
   readonly waited: number
 }

@@ -1,8 +1,9 @@
 /**
- * What does a day at 100 MB/s leave in the database, without and with merging?
- * Method: the log, the index flusher, the leader of rewrites and freeing on a SQLite file, with default settings and scaled time. Every
- * segment is full and has a run of every partition. Regions only report the outputs of a plan, and no byte is moved. A part of a day is
- * written, and what grows is multiplied: npm run bench -- rows
+ * Measures what a day at 100 MB/s leaves in the database, with and without merging: `npm run bench -- rows`.
+ *
+ * Method: the log, the index flusher, the rewrite leader and the garbage collector run on a SQLite file, with default
+ * settings and a simulated clock. Every segment is full and has a run for every partition. Regions only report the
+ * outputs of a plan, and move no data. The benchmark writes a part of a day, and extrapolates the tables that grow.
  */
 import { join } from "node:path"
 import { Context, Effect, Layer } from "effect"
@@ -33,7 +34,7 @@ import {
   WrittenHistory
 } from "./written-history.ts"
 
-/** Partitions, and the minutes that are written with them. */
+/** Each load is a number of partitions, and the minutes of data to write. */
 const LOADS = [
   [16, 30],
   [100, 15],
@@ -47,7 +48,7 @@ const MERGE_SETTINGS = {
 }
 const PERIOD_MS = MERGE_DELAY_MS * rewriteLimits.mergePeriodDelays
 const PERIOD_END_MS = Math.ceil(NOW_MS / PERIOD_MS) * PERIOD_MS
-/** Until the last runs have left memory, and have waited for their merge. */
+/** The time after the load in which the last runs leave memory and become due for merging. */
 const REST_MS = 2 * MERGE_DELAY_MS
 const TICK_MS = 1_000
 
@@ -61,7 +62,7 @@ const logOf = (history: WrittenHistory) => {
   return { state, submit, ownBarrier: Effect.void, nowMs, databaseMs: nowMs, steadyMs: nowMs }
 }
 
-/** Each step plans what is due, lets the regions report it, and swaps it. */
+/** Each step creates the plans that are due, reports their outputs as written in every region, and swaps them in. */
 const mergerOf = Effect.fnUntraced(function* (history: WrittenHistory) {
   const { store, state } = history
   const log = logOf(history)

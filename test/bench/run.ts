@@ -1,11 +1,11 @@
 /**
- * The benchmarks: `npm run bench [-- --quick] [-- NAME…]`.
+ * Runs the benchmarks: `npm run bench [-- --quick] [-- NAME…]`.
  *
- * Prints a table per benchmark and, last, one line of JSON with all figures. Names are those of the benchmarks below
- * and of the micro benchmarks (files NAME.bench.ts of this folder). Benchmarks that compare with Apache
- * Kafka are left out, with the reason, where Java or Maven is missing. Nothing that was started lives on.
+ * It prints a table per benchmark, and finally one line of JSON with all figures. A name selects one of the benchmarks
+ * listed below, or a microbenchmark (a file NAME.bench.ts in this directory). If Java or Maven is missing, the
+ * benchmarks that need Apache Kafka are skipped, and the reason is printed. All child processes are killed at the end.
  *
- * Exit code 1 when a benchmark failed, 2 for a name that nothing has.
+ * The exit code is 1 if a benchmark failed, and 2 for an unknown name or an invalid flag.
  */
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs"
 import { availableParallelism, cpus, tmpdir } from "node:os"
@@ -148,7 +148,7 @@ async function main(): Promise<number> {
   return failures === 0 ? 0 : 1
 }
 
-/** Or what is wrong with them. */
+/** Returns the parsed arguments, or an error message. */
 function readArguments() {
   try {
     const { values, positionals } = parseArgs({
@@ -185,7 +185,10 @@ function isSize(value: number | undefined, max: number): boolean {
   return value === undefined || (Number.isInteger(value) && value >= 1 && value <= max)
 }
 
-/** One benchmark per file: its function `run`, or where it has none the file as a program, except in quick mode. */
+/**
+ * Returns one benchmark per NAME.bench.ts file. It calls the file's exported `run`. A file without that export runs as
+ * a program, and is skipped in quick mode.
+ */
 function microBenchmarks(): Benchmark[] {
   return readdirSync(import.meta.dirname)
     .filter((file) => file.endsWith(suffix))

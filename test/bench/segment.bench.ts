@@ -1,7 +1,8 @@
 /**
- * What gathering and sealing a segment cost, and what writing and reading it in a directory cost.
- * Method: fixed batches, some warm-up, the median of several rounds; run it alone on a quiet machine:
- * node test/bench/segment.bench.ts [directory]
+ * Measures the cost of building and sealing a segment, and of writing and reading it in a directory bucket.
+ *
+ * The batches are fixed, and the builder's figures are medians over several rounds. Run it alone on a quiet machine:
+ * `node test/bench/segment.bench.ts [directory]`.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"

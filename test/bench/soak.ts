@@ -1,8 +1,8 @@
 /**
  * Runs one agent at full load, and checks that its memory stays flat and within `memory.bytes`.
  *
- * TLS clients produce compressed batches as fast as they can, and a consumer verifies every record. The agent also merges
- * the records, and deletes them after 40 seconds, so the buckets need only a few GB of the machine's memory.
+ * TLS clients produce compressed batches as fast as they can, and a consumer verifies every record. The agent also
+ * merges the records, and deletes them after 40 seconds, so the buckets need only a few GB of the machine's memory.
  */
 import { readFileSync } from "node:fs"
 import { GiB, MiB } from "#core/model/byte-units.ts"

@@ -1,4 +1,4 @@
-/** How long a playground of three regions takes from its command to the line that says "ready", new and with data. */
+/** Measures how long a three-region playground takes to print "ready", in a new directory and in an existing one. */
 import { join } from "node:path"
 import { startPlayground } from "../system/harness.ts"
 import { type Benchmark, median, printTable, rounded } from "./benchmark.ts"

@@ -1,11 +1,13 @@
 /**
- * How long producers wait when the agent that sequences the log dies (kill -9) or freezes (SIGSTOP).
+ * Measures how long producers wait when the sequencer's agent is killed (kill -9) or frozen (SIGSTOP).
  *
- * A playground of three regions on SQLite, and on PostgreSQL where there is one. On SQLite nobody is frozen: whoever is, in the
- * middle of a write, keeps the file locked for all others, so that would measure when it was hit. In each region a producer that knows only
- * its region's agent sends one record every 20 ms, whatever became of the last. Each round hits the agent that sequences
- * just then; the gap is the longest time that a producer of a region that is well had no acknowledgement. Then the agent
- * comes back (the playground starts it again; SIGCONT), and the next round begins when all producers are served again.
+ * A playground of three regions runs on SQLite, and on PostgreSQL if it is installed. Agents on SQLite are not frozen:
+ * one that is frozen during a write keeps the file locked, so the result would depend on the moment of the signal.
+ *
+ * In each region, a producer that knows only the local agent sends a record every 20 ms, without waiting for responses.
+ * Each round signals the current sequencer. The gap is the longest time without an acknowledgement for a producer in an
+ * unaffected region. The agent then returns, because the playground restarts it or it gets SIGCONT. The next round
+ * starts when all producers are steady again.
  */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -41,7 +43,7 @@ const ON_SERVER: ReadonlyArray<Fault> = ["kill -9", "SIGSTOP"]
 
 const topic = "takeover"
 const intervalMs = 20
-/** Served again: acknowledgements all this time, never so long apart. */
+/** A producer is steady if its acknowledgements in the last `steadyMs` had no gap of `steadyGapMs` or more. */
 const steadyMs = 1_000
 const steadyGapMs = 250
 const roundDeadlineMs = 60_000
@@ -108,7 +110,7 @@ interface Sequencer {
   readonly epoch: number
 }
 
-/** The log as the database has it, whichever agents are alive. */
+/** Follows the log directly in the database, so it does not depend on any agent. */
 function follow(dir: string, metadata: string | undefined): ManagedRuntime.ManagedRuntime<FollowedLog, unknown> {
   const store =
     metadata === undefined ? sqlite.make({ file: join(dir, "metadata.db"), fsync: false }) : server(metadata)
@@ -118,7 +120,7 @@ function follow(dir: string, metadata: string | undefined): ManagedRuntime.Manag
   )
 }
 
-/** The playground has made its tables. */
+/** Opens the PostgreSQL store without migrating it, because the playground has already created the tables. */
 function server(url: string): ReturnType<typeof postgres.make> {
   const locations = parsePostgresUrl(url, process.cwd())
   if (typeof locations === "string") throw new Error(locations)
@@ -139,14 +141,14 @@ interface Round {
   readonly fault: Fault
 }
 
-/** One round; answers with the gap of each producer whose region's agent was well. */
+/** Runs one round, and returns the gap of each producer in an unaffected region. */
 async function hit({ dir, sequencer, producers, fault }: Round): Promise<ReadonlyArray<number>> {
   await until("all producers are served", roundDeadlineMs, () => producers.every((each) => each.isSteady()))
   const { holder, epoch } = sequencer()
   if (holder === undefined) throw new Error("the log has no sequencer")
   const pid = Number.parseInt(readFileSync(join(dir, "agents", `${holder.name}.pid`), "utf8"), 10)
   const well = producers.filter(({ region }) => PLAYGROUND_REGIONS[region] !== holder.region)
-  // Not always at the same moment after a record.
+  // A random delay varies the moment of the fault relative to the last record.
   await delay(Math.random() * intervalMs)
   const fromMs = performance.now()
   process.kill(pid, FAULTS[fault])
@@ -166,10 +168,10 @@ function refusedBy(producers: ReadonlyArray<Producer>): number {
   return producers.reduce((sum, { refused }) => sum + refused, 0)
 }
 
-/** One record every 20 ms to one agent, connected anew when the connection is lost. */
+/** Sends a record to one agent every 20 ms, and reconnects when the connection is lost. */
 class Producer {
   readonly region: number
-  /** Answers that were an error. */
+  /** The number of error responses. */
   refused = 0
   private readonly address: string
   private readonly frame: Buffer
@@ -189,7 +191,7 @@ class Producer {
     this.connection?.close()
   }
 
-  /** From here on it must be served anew to be steady. */
+  /** Discards past acknowledgements, so that the producer is steady only after it has been served again. */
   forget(): void {
     this.ackedAtMs.length = 0
   }
@@ -200,7 +202,7 @@ class Producer {
     return gapMs([nowMs - steadyMs, ...recent, nowMs]) < steadyGapMs
   }
 
-  /** Since then, from the last acknowledgement before it. */
+  /** Returns the longest gap between acknowledgements, starting from the last one before `fromMs`. */
   longestGapMs(fromMs: number): number {
     const before = this.ackedAtMs.findLast((atMs) => atMs <= fromMs) ?? fromMs
     return gapMs([before, ...this.ackedAtMs.filter((atMs) => atMs > fromMs)])
@@ -212,7 +214,7 @@ class Producer {
         this.connection ??= await RawConnection.open(this.address)
         void this.send(this.connection)
       } catch {
-        // Its agent is dead: the playground starts it again.
+        // The agent is down until the playground restarts it.
       }
       await delay(intervalMs)
     }

@@ -1,7 +1,7 @@
 /**
  * Measures what TLS costs. First, a storm of 1,000 new TLS connections with SCRAM hits an agent and a Kafka node, as in
- * returning-clients.ts. Then the production case of `produce-consume` runs with a TLS client and with a plaintext client.
- * Its batches are not compressed, so that encryption is as large a part of the work as it can be.
+ * returning-clients.ts. Then the production case of `produce-consume` runs with a TLS client and with a plaintext
+ * client. Its batches are not compressed, so that encryption is as large a part of the work as it can be.
  */
 import { join } from "node:path"
 import { Credentials } from "../compat/security/credentials.ts"
@@ -41,7 +41,7 @@ async function measureStorms({ dir, quick }: BenchmarkOptions): Promise<Figures>
   const kafka = kept(
     await startSecuredKafka(credentials, {
       dir: join(dir, "kafka"),
-      // With its default of 50 the storm would measure the retransmissions of TCP.
+      // With Kafka's default backlog of 50, the storm would measure TCP retransmissions.
       properties: { ...OPEN, "socket.listen.backlog.size": "4096" },
       heapMiB: 1_024,
       compiled: "fast"

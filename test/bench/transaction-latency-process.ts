@@ -1,8 +1,10 @@
 /**
- * The latency of a read-process-write cycle over real distances. transaction-latency.bench.ts runs this program in its own network.
+ * Measures the latency of a read-process-write cycle across distant regions. transaction-latency.bench.ts runs this
+ * program in its own network namespace.
  *
- * A Java client in each region takes turns at three steps: a plain produce of 100 records to 10 partitions, a plain offset commit, and
- * a cycle that does both in a transaction. The cycle should cost one produce and at most two commits.
+ * A Java client in each region takes turns at three steps: a plain produce of 100 records to 10 partitions, a plain
+ * offset commit, and a cycle that does both in a transaction. The cycle should cost one produce and at most two
+ * commits.
  */
 import { mkdirSync } from "node:fs"
 import { loadavg } from "node:os"

@@ -41,7 +41,7 @@ export async function startTransactionLoad(
   }
 }
 
-/** A Java producer that starts earlier would keep using the older protocol. */
+/** Waits for `transaction.version` 2. A Java producer that starts earlier would keep using the older protocol. */
 export async function untilProtocol2(bootstrap: string): Promise<void> {
   const version = Effect.flatMap(clusterAt(bootstrap), (cluster) =>
     fetchTransactionVersion(cluster, COMMAND_DEADLINE_MS)

@@ -1,9 +1,10 @@
 /**
  * Transactions per second on a playground of three regions, and on Apache Kafka with three nodes and three replicas.
  *
- * A transaction has 100 records of 1 KiB in 10 partitions. All clusters run at the same time and take turns in short rounds,
- * with the same Java process as their client. Nothing syncs files to the disk. Meridian runs twice: with the playground's
- * `flush.interval.ms: 0`, and with the default of 250, which limits the cost of PUT requests to a cloud's object store.
+ * A transaction has 100 records of 1 KiB in 10 partitions. All clusters run at the same time and take turns in short
+ * rounds, with the same Java process as their client. Nothing syncs files to the disk. Meridian runs twice: with the
+ * playground's `flush.interval.ms: 0`, and with the default of 250, which limits the cost of PUT requests to a cloud's
+ * object store.
  */
 import { loadavg } from "node:os"
 import { join } from "node:path"

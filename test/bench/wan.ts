@@ -1,29 +1,32 @@
 /**
- * A wide-area network between agents and a database on one machine: the ports with delays.
+ * Emulates a wide-area network between agents and a database on one machine, by adding delays to the `Connector` and
+ * `MetadataStore` services.
  *
- * A connection's bytes arrive after the one-way delay of its two regions, in order, in both directions; opening it takes a
- * round trip. A call of the database takes a round trip to its home, a write also the quorum's delay before it can be seen.
- * Bandwidth is not limited and nothing is lost. Both sides of a connection are delayed by who opened it.
+ * A connection delivers its bytes in order, after the one-way delay between its two regions. Opening it takes a round
+ * trip. The side that opened the connection applies the delay for both directions. A database call takes a round trip
+ * to the home region, and a write also waits for the quorum delay before it becomes visible. Bandwidth is unlimited,
+ * and nothing is lost.
  *
- * Delays are timers of this process: a busy event loop makes them longer, never shorter than by a millisecond.
+ * The delays are timers in this process. A busy event loop lengthens them, and they are never more than a millisecond
+ * too short.
  */
 import { Effect } from "effect"
 import { type Connector } from "#core/ports/connector.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Transport } from "#core/ports/network.ts"
 
-/** Bytes on their way in one direction before the sender is told to wait: more than the product ever has there. */
+/** The bytes in flight in one direction at which the sender gets back-pressure. The product never has this many. */
 const BYTES_UNDER_WAY = 16 * 1024 * 1024
-/** Timers are of whole milliseconds, and may come early by a part of one. */
+/** Timers have a resolution of one millisecond, and can fire a fraction of one early. */
 const EARLY_MS = 0.5
 
 export interface Wan {
   readonly quorumMs: number
-  /** Round trips by "REGION REGION"; nothing for those that are not there. */
+  /** The round trip times, keyed by "REGION REGION". A pair that is not listed has no delay. */
   readonly roundTripsMs: Readonly<Record<string, number>>
 }
 
-/** Three regions of one continent and another; the database's home is the first. */
+/** Three regions on two continents. The first one is the database's home. */
 export const WAN: Wan = {
   quorumMs: 65,
   roundTripsMs: { "home west": 65, "home eu": 80, "west eu": 140 }
@@ -32,7 +35,7 @@ export const WAN: Wan = {
 export const roundTripMs = ({ roundTripsMs }: Wan, one: string, other: string): number =>
   roundTripsMs[`${one} ${other}`] ?? roundTripsMs[`${other} ${one}`] ?? 0
 
-/** Values come out after a delay, in the order in which they came in. */
+/** Delivers values in order, each after a fixed delay. */
 export class DelayLine<A> {
   readonly #delayMs: number
   readonly #deliver: (value: A) => void
@@ -70,7 +73,7 @@ export class DelayLine<A> {
   }
 }
 
-/** `oneWayMs`: to whoever listens on that port. */
+/** `oneWayMs` returns the one-way delay to the listener on a port. */
 export const delayedConnector = (
   connector: Connector["Service"],
   oneWayMs: (port: number) => number
@@ -163,13 +166,13 @@ const READS: ReadonlySet<string> = new Set<keyof Store>([
 ])
 
 export interface StoreDelays {
-  /** To the database's home. */
+  /** The one-way delay to the database's home region. */
   readonly oneWayMs: number
-  /** Until a majority of the database's regions has a write. */
+  /** The time to replicate a write to a majority of the database's regions. */
   readonly quorumMs: number
 }
 
-/** Each call as one round trip, also the few that are several statements. */
+/** Delays each call by one round trip, including the few calls that run several statements. */
 export const delayedStore = (store: Store, { oneWayMs, quorumMs }: StoreDelays): Store => {
   const delayed = <A>(operation: string, call: Effect.Effect<A, MetadataError>): Effect.Effect<A, MetadataError> => {
     const beforeMs = READS.has(operation) ? oneWayMs : oneWayMs + quorumMs

@@ -1,4 +1,7 @@
-/** A log that one sequencer writes into a real database, on a clock that its caller moves. Segments exist only by their commits. */
+/**
+ * Writes a log to a real database as a single sequencer would, on a clock that the caller advances. Segments are
+ * committed, but their bytes are never written.
+ */
 import assert from "node:assert/strict"
 import { randomUUID } from "node:crypto"
 import { DatabaseSync } from "node:sqlite"
@@ -41,14 +44,14 @@ export class WrittenHistory {
     this.nowMs = nowMs
   }
 
-  /** With one topic that keeps everything. */
+  /** Starts the log, with one topic that has unlimited retention. */
   readonly begin = Effect.fnUntraced(function* (this: WrittenHistory) {
     yield* this.#append([{ kind: "genesis", clusterId: CLUSTER_ID }])
     yield* this.submitAll([{ kind: "raise-format", level: LEVEL_OF_STORAGE }])
     yield* this.submitAll([{ ...createTopicOf(TOPIC_NAME, 1, this.partitions), configs: [["retention.ms", "-1"]] }])
   })
 
-  /** In one entry. */
+  /** Decides the commands and appends them as one entry. */
   readonly submitAll = (commands: ReadonlyArray<Command>) =>
     Effect.suspend(() => {
       const { effects, results } = decide(this.state, commands, { nowMs: Math.floor(this.nowMs) })
@@ -68,7 +71,9 @@ export class WrittenHistory {
     })
   }
 
-  /** A full segment, created now, with about equal shares of these partitions. */
+  /**
+   * Builds the commit of a full segment, created now, with runs of similar size for `count` partitions from `first`.
+   */
   segment(first = 0, count = this.partitions): CommitSegment {
     const createdAtMs = Math.floor(this.nowMs)
     let byteOffset = SEGMENT_HEADER_BYTES
@@ -84,7 +89,7 @@ export class WrittenHistory {
     return { kind: "commit-segment", ...place, ...sizes, runs }
   }
 
-  /** Intervals go by this history's clock. Timeouts stay real. */
+  /** Runs the effect with this history's time as its monotonic clock. Timeouts still use real time. */
   readonly onItsClock = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Clock.clockWith((real) => {
       const monotonicTimeNanosUnsafe = () => BigInt(Math.floor(this.nowMs)) * 1_000_000n
@@ -106,7 +111,7 @@ const VALUE_COLUMNS = { index_pages: "page", segment_lists: "list", commit_log: 
 
 export type TableSizes = Readonly<Record<keyof typeof VALUE_COLUMNS, { readonly rows: number; readonly bytes: number }>>
 
-/** Of a SQLite file. Bytes are those of the values, without keys and indexes. */
+/** Returns the table sizes of a SQLite file. The bytes count only values, not keys or indexes. */
 export function tableSizesOf(file: string): TableSizes {
   using database = new DatabaseSync(file, { readOnly: true })
   const sizes = Object.entries(VALUE_COLUMNS).map(([table, column]) => [

@@ -1,9 +1,9 @@
 /**
  * A year of merged records: a log state, and a database with its index pages and segment lists.
  *
- * The history is a model at a scale of 1:64. It has 16 partitions in place of 1,024, and one segment and one list in place
- * of 64. Each partition gets 1,024 runs a day, and a segment has one run of each of a topic's four partitions. With runs of
- * 4 MiB, the full-size cluster has received 50 MB/s and stores 1.6 PB.
+ * The history is a model at a scale of 1:64. It has 16 partitions in place of 1,024, and one segment and one list in
+ * place of 64. Each partition gets 1,024 runs a day, and a segment has one run of each of a topic's four partitions.
+ * With runs of 4 MiB, the full-size cluster has received 50 MB/s and stores 1.6 PB.
  */
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"

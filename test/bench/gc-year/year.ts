@@ -1,10 +1,10 @@
 /**
  * Runs the real garbage collector on a year of history (history.ts), in virtual time.
  *
- * The model has 1/64 of the data. All batch sizes are divided by 64, so the collector makes as many calls as it would at full
- * size. Its measured CPU time is multiplied by 64, and blocks its agent's thread in virtual time. A database call takes 65 ms,
- * and a deletion in a bucket takes 500 ms. Costs that do not depend on the amount of data are multiplied too, so the results
- * are somewhat pessimistic.
+ * The model has 1/64 of the data. All batch sizes are divided by 64, so the collector makes as many calls as it would
+ * at full size. Its measured CPU time is multiplied by 64, and blocks its agent's thread in virtual time. A database
+ * call takes 65 ms, and a deletion in a bucket takes 500 ms. Costs that do not depend on the amount of data are
+ * multiplied too, so the results are somewhat pessimistic.
  */
 import assert from "node:assert/strict"
 import { Effect, Semaphore } from "effect"

@@ -31,7 +31,9 @@ export const sumOf = <Item>(items: Iterable<Item>, valueOf: (item: Item) => numb
   return sum
 }
 
-/** A backlog is flat if it grows by at most this many seconds per second, so its stage does 95 % of the work or more. */
+/**
+ * A backlog is flat if it grows by at most this many seconds per second, so its stage does 95 % of the work or more.
+ */
 export const GROWTH_MAX = 0.05
 
 /**

@@ -82,7 +82,7 @@ export class Database {
         this.call(client, activity, statement, (outcome) => client.thread.run(activity, () => resume(outcome as never)))
       })
     )
-    // Every statement ends in time by construction, so the store needs no second deadline.
+    // Every simulated statement completes or times out by itself, so the store needs no deadline of its own.
     return calls as MetadataStore["Service"]
   }
 

@@ -49,7 +49,9 @@ const WRITING: Experiment = {
   run: ([agent], data, sample) => sample("produce", () => agent!.produce(data))
 }
 
-/** Each region reads and merges in its own bucket only. The cache is too small to keep the segments that were written. */
+/**
+ * Each region reads and merges in its own bucket only. The cache is too small to keep the segments that were written.
+ */
 const READING: Experiment = {
   agents: 1,
   buckets: 1,

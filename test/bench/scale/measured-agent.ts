@@ -28,7 +28,9 @@ export interface MeasuredAgentOptions {
   /** The agent writes each segment to this many buckets. */
   readonly buckets: number
   readonly workerThreads: number
-  /** With this field, clients use TLS and the buckets are on this S3 server. Without it, the buckets are directories. */
+  /**
+   * With this field, clients use TLS and the buckets are on this S3 server. Without it, the buckets are directories.
+   */
   readonly tls?: { readonly endpoint: string; readonly identity: ReturnType<ServerTls["identity"]> }
 }
 

@@ -81,7 +81,8 @@ export class Producers {
   commit(agent: Agent, segment: CommitSegment, done: () => void): void {
     this.log.submit(agent, "producing", segment, (result) => {
       const isAccepted = result?.runs.every((batches) => batches.every((batch) => batch.result === "accepted"))
-      // A refusal means that the sequencer's queue is full. The model does not resend, so the backlog shows the wall.
+      // A refusal means that the sequencer's queue is full. The model does not resend, so the backlog shows the
+      // overload.
       this.isRefused ||= result === undefined
       assert(isAccepted === true || this.isRefused, "the sequencer must accept every batch")
       if (isAccepted === true) agent.thread.send(done)

@@ -61,8 +61,8 @@ const DEFAULT_PERIODS: Periods = {
 }
 
 /**
- * Unless a scenario says otherwise, clients use TLS and the buckets are on S3. Frequent flushes let merging start early.
- * The scenario ends before the later stages have settled.
+ * Unless a scenario says otherwise, clients use TLS and the buckets are on S3. Frequent flushes let merging start
+ * early. The scenario ends before the later stages have settled.
  */
 const USUAL = {
   bytesPerSecond: 1 * GB,
@@ -94,7 +94,7 @@ export const TINY: Scenario = {
   judged: BACKLOGS
 }
 
-/** The batches grow and the runs get shorter with the load, because the simulation's own CPU time is limited. */
+/** At higher loads, batches are larger and scenarios are shorter, to limit the simulation's own CPU time. */
 const LOADS: ReadonlyArray<Partial<Scenario> & Pick<Scenario, "bytesPerSecond">> = [
   { bytesPerSecond: 0.1 * GB, batchBytes: 64 * KiB, agents: 12, periods: { ...USUAL.periods, mergeDelay: 30 } },
   { bytesPerSecond: 1 * GB },
@@ -114,7 +114,10 @@ const MATRIX = LOADS.flatMap((load) =>
   })
 )
 
-/** These scenarios test the commit path and the index flusher, with the default periods. They end before merging settles. */
+/**
+ * These scenarios test the commit path and the index flusher, with the default periods. They end before merging
+ * settles.
+ */
 const MANY_BATCHES = {
   ...USUAL,
   youngHeapMiB: undefined,
@@ -194,8 +197,9 @@ const lossWith = (agents: number): Scenario => ({
 })
 
 /**
- * In the simulation, the real code shares its heap and its CPU caches with the whole cluster and the database. With many
- * batches, it then takes two to three times as long as in the benchmark `runs`. These scenarios charge half of that time.
+ * In the simulation, the real code shares its heap and its CPU caches with the whole cluster and the database. With
+ * many batches, it then takes two to three times as long as in the benchmark `runs`. These scenarios charge half of
+ * that time.
  */
 const HALVED = [...BUSY, PURGE].map((scenario): Scenario => {
   return { ...scenario, name: `half-${scenario.name}`, realCodeFactor: 0.5 }

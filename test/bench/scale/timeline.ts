@@ -26,7 +26,7 @@ export interface Snapshot {
   readonly pagesToPurge: number
 }
 
-/** A cluster whose producers are this far behind has hit a wall, so its simulation stops early. */
+/** A cluster whose producers are this far behind is overloaded, so its simulation stops early. */
 const HOPELESS_SECONDS = 8
 /** After the loss of a region, the producers may be behind for this long. */
 const RECOVERY_SECONDS = 180

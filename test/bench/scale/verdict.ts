@@ -19,7 +19,7 @@ export interface Verdict {
   readonly sequencer: ThreadUse
   /** The busiest agent other than the sequencer. */
   readonly busiest: ThreadUse
-  /** Returns what has stopped the cluster from keeping up, or undefined if it has kept up. */
+  /** The bottleneck that kept the cluster from keeping up, or undefined if it kept up. */
   readonly wall: string | undefined
 }
 

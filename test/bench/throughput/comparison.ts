@@ -1,9 +1,10 @@
 /**
- * Compares playgrounds with Kafka. A turn produces to a new topic, consumes it, and deletes it. No side syncs its files.
+ * Compares playgrounds with Kafka. A turn produces to a new topic, consumes it, and deletes it. No side syncs its
+ * files.
  *
- * The playgrounds and one Kafka node run at the same time, and take turns. Kafka runs through all cases, because its JIT
- * compiler needs long to warm up. Each case has new playgrounds, because agents keep the files of a deleted topic for
- * hours. Three Kafka nodes run afterwards and alone, because their JIT compilers would disturb the other sides.
+ * The playgrounds and one Kafka node run at the same time, and take turns. Kafka runs through all cases, because its
+ * JIT compiler needs long to warm up. Each case has new playgrounds, because agents keep the files of a deleted topic
+ * for hours. Three Kafka nodes run afterwards and alone, because their JIT compilers would disturb the other sides.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { availableParallelism } from "node:os"
@@ -28,7 +29,9 @@ interface Side extends AsyncDisposable {
 
 /** Each side gets the case's load for this long before it is measured. */
 const CASE_WARM_UP_MS = 5_000
-/** Kafka first warms up with small batches, which make the most requests. On two cores, it then compiles very little. */
+/**
+ * Kafka first warms up with small batches, which make the most requests. On two cores, it then compiles very little.
+ */
 const KAFKA_WARM_UP_MS = { fast: 20_000, quick: 9_000 }
 /** Three nodes would need more than a minute for a whole turn of small batches, so their turns have a time limit. */
 const SHORT_TURN = { duration: "3s" } as const

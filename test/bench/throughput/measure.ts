@@ -51,7 +51,10 @@ export async function measureStep(plan: Plan, turn: Turn, step: Step): Promise<S
   return { case: turn.case.name, side, step, load, ...usage }
 }
 
-/** Runs the plan's rounds and returns their number. Unless the plan fixes it, a round starts only if it fits in the time. */
+/**
+ * Runs the plan's rounds and returns their number. Unless the plan fixes it, a round starts only if it fits in the
+ * time.
+ */
 export async function runRounds(plan: Plan, endMs: number, run: (round: number) => Promise<void>): Promise<number> {
   for (let round = 1; ; round++) {
     const startedMs = performance.now()

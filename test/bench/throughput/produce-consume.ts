@@ -1,5 +1,5 @@
 /**
- * Measures throughput and the servers' CPU time for each MB, with a client that is cheap enough to leave them the machine.
+ * Measures throughput and the servers' CPU time for each MB, with a client that leaves most of the CPU to the servers.
  *
  * comparison.ts compares a playground with one and with three Kafka nodes. production.ts measures one agent with TLS,
  * compressed batches and HTTPS buckets. test/bench/README.md describes the method, the flags and the columns.

@@ -1,8 +1,8 @@
 /**
  * Profiles the agents during one step, with Linux `perf`. It sees all threads, native code and the kernel.
  *
- * A step leaves `NAME.data`, which has call stacks for `perf report`, and `NAME.txt`, a longer version of the printed list.
- * To name JavaScript functions, `perf` reads the file `/tmp/perf-PID.map` that each profiled agent writes.
+ * A step leaves `NAME.data`, which has call stacks for `perf report`, and `NAME.txt`, a longer version of the printed
+ * list. To name JavaScript functions, `perf` reads the file `/tmp/perf-PID.map` that each profiled agent writes.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { basename, dirname } from "node:path"
@@ -52,7 +52,9 @@ function parseHit(line: string): Hit[] {
   return [{ thread: `process ${pid}, ${thread}`, library, symbol: symbol.replace(/ \S*\//, " ").slice(0, 110) }]
 }
 
-/** Lists the threads that have at least 2 % of the samples, each with its libraries and its most expensive functions. */
+/**
+ * Lists the threads that have at least 2 % of the samples, each with its libraries and its most expensive functions.
+ */
 function topList(hits: readonly Hit[], msPerHit: number, functionsMax: number): string {
   const cost = (own: readonly Hit[]): string => (own.length * msPerHit).toFixed(2)
   return largestGroups(hits, ({ thread }) => thread)

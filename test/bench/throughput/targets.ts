@@ -1,4 +1,6 @@
-/** The performance targets that this benchmark can check. Each is a ratio within one run, and a median over the cases. */
+/**
+ * The performance targets that this benchmark can check. Each is a ratio within one run, and a median over the cases.
+ */
 import { FORMAT_4_COMMIT } from "../../peers/released-meridian.ts"
 import { exactMedian, type Figures, printTable, rounded } from "../benchmark.ts"
 import { WORKING_TREE } from "./builds.ts"
@@ -21,7 +23,10 @@ interface Target {
   readonly cases: readonly Case[]
   readonly step: Step
   readonly figure: Figure
-  /** Selects the row by whose figure the working tree's is divided. Without it, the figure itself counts. */
+  /**
+   * Selects the baseline row, whose figure divides the working tree's. Without it, the bound applies to the figure
+   * itself.
+   */
   readonly beside?: (row: Selection) => Selection
 }
 

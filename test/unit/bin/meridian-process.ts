@@ -1,4 +1,4 @@
-/** Runs `meridian …` as users do, through bin/run.mjs, and ends it whatever happens. For tests. */
+/** Runs `meridian …` for tests as users do, through bin/run.mjs. `runMeridian` kills a process that takes too long. */
 import { type ChildProcess, spawn } from "node:child_process"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -9,7 +9,7 @@ export const repository = fileURLToPath(new URL("../../..", import.meta.url))
 export const bundle = join(repository, "dist", "meridian.mjs")
 
 export interface Ended {
-  /** null where a signal ended it. */
+  /** Null if a signal terminated the process. */
   readonly exitCode: number | null
   readonly stdout: string
   readonly stderr: string

@@ -1,4 +1,4 @@
-/** Metrics that only keep what observers read, by name. */
+/** A `Metrics` service that only keeps the registered observers, so that a test can read them by name. */
 import { makeCounters, Metrics, type Observation, type ObservedName } from "#core/telemetry/metrics.ts"
 import { Effect } from "effect"
 

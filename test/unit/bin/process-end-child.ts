@@ -1,7 +1,9 @@
 /**
- * A process of its own for process-end.slow.test.ts: node process-end-child.ts MODE DIRECTORY CODE. It ends with the code while
- * something opens the named pipe DIRECTORY/hanging: a bucket's get thread (MODE get), one of libuv's threads (system-call),
- * or nothing (nothing). It prints how long the exit took on a simulated clock.
+ * The child process of process-end.slow.test.ts: `node process-end-child.ts MODE DIRECTORY CODE`.
+ *
+ * It exits with CODE while a thread is blocked opening the named pipe DIRECTORY/hanging. MODE selects that thread: a
+ * bucket's GET thread (`get`), one of libuv's threads (`system-call`), or none (`nothing`). The process prints how long
+ * the exit took on a simulated clock.
  */
 import { open, writeSync } from "node:fs"
 import { join } from "node:path"
@@ -21,7 +23,7 @@ await Effect.runPromise(
       yield* store.get(`${process.pid}`)
       if (mode === "nothing") return
       yield* Effect.forkDetach(Effect.ignore(store.get("hanging")), { startImmediately: true })
-      // Answered by a second thread, which is started when the first one has been at its call for some time.
+      // A second thread serves this GET. It starts only after the first thread has been blocked for some time.
       const isAnswered = yield* Deferred.make<void>()
       const readOn = Effect.andThen(Effect.ignore(store.get(`${process.pid}`)), Deferred.succeed(isAnswered, undefined))
       while (!(yield* Deferred.isDone(isAnswered))) {
@@ -32,7 +34,8 @@ await Effect.runPromise(
   )
 )
 
-// Time passes only while nothing but the hanging call is left, so a busy machine cannot make a healthy thread look stuck.
+// Time passes only while nothing but the hanging call is left, so a busy machine cannot make a healthy thread look
+// stuck.
 const isOnlyHanging = (): boolean => mode !== "nothing" && runningThreads().length === (mode === "get" ? 1 : 0)
 let nowMs = 0
 performance.now = () => (isOnlyHanging() ? (nowMs += 100) : nowMs)

@@ -1,6 +1,6 @@
 /**
- * A directory for one test, removed after it. Concurrent tests must give their own `onTestFinished`, from their context: the
- * global one may belong to another of them, which would take the directory away too early.
+ * Creates a directory that is removed after the test. A concurrent test must pass the `onTestFinished` of its own
+ * context, because the global one may belong to another test, which would remove the directory too early.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"

@@ -1,6 +1,7 @@
 /**
- * A Kafka cluster in memory, for tests of clients: brokers that refuse, hang, or lose answers when the test says so, and one log for each
- * partition. It checks sequence numbers as Kafka does. Whom a broker names, and who leads, is the test's decision.
+ * An in-memory Kafka cluster for tests of clients, with one log per partition. It checks sequence numbers as Kafka
+ * does. A test can make brokers refuse connections, hang or lose responses. It also decides which brokers and leaders
+ * each broker lists in its metadata.
  */
 import { Clock, Effect, Layer } from "effect"
 import { ConnectError, Connector } from "#core/ports/connector.ts"
@@ -29,12 +30,12 @@ import { type AskedFetch, type AskedPartition, FakeFetches } from "./fake-fetche
 export const TOPIC = "orders"
 const HOST = "broker"
 
-/** What a broker does with connections: "frozen" takes them, and answers nothing. */
+/** A broker that is "down" refuses connections. One that is "frozen" accepts them, but never responds. */
 export type BrokerState = "up" | "down" | "frozen"
 
 interface Placed {
   readonly brokers: ReadonlyArray<number>
-  /** Port of the leader by partition. */
+  /** The port of each partition's leader. */
   readonly leaders: ReadonlyArray<number>
 }
 
@@ -49,38 +50,38 @@ interface Log {
   readonly batches: Array<Buffer>
   startOffset: number
   nextOffset: number
-  /** Where a new leader's log parts from that of older epochs. */
+  /** The point at which a new leader's log diverges from that of older epochs. */
   parted: { readonly epoch: number; readonly endOffset: number } | undefined
-  /** What a fetch is answered; 0: records. */
+  /** The error code of fetches. With 0, they return records. */
   errorCode: number
-  /** By producer id. */
+  /** The last batch of each producer, by producer id. */
   readonly last: Map<number, Written>
 }
 
 export class FakeCluster {
-  /** By port; a broker's node id is its port. Others refuse connections. */
+  /** The state of each broker by its port, which is also its node id. Unlisted ports refuse connections. */
   readonly states = new Map<number, BrokerState>()
-  /** What the broker at this port answers about brokers and leaders. */
+  /** Returns the brokers and leaders that the broker at this port lists in its metadata. */
   placesAt: (port: number) => Placed
-  /** Only leaders take what is for a partition. */
+  /** If true, a broker rejects requests for partitions that it does not lead. */
   refusesStrangers = false
-  /** Produce requests that are written, and whose connection then breaks. */
+  /** This many further produce requests are written, but their connection closes before the response. */
   answersToLose = 0
-  /** A fetch of more bytes of a partition breaks its connection. */
+  /** A fetch that requests more bytes of a partition than this gets its connection closed. */
   fetchBytesMax = Number.POSITIVE_INFINITY
-  /** An answer to a fetch has room for one batch: the next of the first partition that has one. */
+  /** If true, a fetch response has only one batch, from the first partition that has any. */
   isAnswerSmall = false
-  /** What metadata says of the topic; not 0: it has no partitions. */
+  /** The topic's error code in metadata. If it is not 0, the topic is listed without partitions. */
   topicError = 0
   /** Errors that the next produce requests get. */
   readonly produceErrors: Array<number> = []
   /** How long a broker works on a request, by the name of its API. Default: 1 ms. */
   readonly delaysMs = new Map<string, number>()
-  /** `port API` of each request. */
+  /** Each request received, as `port API`. */
   readonly asked: Array<string> = []
-  /** Of TOPIC. */
+  /** The partitions of TOPIC. */
   readonly logs: ReadonlyArray<Log>
-  /** By name. Partitions of the same number have the same leader. */
+  /** The partitions of each topic, by name. Partitions with the same number have the same leader. */
   readonly topics: Map<string, ReadonlyArray<Log>>
   readonly fetches = new FakeFetches()
   #producerId = 0
@@ -93,7 +94,7 @@ export class FakeCluster {
     this.placesAt = (port) => ({ brokers: ports, leaders: this.logs.map(() => port) })
   }
 
-  /** A change ends what is open; a frozen broker keeps it. */
+  /** Sets a broker's state. "down" closes its connections, while "frozen" keeps them open. */
   set(port: number, state: BrokerState): void {
     this.states.set(port, state)
     if (state === "down") for (const open of this.#connections) if (open.port === port) open.destroy()
@@ -126,7 +127,7 @@ export class FakeCluster {
     return logs
   }
 
-  /** As a broker has it: whatever the batch says of its producer. */
+  /** Stores a batch as it is, at its own offsets and without checking its producer fields. */
   put(log: Log, batch: Buffer): void {
     log.batches.push(batch)
     log.nextOffset = batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) + 1
@@ -243,14 +244,14 @@ class FakeConnection implements Transport {
     this.#cluster.asked.push(`${this.port} ${name}`)
     const fetch =
       header.apiKey === Fetch.key ? this.#cluster.fetches.ask(decodeRequestBody(Fetch, header, frame)) : undefined
-    // An empty fetch is answered at the end of its time, as real brokers do.
+    // As on a real broker, an empty fetch gets its response only after `maxWaitMs`.
     const isEmptyFetch = fetch !== undefined && this.#fetch(fetch, "peek") === "never"
     const waitMs = isEmptyFetch ? fetch.maxWaitMs : (this.#cluster.delaysMs.get(name) ?? 1)
     const request = { header, frame, fetch, isDue: false }
     this.#requests.push(request)
     this.#after(waitMs, () => {
       request.isDue = true
-      // Answers come in the order of the requests.
+      // Responses are sent in request order.
       while (this.#requests[0]?.isDue === true) this.#reply(this.#requests.shift()!)
     })
     return "more"
@@ -366,6 +367,6 @@ class FakeConnection implements Transport {
   }
 }
 
-/** A client that did not ask for one yet gets TOPIC. */
+/** A request that lists no topics gets the metadata of TOPIC. */
 const topicsOf = ({ topics }: RequestOf<typeof Metadata>): ReadonlyArray<string> =>
   topics === null || topics.length === 0 ? [TOPIC] : topics.map(({ name }) => name!)

@@ -1,4 +1,4 @@
-/** What brokers of the fake cluster remember of fetches: sessions, as far as a reader can tell them from Kafka's (KIP-227). */
+/** The fetch sessions (KIP-227) of the fake cluster. They model only the behavior that a client can observe. */
 import { type Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
@@ -8,9 +8,9 @@ export interface AskedPartition {
   readonly partition: number
   readonly fetchOffset: number
   readonly partitionMaxBytes: number
-  /** Of the last batch that the client has; -1: it does not say. */
+  /** The leader epoch of the client's last batch, or -1 if the request has none. */
   readonly lastFetchedEpoch: number
-  /** Named by this request; the others need an answer only where there is news. */
+  /** Whether this request lists the partition. Others are in the response only if they have records or an error. */
   readonly isNamed: boolean
 }
 
@@ -28,12 +28,12 @@ interface Session {
 
 export class FakeFetches {
   isOn = false
-  /** Partitions that each request named. */
+  /** The number of partitions that each request listed. */
   readonly named: Array<number> = []
   readonly #sessions = new Map<number, Session>()
   #id = 0
 
-  /** As a restart of the brokers does. */
+  /** Drops all sessions, as a restart of the brokers does. */
   forget(): void {
     this.#sessions.clear()
   }

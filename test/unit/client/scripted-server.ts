@@ -1,4 +1,4 @@
-/** A Kafka server without a network: it keeps the requests it got, and the test says what it answers and when. */
+/** A Kafka server without a network. It queues the requests that it receives, and the test sends the responses. */
 import { Effect, Layer } from "effect"
 import { Connector } from "#core/ports/connector.ts"
 import { type Transport } from "#core/ports/network.ts"
@@ -14,20 +14,20 @@ interface Received extends RequestHeader {
 
 export class ScriptedServer implements Transport {
   readonly peer = "test:1"
-  /** Requests that were not answered yet, in order. */
+  /** The requests that have no response yet, oldest first. */
   readonly requests: Array<Received> = []
-  /** Frames without a header, which come instead of requests while `isBare`. */
+  /** The frames received while `isBare` is set. They have no request header. */
   readonly tokens: Array<Buffer> = []
   isBare = false
   isDestroyed = false
   readonly #registry: Registry
-  /** It takes what it is given, but says that it is full until `drain`. */
+  /** If true, writes are accepted but return "full", until `drain` is called. */
   isFull = false
   #onData: (chunk: Buffer) => void = () => {}
   #onClose: () => void = () => {}
   #onDrain: () => void = () => {}
 
-  /** `older`: tables that it has instead of ours. */
+  /** `older` lists API definitions that override Meridian's own. */
   constructor(older: ReadonlyArray<Api> = []) {
     this.#registry = makeRegistry([...servedApis, ...older])
   }
@@ -62,16 +62,16 @@ export class ScriptedServer implements Transport {
     this.isFull = false
     this.#onDrain()
   }
-  /** Bytes as they come. */
+  /** Delivers raw bytes to the client. */
   receive(bytes: Buffer): void {
     this.#onData(bytes)
   }
-  /** What the oldest request asks. */
+  /** Decodes the body of the oldest request. */
   bodyOf<A extends Api>(api: A): RequestOf<A> {
     const request = this.requests[0]!
     return decodeRequestBody(api, request, request.frame)
   }
-  /** The bytes of an answer to the oldest request. */
+  /** Removes the oldest request from the queue, and encodes a response to it. */
   answerTo<A extends Api>(api: A, body: ResponseInput<A>, version?: number): Buffer {
     const request = this.requests.shift()!
     const { correlationId, apiVersion } = request
@@ -80,7 +80,7 @@ export class ScriptedServer implements Transport {
   answer<A extends Api>(api: A, body: ResponseInput<A>, version?: number): void {
     this.receive(this.answerTo(api, body, version))
   }
-  /** It serves every API that there is. */
+  /** Responds to ApiVersions with all APIs that Meridian serves. */
   answerVersions(): void {
     this.answer(ApiVersions, { errorCode: 0, apiKeys: advertise(servedApis) })
   }

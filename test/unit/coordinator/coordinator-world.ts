@@ -1,6 +1,6 @@
 /**
- * Agents with a coordinator each on one log in memory, with a test clock: the test says who sequences, what the database
- * answers, and which agent is reached.
+ * Agents that each have a coordinator, on one in-memory log and a test clock. The test decides which agent is the
+ * sequencer, how the database behaves, and which agents are reachable.
  */
 import { Effect, Latch, Layer, type Scope } from "effect"
 import { groupApis } from "#core/agent/group-apis.ts"
@@ -30,30 +30,30 @@ export const TOPIC_NAME = "t"
 export interface WorldAgent {
   readonly member: LogMember
   readonly coordinator: GroupCoordinator["Service"]
-  /** Requests that were passed on to it wait until it is. */
+  /** If false, requests that are forwarded to this agent hang until it is dismissed, and then fail. */
   isReached: boolean
 }
 
 export class CoordinatorWorld {
   readonly state = createLogState(0)
   nowMs = NOW_MS
-  /** Whether the database has told the time for long enough. */
+  /** Whether the database's clock has been steady for long enough to be trusted. */
   isTimeSteady = true
-  /** Without the database nothing is appended, and nobody can be sure. */
+  /** If false, all appends and barriers fail. */
   isDatabaseThere = true
-  /** How long it takes to say where the log ends. */
+  /** How long a barrier takes to read the end of the log. */
   barrierMs = 0
-  /** The log finds what is to be appended unsound. */
+  /** If true, the log treats every command as invalid, and `submit` dies. */
   isUnsound = false
-  /** While it is closed, what is to be appended waits in its order. */
+  /** While this latch is closed, appends wait in order. */
   readonly appends = Latch.makeUnsafe(true)
   readonly agents: Array<WorldAgent> = []
-  /** By session: whether the log should not move away now, as the coordinator there says. */
+  /** Each coordinator's check of whether a sequencer handover should be postponed, by session. */
   readonly busy = new Map<string, () => boolean>()
   readonly #changed = new Set<() => void>()
   readonly #applied = new Set<(applied: AppliedEntry) => void>()
   readonly #settings: Settings
-  /** Of requests that were passed on to an agent: what fails them. */
+  /** The callbacks that fail the requests in flight to each agent, by session. */
   readonly #forwarded = new Map<string, Set<() => void>>()
   #ids = 0
 
@@ -63,7 +63,7 @@ export class CoordinatorWorld {
     this.#decide(createTopicOf(TOPIC_NAME))
   }
 
-  /** Another epoch, of the agent with this index. */
+  /** Starts a new epoch, with the agent at `index` as the sequencer. */
   sequence(index: number): void {
     const { name, session, region } = this.agents[index]!.member
     this.#append([{ kind: "epoch-begun", holder: { name, session, region } }], true, this.state.epoch + 1)
@@ -218,7 +218,10 @@ export const join = (agent: WorldAgent, groupId: string, memberId = "") =>
     reason: null
   })
 
-/** With its id, and time for others to join: to be run while the clock goes on. */
+/**
+ * Gets a member id, joins and syncs as the only member. The caller must advance the clock, because the join waits for
+ * the initial rebalance delay.
+ */
 export const joinAlone = Effect.fnUntraced(function* (
   agent: WorldAgent,
   groupId: string,
@@ -239,7 +242,7 @@ export const joinAlone = Effect.fnUntraced(function* (
   return joined
 })
 
-/** Of the consumer protocol; with epoch 0 it joins. */
+/** Sends a heartbeat of the consumer protocol (KIP-848). With epoch 0, the member joins. */
 export const consumerBeat = (agent: WorldAgent, groupId: string, memberId: string, memberEpoch = 0) =>
   ask(agent, consumerGroupHeartbeatApi, {
     groupId,

@@ -1,4 +1,6 @@
-/** Models of how clients apply a fetch response's list of aborted transactions. Each returns the offsets it delivers. */
+/**
+ * Models of how clients apply a fetch response's list of aborted transactions. Each returns the offsets it delivers.
+ */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 

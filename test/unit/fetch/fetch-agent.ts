@@ -1,6 +1,6 @@
 /**
- * An agent that answers fetches over a real apply, without sockets, buckets and database: for tests and benchmarks. Its topic's
- * runs are all one batch of one record, which is made when it is read.
+ * An agent for tests and benchmarks that serves fetches from a real log state, without sockets, buckets or a database.
+ * Every run of its topic is one batch of one record, whose bytes are generated when it is read.
  */
 import { type Clock, Effect } from "effect"
 import { MetadataCache } from "#core/agent/metadata-cache.ts"
@@ -110,20 +110,20 @@ export const makeFetchAgent = (partitions: number, slots = 10) => {
     state,
     clock,
     database,
-    /** Whether clients are told of this agent. */
+    /** Controls whether this agent is advertised to clients, and whether it serves pinned topics. */
     routing,
-    /** Numbers of segments that no bucket has: each append makes one, from 1 on. */
+    /** The numbers of the segments that no bucket has. Each `append` creates one segment, numbered from 1. */
     lost,
     watches,
     fetchBudget,
     fetchSessions,
-    /** One more record of the partition. */
+    /** Appends one record to the partition. */
     append: (partition: number): AppliedEntry => applyCommands([commitOf(++segments, partition)]),
     apply: applyCommands,
     notify: (applied: AppliedEntry) => listeners.forEach((listener) => listener(applied)),
     dispatcher,
     dispatch: (frame: Buffer) => dispatcher.dispatch(frame, { peer: "here", listener: "client" }, handles),
-    /** Answers were taken by their sockets. */
+    /** Releases the memory of all responses, as if their sockets had sent them. */
     release: () => {
       for (const release of releases.splice(0)) release()
     }
@@ -168,7 +168,7 @@ export const readAnswer = (answer: ResponseFrame | { readonly hangup: string }):
   return decodeResponse({ api: Fetch, version: FETCH_VERSION, frame: Buffer.concat(answer.chunks).subarray(4) }).body
 }
 
-/** Of the agent's topic. */
+/** Builds the `topics` field of a fetch for these partitions of the agent's topic. */
 export const partitionsAt = (...offsets: ReadonlyArray<readonly [partition: number, fetchOffset: number]>) => [
   {
     topicId: TOPIC_ID,

@@ -1,6 +1,4 @@
-/**
- * Segments made by hand, for the tests of what reads them: nothing here asserts anything.
- */
+/** Builds segments for the tests of code that reads them. This file has no assertions. */
 import { Effect } from "effect"
 import { type SegmentCheck } from "#core/ports/segment-store.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
@@ -20,7 +18,7 @@ export const batch = (records: number, valueBytes = 20): Buffer =>
   })
 
 export interface RunPlan {
-  /** Records of each batch. */
+  /** The number of records in each batch. */
   readonly batches: ReadonlyArray<number>
   readonly baseOffset: number
   readonly excluded?: ReadonlyArray<number>
@@ -35,7 +33,7 @@ export interface MadeSegment {
 
 let lastSegment = 0
 
-/** A segment of the runs; each group of runs is one block. */
+/** Builds a segment. Each argument lists the runs of one block. */
 export const makeSegment = (...blocks: ReadonlyArray<ReadonlyArray<RunPlan>>): MadeSegment => {
   const parts: Array<Buffer> = [Buffer.from("MERIDIAN")]
   const blockOffsets: Array<number> = []

@@ -1,4 +1,4 @@
-/** A run reader over a stub segment store, for its tests: nothing here asserts anything. */
+/** A run reader on a stub segment store, for the reader's tests. This file has no assertions. */
 import { Deferred, Effect, Layer } from "effect"
 import { type BlockPeers } from "#core/fetch/block-peers.ts"
 import { type RunReader as Service, RunReader, layer } from "#core/fetch/run-reader.ts"
@@ -13,7 +13,7 @@ import { type MadeSegment, runCheck } from "./made-segment.ts"
 export const copyOf = (bytes: Buffer): Buffer => copyChunks([bytes])
 export const leaseOf = (bytes: Buffer): Buffer => copyChunks([bytes], (length) => bufferPool.lease(length))
 
-/** Gives the copies in order, the first that passes the check; counts reads; waits at the gate if there is one. */
+/** Returns the first copy of a segment that passes the reader's check. It counts reads, and waits for `gate` if set. */
 export class StubStore {
   reads = 0
   bytesRead = 0

@@ -1,4 +1,4 @@
-/** Kafka's defaults of the settings of groups, for tests. */
+/** Kafka's default group settings, for tests. */
 import { type ConsumerGroupSettings } from "#core/groups/consumer/consumer-types.ts"
 import { type GroupSettings } from "#core/groups/group-types.ts"
 

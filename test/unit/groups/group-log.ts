@@ -1,4 +1,4 @@
-/** What the log holds of groups, for tests: records by group and key, as change-group leaves them. */
+/** A model of the log's group records, by group and key. It applies changes as the `change-group` command does. */
 import { decodeGroupSnapshot } from "#core/groups/group-record.ts"
 import { type GroupAction, type GroupSnapshot } from "#core/groups/group-types.ts"
 
@@ -17,7 +17,7 @@ export class GroupLog {
     else this.groups.set(groupId, group)
   }
 
-  /** Of a classic group. */
+  /** Decodes the stored snapshot of a classic group. */
   snapshot(groupId: string): GroupSnapshot {
     return decodeGroupSnapshot(this.groups.get(groupId)!.get("classic")!)
   }

@@ -1,5 +1,6 @@
 /**
- * Groups with a clock, clients' requests and a log, for scripts: each step is one line, answers are looked up by token.
+ * Drives groups with a clock, client requests and a log, so that each step of a test is one line. Each request returns
+ * a token, with which the test looks up its response.
  */
 import { assert } from "vitest"
 import {
@@ -26,7 +27,9 @@ export const text = (given: Uint8Array | undefined): string => Buffer.from(given
 export const protocols = (...names: ReadonlyArray<string>): ReadonlyArray<MemberProtocol> =>
   names.map((name) => ({ name, metadata: bytes(`of ${name}`) }))
 
-/** A subscription as consumers send it (version 1, with owned partitions behind what is read of it). */
+/**
+ * Encodes a consumer's subscription in version 1. The owned partitions follow the fields that the coordinator reads.
+ */
 export const subscription = (...topics: ReadonlyArray<string>): Uint8Array => {
   const parts = [Buffer.from([0, 1, 0, 0, 0, topics.length])]
   for (const topic of topics) parts.push(Buffer.from([0, topic.length]), Buffer.from(topic))
@@ -38,7 +41,7 @@ export type JoinFields = Partial<JoinRequest>
 export class GroupScript {
   groups: Groups
   nowMs = 1_000
-  /** Entries settle by themselves, with this code; false: by `settle`. */
+  /** The code with which entries are confirmed automatically. If false, the test must call `settle`. */
   confirmsWith: number | false = errorCodes.NONE
   readonly answers = new Map<RequestToken, Extract<GroupAction, { token: number }>>()
   readonly persisted: Array<Persist> = []
@@ -119,14 +122,14 @@ export class GroupScript {
     return errorName(this.groups.mayCommit(claim, this.nowMs))
   }
 
-  /** Settles the oldest entry that is not. */
+  /** Confirms the oldest unconfirmed entry with this code. */
   settle(code: number = errorCodes.NONE): void {
     const entry = this.persisted.find(({ id }) => !this.settledIds.has(id))
     assert.isDefined(entry, "there is an entry to settle")
     this.settleEntry(entry!, code)
   }
 
-  /** Lets time pass; groups are woken when they asked for it. */
+  /** Advances the clock, and wakes each group at the time that it scheduled. */
   pass(ms: number): void {
     const endMs = this.nowMs + ms
     for (let steps = 0; ; steps += 1) {
@@ -140,7 +143,9 @@ export class GroupScript {
     this.nowMs = endMs
   }
 
-  /** Another agent coordinates: all that waits is told, and what the log holds is loaded. */
+  /**
+   * Simulates a coordinator failover: all waiting requests get a response, and the groups are reloaded from the log.
+   */
   takeOver(): void {
     this.take(this.groups.unload())
     this.wakes.clear()
@@ -188,7 +193,10 @@ export class GroupScript {
     return this.groups.get(GROUP)?.state ?? "none"
   }
 
-  /** Members in a stable group: the first leads, each is assigned its own id. Joins as version 3, so ids come at once. */
+  /**
+   * Builds a stable group, and returns the member ids. The first member leads, and each member's assignment is its own
+   * id. Members join with version 3, which needs no extra round trip for the member id.
+   */
   stable(...fields: ReadonlyArray<JoinFields>): Array<string> {
     const tokens = fields.map((field) => this.join({ version: 3, ...field }))
     while (tokens.some((token) => this.isWaiting(token))) this.pass(500)
@@ -197,7 +205,7 @@ export class GroupScript {
     return ids
   }
 
-  /** The generation's members sync, the leader first. */
+  /** Syncs all members of the current generation, starting with the leader. */
   syncAll(ids: ReadonlyArray<string>): void {
     const group = this.classic
     const assignments = ids.map((memberId) => ({ memberId, assignment: bytes(memberId) }))

@@ -1,6 +1,4 @@
-/**
- * What must hold of groups whatever happens: looked at after each step, and over all answers.
- */
+/** Checks the invariants of groups during a random walk, after each step and on every response. */
 import { assert } from "vitest"
 import { type ClassicGroup } from "#core/groups/classic-group.ts"
 import { memberBytes } from "#core/groups/group-member.ts"
@@ -18,22 +16,25 @@ export interface Asked {
   readonly request?: JoinRequest
 }
 
-/** The longest that a request may wait: a new member's first join (five minutes), another's rebalances and entries. */
+/**
+ * The longest that a request may wait. A new member's first join may take five minutes, and any request may also wait
+ * for rebalances and log entries.
+ */
 const JOIN_WAIT_MS = groupLimits.groupNewMemberJoinMs + 60_000
 const OTHER_WAIT_MS = 60_000
 
 export class WalkChecker {
   private readonly asked = new Map<number, Asked>()
-  /** By group, life and generation: whose work its assignments are. */
+  /** The id of the leader's computation that produced the assignments, by group, incarnation and generation. */
   private readonly workOf = new Map<string, string>()
   private readonly assignmentOf = new Map<string, string>()
   private readonly ownerOf = new Map<string, string>()
   private readonly leaderOf = new Map<string, string>()
   private readonly lives = new Map<string, number>()
-  /** Ids of static members that a later one of their instance replaced. */
+  /** The instance id of each static member id, including members that have since been replaced. */
   private readonly instanceOf = new Map<string, string>()
   coordinator = 0
-  /** For whoever wants to know that the walk was none in a circle. */
+  /** Lets a test check that the walk made progress. */
   readonly counts = { assignments: 0, generations: 0, waits: 0 }
 
   ask(token: number, asked: Asked): void {
@@ -44,7 +45,7 @@ export class WalkChecker {
     return this.asked.size
   }
 
-  /** The group was deleted: generations begin anew. */
+  /** Records that the group was deleted, so that its generations start again. */
   groupEnded(groupId: string): void {
     this.lives.set(groupId, (this.lives.get(groupId) ?? 0) + 1)
   }
@@ -107,7 +108,7 @@ export class WalkChecker {
     return `${groupId}/${this.lives.get(groupId) ?? 0}/${generation}`
   }
 
-  /** After each step: counts agree, bounds hold, and whatever waits is waited for by a wake. */
+  /** Checks after each step that counters agree, that limits hold, and that every deadline has a scheduled wake-up. */
   state(groups: Groups, wakes: ReadonlyMap<string, number>, nowMs: number): void {
     let [members, bytes] = [0, 0]
     for (const group of groups.all() as Iterable<ClassicGroup>) {

@@ -1,7 +1,8 @@
 /**
- * A client of a group, as far as its coordinator can tell: joins, syncs, beats, commits; and what goes wrong with clients.
+ * A simulated group member for random walks. It joins, syncs, sends heartbeats and commits, and it can misbehave.
  *
- * It reacts to errors as Kafka's own clients do. Requests and answers take their time, and may be lost: then it asks again.
+ * It reacts to errors as Kafka's own clients do. Requests and responses are delayed and may be lost, in which case it
+ * retries.
  */
 import {
   type GroupAction,
@@ -17,7 +18,7 @@ export type ClientKind = "good" | "neverSyncs" | "joinsInLoop"
 export interface ClientWorld {
   readonly nowMs: number
   random(): number
-  /** A number that was never given before. */
+  /** Returns a unique number. */
   fresh(): number
   /** Runs later, unless the walk has ended. */
   after(ms: number, run: () => void): void
@@ -45,7 +46,7 @@ export class WalkClient {
   generation = -1
   assignment: string | undefined
   isAlive = false
-  /** Of its life and its attempt: what belongs to an earlier one is not acted on. */
+  /** Increases with each join, failure and crash. Responses and timers of an earlier attempt are ignored. */
   private attempt = 0
   private metadata = 0
   private readonly world: ClientWorld
@@ -65,7 +66,7 @@ export class WalkClient {
     this.join()
   }
 
-  /** Silent from now on. */
+  /** Stops sending requests, without leaving the group. */
   crash(): void {
     this.isAlive = false
     this.attempt += 1
@@ -82,7 +83,7 @@ export class WalkClient {
     if (this.isAlive) this.join()
   }
 
-  /** Rejoins, as a leader does that has seen new partitions. */
+  /** Joins or rejoins, as a leader also does when it sees new partitions. */
   join(): void {
     this.attempt += 1
     this.assignment = undefined
@@ -131,7 +132,7 @@ export class WalkClient {
     })
   }
 
-  /** All partitions over all members, and whose work it is: generation and leader. */
+  /** Spreads all partitions over the members. Each assignment names its generation, leader and computation. */
   private assign({ members, generationId }: JoinResponse): Map<string, Uint8Array> {
     const assignments = new Map<string, Uint8Array>()
     const work = this.world.fresh()

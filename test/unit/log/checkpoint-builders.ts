@@ -1,4 +1,4 @@
-/** Log states and checkpoints, one from the other, and the golden files. */
+/** Converts between log states and checkpoints, and reads the golden checkpoint files. */
 import { readFileSync } from "node:fs"
 import { assert } from "vitest"
 import { restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
@@ -30,7 +30,7 @@ export const bodyOf = (logState: MutableLogState): Buffer => atOnce(encodeBody(c
 export const decodeBody = (body: Uint8Array, seq: number, version: CheckpointVersion): StateImage =>
   atOnce(decodeSlices(body, seq, version))
 
-/** Sequences of the batches that are remembered. */
+/** Counts the sequence numbers in a producer's remembered batches. */
 export const rememberedOf = ({ batches }: ProducerState): number => {
   let count = 0
   for (let at = 0; at < batches.length; at += NUMBERS_PER_BATCH) {
@@ -45,7 +45,7 @@ export const goldenOf = (version: 1 | 2 | 3 | 4): ReadonlyArray<Buffer> =>
     .split("\n")
     .map((line) => Buffer.from(line, "hex"))
 
-/** What every state must be, whoever read it. */
+/** Asserts the invariants of a producer state, which hold wherever the state was read from. */
 export const assertSound = (state: ProducerState): void => {
   assert.isAtMost(state.batches.length, NUMBERS_PER_BATCH * logLimits.producerBatchesRemembered)
   assert.isAtLeast(state.acceptedCount, Math.min(rememberedOf(state), ACCEPTED_COUNT_MAX))

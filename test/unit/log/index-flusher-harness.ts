@@ -1,6 +1,6 @@
 /**
- * Agents that sequence one shard in turns over one store: each has its own log state of the store's log. A second apply of the
- * same entries that never drops anything says where each run is.
+ * Agents that take turns as the sequencer of one shard. They share a store, and each has its own log state. A shadow
+ * log state applies the same entries without ever flushing, and provides the expected runs.
  */
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
@@ -44,7 +44,7 @@ export const SMALL: IndexFlusherOptions = {
   pageRuns: 3
 }
 
-/** An agent that has read the whole log, from the newest checkpoint where there is one. */
+/** Returns an agent that has caught up with the log, through the newest checkpoint if the log was trimmed. */
 export const sequencerOf = Effect.fnUntraced(function* (store: Store, options: Partial<IndexFlusherOptions> = {}) {
   const logState = createLogState(0)
   yield* catchUp(store, logState)
@@ -71,8 +71,8 @@ export const sequencerWith = (
 }
 
 /**
- * Follows the log to its end; over a checkpoint where there is a gap because what comes next was trimmed. (Rows that begin
- * the log or an epoch are never trimmed, so a gap may come behind some of them.)
+ * Applies the log to its end, and restores a checkpoint if the next row was trimmed. The rows that start the log or an
+ * epoch are never trimmed, so a gap can follow some of them.
  */
 export const catchUp = Effect.fnUntraced(function* (store: Store, logState: MutableLogState) {
   for (;;) {
@@ -88,7 +88,7 @@ export const catchUp = Effect.fnUntraced(function* (store: Store, logState: Muta
   }
 })
 
-/** The oldest row that may be trimmed. */
+/** Returns the seq of the oldest row that may be trimmed. */
 export const oldestTrimmable = (store: Store) =>
   Effect.map(
     store.read({ shard: 0, after: 0, limit: portLimits.logRowsPerRead }),
@@ -97,7 +97,7 @@ export const oldestTrimmable = (store: Store) =>
 
 let nonces = 5_000_000
 
-/** Judges into one entry, appends and applies. */
+/** Decides the commands as one entry, and appends and applies it. */
 export const appendDecided = Effect.fnUntraced(function* (
   store: Store,
   logState: MutableLogState,
@@ -122,7 +122,7 @@ export const appendEffects = Effect.fnUntraced(function* (
   applyRow(logState, row)
 })
 
-/** The run that holds the offset, wherever it is: what a reader would use. */
+/** Finds the run that contains the offset, in memory or in an index page, as a reader would. */
 export const findRun = Effect.fnUntraced(function* (store: Store, state: PartitionState, offset: number) {
   if (offset >= state.residentOffset) return state.run(state.runIndexOf(offset))
   const { topicId } = state.topic
@@ -133,10 +133,10 @@ export const findRun = Effect.fnUntraced(function* (store: Store, state: Partiti
   return offset < page.nextOffset ? page.runs.run(page.runs.runIndexOf(offset)) : undefined
 })
 
-/** Of all histories. */
+/** The bucket sets that the random histories use. */
 const BUCKET_SETS = ["quorum", "express"]
 
-/** All lists of a bucket set, or "" for the one that says that they are whole. */
+/** Returns all segment lists of a bucket set. With "", it returns the marker that shows that the lists are complete. */
 export const listsOf = (store: Store, bucketSet: string) =>
   store.segmentLists({
     shard: 0,
@@ -146,7 +146,7 @@ export const listsOf = (store: Store, bucketSet: string) =>
     limit: portLimits.segmentListsPerRead
   })
 
-/** Of segments in memory and in lists, as who looks for all of them would find them: the log state is asked first. */
+/** Returns the ids of all segments in memory and in segment lists. Like the product, it reads the log state first. */
 export const knownSegments = Effect.fnUntraced(function* (store: Store, logState: MutableLogState) {
   const known = new Set<string>()
   for (const slices = residentSegments(logState); ;) {
@@ -164,7 +164,7 @@ export const knownSegments = Effect.fnUntraced(function* (store: Store, logState
   return known
 })
 
-/** Every run of a log state that drops nothing, by topic and partition. */
+/** Returns all runs of a log state that was never flushed, by topic and partition. */
 export const allRuns = (logState: MutableLogState): ReadonlyMap<string, ReadonlyArray<RunRef>> => {
   const runs = new Map<string, ReadonlyArray<RunRef>>()
   for (const topic of logState.topics()) {
@@ -179,13 +179,13 @@ export const allRuns = (logState: MutableLogState): ReadonlyMap<string, Readonly
   return runs
 }
 
-/** A log's effects without flush of the index, to be appended by whoever sequences. */
+/** Returns the rows of a random history without index flushes, for any sequencer to append. */
 export const effectsOf = (seed: number, entries = 200) => {
   const { rows } = historyOf(seed, { entries, stepMs: 20_000, isIndexed: false })
   return rows.filter((row, index) => index === 0 || row.epoch >= rows[index - 1]!.epoch)
 }
 
-/** The same log without dropping: its entries, less those that say that something was indexed. */
+/** A reference log state that keeps all runs in memory, because it never gets the `indexed` entries. */
 export class Shadow {
   private readonly state = createLogState(0)
   private nonce = 9_000_000
@@ -203,7 +203,10 @@ export class Shadow {
     })
   }
 
-  /** Every offset of every partition is found in the run that holds it, and its segment is in memory or in a list. */
+  /**
+   * Asserts that each run is found by its first and last offset, and that its segment is in memory or in a list.
+   * Returns the number of lookups that used an index page.
+   */
   readonly assertFound = Effect.fnUntraced(function* (this: Shadow, store: Store, logState: MutableLogState) {
     let paged = 0
     const known = yield* knownSegments(store, logState)
@@ -219,7 +222,7 @@ export class Shadow {
           const found = yield* findRun(store, state, offset)
           const { segment: foundSegment, ...rest } = found!
           assert.deepEqual(rest, expected, `${key} at ${offset}`)
-          // The seq is of the log that has entries of its own for what was indexed.
+          // The seqs differ, because only the real log has `indexed` entries.
           assert.deepEqual({ ...foundSegment, seq: 0 }, { ...segment, seq: 0 })
         }
       }
@@ -238,7 +241,7 @@ export const step = Effect.fnUntraced(function* (agent: TestSequencer, shadow: S
   shadow.follow(row.entry, row.epoch)
 })
 
-/** A history that is indexed as it grows; agents that follow, and that start in the end, have the same. */
+/** Flushes the index while a history grows. Asserts that a follower and a new agent reach the sequencer's state. */
 export const flushIndexAlong = Effect.fnUntraced(function* (store: Store, seed: number) {
   const agent = yield* sequencerOf(store)
   const follower = createLogState(0)

@@ -10,7 +10,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 
 export const NOW_MS = 1_790_000_000_000
 
-/** The n-th id of a kind, readable in failures. */
+/** Returns the n-th id of a kind. Its prefix makes the kind recognizable in test failures. */
 export const idOf = (kind: "segment" | "topic" | "nonce" | "cluster", n: number): Uuid =>
   `${{ segment: "5e", topic: "70", nonce: "40", cluster: "c1" }[kind]}${n.toString(16).padStart(30, "0")}`
 
@@ -67,7 +67,7 @@ export const createTopicOf = (name: string, topic = 1, partitions = 2): CreateTo
   configs: [["cleanup.policy", "delete"]]
 })
 
-/** The row that would follow the log state. */
+/** Builds the next row of the log state. */
 export const rowAfter = (
   logState: MutableLogState,
   effects: ReadonlyArray<LogEffect>,
@@ -89,7 +89,7 @@ export const applyEffects = (
   change: Partial<LogRow> = {}
 ): AppliedEntry => applyRow(logState, rowAfter(logState, effects, change))
 
-/** Judges the commands into one entry and applies it. */
+/** Decides the commands as one entry, and applies it. */
 export const settle = (
   logState: MutableLogState,
   commands: ReadonlyArray<Command>,
@@ -108,7 +108,7 @@ export const stateWithTopic = (): MutableLogState => {
   return logState
 }
 
-/** Numbers in [0, 1), the same for the same seed. */
+/** Returns a seeded generator of numbers in [0, 1). */
 export const randomOf = (seed: number): (() => number) => {
   let state = seed >>> 0
   return () => {

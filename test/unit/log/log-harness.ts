@@ -1,4 +1,4 @@
-/** Commit logs of several agents on one store in memory, reaching each other in memory, on virtual time that runs by itself. */
+/** The commit logs of several agents, with a shared in-memory store, an in-memory network and virtual time. */
 import { Context, Effect, Fiber, type Latch, Layer } from "effect"
 import { TestClock } from "effect/testing"
 import { type FaultPlan, make as makeFaulty } from "../../faulty-metadata-store.ts"
@@ -32,7 +32,7 @@ export const HOME = "east"
 
 export interface LogWorld {
   readonly store: Store
-  /** Of its database: answers with what puts it back. */
+  /** Takes a snapshot of the database, and returns a function that restores it. */
   readonly snapshot: () => () => void
   readonly peers: MemoryPeers
   agents: number
@@ -54,7 +54,7 @@ export interface AgentOptions {
   readonly formatUpgradeDelayMs?: number
   /** Without a profile, the agent counts as an agent of an older version. */
   readonly profile?: AgentProfile
-  /** Instead of the world's. */
+  /** Overrides the world's store. */
   readonly store?: Store
 }
 
@@ -66,7 +66,7 @@ export interface LogAgent {
   readonly server: LogServer["Service"]
 }
 
-/** One more agent of the world, in the test's scope. */
+/** Starts another agent in the world, in the test's scope. */
 export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: AgentOptions = {}) {
   world.agents += 1
   const nodeId = world.agents
@@ -103,7 +103,7 @@ export const agentOf = Effect.fnUntraced(function* (world: LogWorld, options: Ag
   return agent
 })
 
-/** Calls of an agent that was killed or frozen get nowhere. */
+/** Blocks the database calls of an agent that was killed or frozen. */
 const gated = (store: Store, backPressure: Latch.Latch): Store => ({
   ...store,
   append: (row) => Effect.andThen(backPressure.await, store.append(row)),
@@ -114,8 +114,8 @@ const gated = (store: Store, backPressure: Latch.Latch): Store => ({
 })
 
 /**
- * Runs the effect while virtual time goes on, five milliseconds a step. A step is never interrupted: the clock would wait for
- * ever for the fibers that it woke.
+ * Runs the effect while virtual time advances in steps of 5 ms. A step is never interrupted, because the clock would
+ * then wait forever for the fibers that it woke.
  */
 export const inTime = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.gen(function* () {

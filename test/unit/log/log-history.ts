@@ -1,4 +1,4 @@
-/** Random histories of a log, the same for the same seed, that use everything an entry can hold. */
+/** Seeded random log histories that use a wide range of effects. */
 import { type Command, SEQUENCE_MAX } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -21,15 +21,15 @@ import {
 } from "./log-builders.ts"
 
 export interface History {
-  /** From seq 1. */
+  /** The rows, starting at seq 1. */
   readonly rows: ReadonlyArray<LogRow>
-  /** What they come to. */
+  /** The log state after all rows. */
   readonly state: MutableLogState
 }
 
 /**
- * `stepMs` is the time between two entries: the longer, the more is forgotten. With `isSteady` there is also a producer that
- * goes on and on, so that its older batches are forgotten.
+ * `stepMs` is the time between two entries. The longer it is, the more state expires. `isSteady` adds a producer that
+ * keeps writing, so that its older batches are forgotten.
  */
 export const historyOf = (
   seed: number,
@@ -38,7 +38,7 @@ export const historyOf = (
     readonly stepMs?: number
     readonly isIndexed?: boolean
     readonly isSteady?: boolean
-    /** The database's clock is so far behind the log's time. */
+    /** How far the database's clock is behind the log's time. */
     readonly behindMs?: number
   } = {}
 ): History => {
@@ -73,7 +73,7 @@ export const historyOf = (
 
 const STEADY_PRODUCER = 100
 
-/** The next batch of a producer that goes on and on, over the largest sequence soon after it has begun. */
+/** Returns the steady producer's next batch. Its sequence number wraps around soon after the start. */
 const steadyBatch = (
   state: MutableLogState,
   at: { readonly topicId: Uuid; readonly partition: number },
@@ -124,7 +124,7 @@ const commandsOf = (
   ]
 }
 
-/** Groups of which little is there at a time, and configs of few resources. */
+/** Returns a random command for one of a few small groups, or for the configs of one of a few resources. */
 const groupCommandsOf = (state: MutableLogState, n: number): ReadonlyArray<Command> => {
   const random = randomOf(n + 7)
   const whole = (max: number): number => Math.floor(random() * max)
@@ -152,7 +152,7 @@ const groupCommandsOf = (state: MutableLogState, n: number): ReadonlyArray<Comma
   return [{ kind: "configure", resource, before, after: random() < 0.3 ? [] : [["k", `${n}`]] }]
 }
 
-/** Moves the log start of some partition: into memory, into pages, to the end, or to where it is. */
+/** Moves the log start of random partitions: into resident runs, into index pages, to the end, or not at all. */
 const deletionOf = (state: MutableLogState, n: number): Command => {
   const random = randomOf(n)
   const starts = state.topics().flatMap((topic) =>
@@ -170,7 +170,7 @@ const deletionOf = (state: MutableLogState, n: number): Command => {
   return { kind: "delete-records", starts: starts.length === 0 ? [none] : starts }
 }
 
-/** The log state after so many of the rows. */
+/** Returns the log state after the first `count` rows. */
 export const stateOf = (rows: ReadonlyArray<LogRow>, count: number = rows.length): MutableLogState => {
   const state = createLogState(0)
   for (const row of rows.slice(0, count)) applyRow(state, row)

@@ -1,8 +1,9 @@
 /**
- * Agents of one shard that reach each other in memory, with what a network may do to them: LogPeers for unit tests.
+ * An in-memory `LogPeers` for unit tests. It connects the agents of one shard, and injects network faults.
  *
- * A killed agent stays listed, as until its time in the database is over; its port refuses, a frozen one never answers, and neither gets anything done (`gateOf`). Streams end when
- * either side's scope does.
+ * A killed agent stays in the member list, as it would until its membership expires in the database. Its port refuses
+ * connections, while a frozen agent never responds. Neither makes any progress, because its `backPressure` latch is
+ * closed. A stream ends when the scope of either side closes.
  */
 import { Effect, Latch } from "effect"
 import {
@@ -22,11 +23,11 @@ interface Place {
   server: LogServerService | undefined
   state: "up" | "gone" | "silent"
   readonly streams: Set<() => void>
-  /** Open while it runs. */
+  /** Open while the agent is running. */
   readonly backPressure: Latch.Latch
-  /** It knows nobody: the test is over for it. */
+  /** If true, the agent sees no other members. This is set when the test ends. */
   isAlone: boolean
-  /** For the others; what it knows of that itself is the time. */
+  /** Whether the other agents list this one. The agent itself knows only `memberUntilMs`. */
   isListed: boolean
   memberUntilMs: number
   isFenced: boolean
@@ -34,10 +35,10 @@ interface Place {
 
 export interface EnteredMember {
   readonly peers: LogPeers["Service"]
-  /** What the agent does outside of memory waits for it. */
+  /** The agent's I/O must wait for this latch. */
   readonly backPressure: Latch.Latch
   readonly open: (server: LogServerService) => void
-  /** The end of the test: one that was killed or frozen must not try to hand over, which takes time. */
+  /** Call this when the test ends, so that a killed or frozen agent does not attempt a handover, which takes time. */
   readonly dismiss: () => void
 }
 
@@ -54,7 +55,7 @@ export class MemoryPeers {
     this.homeRegion = homeRegion
   }
 
-  /** Enters a member, in the place of an earlier one of its name. */
+  /** Adds a member, and replaces any earlier member with the same name. */
   enter(member: LogMember): EnteredMember {
     const place: Place = {
       member,
@@ -116,7 +117,7 @@ export class MemoryPeers {
     if (state === "gone") for (const end of place.streams) end()
   }
 
-  /** Whether the others see it among the members. */
+  /** Sets whether the other agents see this one as a member. */
   setListed(name: string, isListed: boolean): void {
     const place = this.places.get(name)!
     place.isListed = isListed
@@ -143,7 +144,7 @@ export class MemoryPeers {
   }
 
   private openStream(from: Place, to: LogMember) {
-    // Waiting for one that does not answer can be given up.
+    // The wait for an unresponsive agent is outside `acquireRelease`, so that it can be interrupted.
     return Effect.andThen(
       this.through(from, to, () => Effect.void),
       Effect.acquireRelease(

@@ -8,7 +8,7 @@ const wholeOf =
   (max: number): number =>
     Math.floor(random() * max)
 
-/** Of any sound numbers, also the largest. */
+/** Returns a random command whose numbers cover their whole valid range, including the maximum. */
 export const randomCommand = (random: () => number): SentCommand => {
   const whole = wholeOf(random)
   const upTo = (max: number): number => (random() < 0.1 ? max : random() < 0.5 ? whole(Math.min(max, 300)) : whole(max))
@@ -84,7 +84,7 @@ export const randomCommand = (random: () => number): SentCommand => {
   }
 }
 
-/** Few topics, partitions and producers, so that commands meet. */
+/** Returns a random command on a few topics, partitions and producers, so that commands often conflict. */
 export const smallCommand = (random: () => number): SentCommand => {
   const whole = wholeOf(random)
   const topicId = idOf("topic", 1 + whole(3))

@@ -31,7 +31,7 @@ export const commit = (log: Log, segment: number): Effect.Effect<number, CommitL
 export const sequencerOf = (agents: ReadonlyArray<LogAgent>): LogAgent | undefined =>
   agents.find(({ view }) => view.isActing())
 
-/** Agents at home (0) and in two other regions (1, 2), the one at home sequencing, with a topic. */
+/** Starts agent 0 in the home region as the sequencer, and agents 1 and 2 in other regions. Creates one topic. */
 export const threeRegions = Effect.fnUntraced(function* (
   stores: ReadonlyArray<((store: Store) => Store) | undefined> = []
 ) {
@@ -50,7 +50,7 @@ export const threeRegions = Effect.fnUntraced(function* (
   return { world, agents, scopes }
 })
 
-/** A store whose appends wait while the latch is closed: what a frozen process had on its way. */
+/** A store whose appends wait while the latch is closed, like the writes that a frozen process had in flight. */
 export const heldAppends = (store: Store, backPressure: Latch.Latch): Store => ({
   ...store,
   append: (row) => Effect.andThen(backPressure.await, store.append(row))

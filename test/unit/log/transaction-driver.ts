@@ -1,4 +1,6 @@
-/** Drives the transactions of a log state with short calls. Every call is one entry, unless it is built with `commands`. */
+/**
+ * Drives the transactions of a log state with short calls. Every call is one entry, unless it is built with `commands`.
+ */
 import {
   type BatchSummary,
   type Command,

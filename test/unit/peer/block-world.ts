@@ -1,6 +1,6 @@
 /**
- * Agents of a region for tests, over real sockets: each with its reader of runs, links and door for blocks, and one store
- * of segments that counts what is read from it. Who is a member is what the test says.
+ * The agents of one region for tests, connected by real sockets. Each has a run reader, peer links and a block server.
+ * They share a segment store that counts its reads. The test decides which agents are members.
  */
 import { Context, Deferred, Effect, Layer } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
@@ -23,9 +23,9 @@ import { type MadeSegment, runCheck } from "../fetch/made-segment.ts"
 import { copyOf, leaseOf } from "../fetch/run-reader-world.ts"
 import { CLUSTER, HeldHandlers, loopback } from "./peer-world.ts"
 
-/** Reads by block, whoever asked; waits at the gate if there is one. */
+/** A segment store that records the block reads of all agents. Reads wait for `gate` if it is set. */
 export class CountingStore {
-  /** By the reading agent's name and the block. */
+  /** Each read, with the name of the agent and the block. */
   readonly reads: Array<{ readonly agent: string; readonly block: string }> = []
   bytesRead = 0
   gate: Deferred.Deferred<void> | undefined
@@ -67,7 +67,7 @@ export interface BlockAgent {
   readonly peers: BlockPeers["Service"]
   readonly written: WrittenSegments["Service"]
   readonly server: BlockServer["Service"]
-  /** Whom it takes for alive. */
+  /** The agents that this agent considers alive. */
   members: ReadonlyArray<AgentRecord>
 }
 
@@ -79,7 +79,7 @@ export interface BlockAgentOptions {
   readonly scope?: "region" | "zone"
   readonly cacheBytes?: number
   readonly roles?: ReadonlyArray<Role>
-  /** Instead of its own door. */
+  /** Overrides the handler of the agent's block server. */
   readonly block?: PeerHandlers["block"]
 }
 
@@ -134,7 +134,7 @@ export const startBlockAgent = Effect.fnUntraced(function* (options: BlockAgentO
   return agent
 })
 
-/** Agents that know each other. */
+/** Starts agents that all know each other. */
 export const startRegion = Effect.fnUntraced(function* (...each: ReadonlyArray<Omit<BlockAgentOptions, "nodeId">>) {
   const agents = yield* Effect.forEach(each, (options, index) => startBlockAgent({ ...options, nodeId: index + 1 }))
   acquaint(agents)
@@ -152,14 +152,14 @@ export const readRun = ({ runs }: BlockAgent, run: RunRef): Effect.Effect<Buffer
     return Buffer.isBuffer(read) ? Effect.succeed(read) : read
   })
 
-/** As the counting store calls it. */
+/** Returns the name under which `CountingStore` records the run's block. */
 export const nameOf = (run: RunRef): string => `${run.segment.segmentId}/${blockOf(run).byteOffset}`
 
-/** The agent that all of them take for the block's owner. */
+/** Returns the agent that owns the run's block. */
 export const ownerOf = (agents: ReadonlyArray<BlockAgent>, run: RunRef): BlockAgent =>
   agents.find(({ peers }) => peers.ownerOf(blockOf(run)) === undefined)!
 
-/** Segments of one run until one belongs to that agent. */
+/** Builds segments until the agent owns the block of a segment's first run, and returns that segment. */
 export const ownedBy = (agent: BlockAgent, make: () => MadeSegment): MadeSegment => {
   for (let attempt = 0; attempt < 1_000; attempt++) {
     const made = make()

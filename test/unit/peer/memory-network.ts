@@ -1,9 +1,9 @@
 /**
- * Ports Network and Connector in memory (with metrics that go nowhere, and log events that are kept), for faults that real
- * sockets do not have on demand: attempts that are refused or never end, answers that do not come, sockets that take nothing,
- * ends at a chosen moment.
+ * In-memory `Network` and `Connector` services, for faults that real sockets cannot produce on demand: connection
+ * attempts that are refused or hang, withheld responses, full sockets, and disconnects at a chosen moment. Metrics are
+ * discarded, and log events are collected.
  *
- * Bytes arrive in a later turn than they were written, in order, and not while the receiver has paused.
+ * Bytes arrive in order, in a later turn of the event loop than their write, and not while the receiver is paused.
  */
 import { Effect, Layer } from "effect"
 import { ConnectError, Connector } from "#core/ports/connector.ts"
@@ -12,11 +12,11 @@ import { LogCollector } from "../../log-collector.ts"
 import { unpublishedMetrics } from "../../stand-in-layers.ts"
 
 export class MemoryNetwork {
-  /** In order of their opening. */
+  /** The connections, in the order in which they were opened. */
   readonly pairs: Array<MemoryPair> = []
   /** Attempts to connect so far. */
   attempts = 0
-  /** What an attempt comes to: "hang" never ends. */
+  /** The outcome of connection attempts. With "hang", they never complete. */
   mode: "connect" | "hang" | ConnectError["reason"] = "connect"
   readonly logs = new LogCollector()
   readonly #listeners = new Map<number, (transport: AcceptedTransport) => void>()
@@ -70,7 +70,7 @@ export class MemoryNetwork {
   }
 }
 
-/** One connection, both ends. */
+/** Both ends of one connection. */
 export class MemoryPair {
   readonly client: Transport
   readonly server: AcceptedTransport
@@ -117,19 +117,19 @@ export class MemoryPair {
     this.#toClient.onDrain = () => drainServer()
   }
 
-  /** Bytes of the server do not arrive while it is set. */
+  /** Withholds the server's bytes from the client while `isHeld` is true. */
   holdAnswers(isHeld: boolean): void {
     this.#toClient.isHeld = isHeld
     if (!isHeld) this.#toClient.deliver()
   }
 
-  /** The client's socket says that it is full (it takes what it is given all the same). */
+  /** Makes the client's socket report that it is full. It still accepts all writes. */
   fillClientSocket(isFull: boolean): void {
     this.#toServer.isFull = isFull
     if (!isFull) this.#toServer.onDrain()
   }
 
-  /** Both ends learn it. */
+  /** Closes the connection, and notifies both ends. */
   end(): void {
     if (this.isClosed) return
     this.isClosed = true
@@ -193,7 +193,7 @@ class Direction {
   }
 }
 
-/** Everything that is under way has arrived, and whoever it woke has run. */
+/** Waits until all bytes in flight have arrived, and the fibers that they woke have run. */
 export const confirmed: Effect.Effect<void> = Effect.promise(async () => {
   for (let turn = 0; turn < 20; turn++) await new Promise<void>((resolve) => setImmediate(resolve))
 })

@@ -1,4 +1,4 @@
-/** Two agents for tests: who they are, handlers that the test answers for, and a listener over real TCP. */
+/** Two agents for tests: their identities, handlers that the test controls, and a listener on real TCP. */
 import { Deferred, Effect, Fiber, Layer, Logger } from "effect"
 import * as tcp from "#backends/network/tcp.ts"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
@@ -25,7 +25,7 @@ export const SERVER = identity("server", 2)
 type Submit = RequestOf<typeof PeerSubmit>
 type SubmitAnswer = ResponseInput<typeof PeerSubmit>
 
-/** A submit that was started and that the test has to answer. */
+/** A submit request that is waiting for the test to respond. */
 export interface Started {
   readonly request: Submit
   readonly from: PeerConnectionContext
@@ -43,13 +43,16 @@ export const PING_ANSWER: ResponseInput<typeof PeerPing> = {
   formatLevel: 2
 }
 
-/** Submits and what is asked of groups wait for the test; the others are answered at once. `order` has what was started, by name and seq or epoch. */
+/**
+ * Submit and group requests wait until the test responds, and all others get a response at once. `order` records the
+ * started requests, each as its name and a field such as its seq or epoch.
+ */
 export class HeldHandlers implements PeerHandlers {
   readonly started: Array<Started> = []
   readonly order: Array<string> = []
   readonly interrupted: Array<number> = []
   readonly entriesSeen: Array<RequestOf<typeof PeerEntries>> = []
-  /** What is asked of groups, by the client's host; each can be answered. */
+  /** The group requests received, by client host, with functions to respond to them or park them. */
   readonly groups = new Map<string, { readonly answer: () => void; readonly park: () => void }>()
   #awaited: { readonly count: number; readonly there: Deferred.Deferred<void> } | undefined
 
@@ -89,7 +92,7 @@ export class HeldHandlers implements PeerHandlers {
 
   readonly writeCheck: PeerHandlers["writeCheck"] = () => Effect.succeed({ isWriting: true })
 
-  /** Undefined: it never answers. */
+  /** The response to a report request. If it is undefined, the request hangs. */
   ownReport: Buffer | undefined = Buffer.from("{}")
 
   readonly report: PeerHandlers["report"] = () =>
@@ -101,7 +104,7 @@ export class HeldHandlers implements PeerHandlers {
       this.groups.set(clientHost, { answer, park })
     })
 
-  /** Waits until so many submits have been started in all. */
+  /** Waits until `count` submits have started in total. */
   untilStarted(count: number): Effect.Effect<void> {
     if (this.started.length >= count) return Effect.void
     const there = Deferred.makeUnsafe<void>()
@@ -119,7 +122,7 @@ export const listenOnLoopback = (handlers: PeerHandlers, self: PeerIdentity = SE
 
 export const loopback = Layer.mergeAll(tcp.layer, tcpConnector.layer, unpublishedMetrics, Logger.layer([]))
 
-/** Addresses as membership has them. */
+/** Returns the agent with its peer address, as membership lists it. */
 export const agentAt = (self: PeerIdentity, peerPort: number) => {
   return { ...self, peerHost: "127.0.0.1", peerPort }
 }
@@ -136,7 +139,7 @@ export const submit = (connection: PeerConnection, epoch: number, timeoutMs: num
 export const errorOf = <A>(fiber: Fiber.Fiber<A, PeerError>) => Effect.map(Effect.flip(Fiber.join(fiber)), summary)
 export const summary = ({ reason, outcome }: PeerError): string => `${reason} ${outcome}`
 
-/** A connected pair over memory. */
+/** Connects a client to a listener over a `MemoryNetwork`. */
 export const connectedInMemory = (handlers: PeerHandlers, options: Partial<PeerConnectOptions> = {}) =>
   Effect.gen(function* () {
     const network = new MemoryNetwork()

@@ -1,4 +1,4 @@
-// A segment buffer on the test clock, with a store and a log whose answers the test gives.
+// A segment buffer on the test clock. The test completes its writes to the store and its commits to the log.
 import { Deferred, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
 import { WrittenSegments } from "#core/fetch/written-segments.ts"

@@ -1,4 +1,7 @@
-/** Batches of principals on their way through an agent's admission, the sequencer's verdict and the log, in a time that is set. */
+/**
+ * Sends principals' batches through an agent's admission control, the sequencer's decisions and the log state, on a
+ * clock that the test advances.
+ */
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -44,7 +47,7 @@ export class ProducerWorld {
     applyEffects(this.state, [{ kind: "time-passed", elapsedMs }])
   }
 
-  /** In one segment. Returns how many batches were refused, appended, and found to be duplicates. */
+  /** Sends the batches in one segment. Returns how many were refused, appended, and found to be duplicates. */
   send(principal: string, sent: ReadonlyArray<Sent>) {
     const owner = this.admission.ownerOf(principal)
     const admitted = sent

@@ -14,9 +14,9 @@ export interface Golden {
   readonly clientId: string | null
   readonly header: Buffer
   readonly body: Buffer
-  /** As encoding takes it: fields of the version, tagged ones only where they are set. */
+  /** The input for the encoder. It has the fields of this version, and tagged fields only if they are set. */
   readonly value: Record<string, unknown>
-  /** For messages of assertions. */
+  /** A label for assertion messages. */
   readonly title: string
 }
 
@@ -35,7 +35,7 @@ interface GoldenFile {
   >
 }
 
-/** The timestamps of ListOffsets are not rounded beyond 2^53. */
+/** Parses the timestamps of ListOffsets without rounding those beyond 2^53. */
 const exactTimestamps = (key: string, value: unknown, context?: { readonly source?: string }): unknown =>
   key === "timestamp" && typeof value === "number" ? int64Of(BigInt(context!.source!)) : value
 
@@ -70,7 +70,7 @@ export interface EmbeddedGolden {
   readonly title: string
 }
 
-/** Of a structure that clients embed (core/protocol/consumer-protocol.ts). */
+/** Reads the goldens of a structure that clients embed in their messages (core/protocol/consumer-protocol.ts). */
 export const readEmbeddedGoldens = (message: Message, file: string): ReadonlyArray<EmbeddedGolden> => {
   const { cases } = JSON.parse(readFileSync(new URL(file, folder), "utf8")) as {
     readonly cases: ReadonlyArray<
@@ -86,7 +86,7 @@ export const readEmbeddedGoldens = (message: Message, file: string): ReadonlyArr
   }))
 }
 
-/** Kafka's JSON has uuids in base64url; records stand in it as hex. A key that the table lacks is an error. */
+/** Converts Kafka's JSON, which has UUIDs in base64url and records in hex. Throws on a key that the schema lacks. */
 const fromJson = (fields: Fields, version: number, json: Record<string, unknown>): Record<string, unknown> =>
   Object.fromEntries(
     Object.entries(json).map(([name, value]) => {

@@ -1,7 +1,7 @@
 /**
- * Messages made by chance from any table, for round trips: what to encode, and what decoding must give.
+ * Generates random messages from any schema for round-trip tests: the value to encode, and the expected decoded value.
  *
- * Seeded: the same seed makes the same messages. Not a test itself; test/system uses it for upstream's tables.
+ * The same seed gives the same messages. test/system also uses this file, with Kafka's own schemas.
  */
 import {
   type Api,
@@ -13,7 +13,7 @@ import {
   type Message
 } from "#core/protocol/schema.ts"
 
-/** Numbers in [0, 1), mulberry32. */
+/** A generator of numbers in [0, 1). `seededRandom` uses the mulberry32 algorithm. */
 export type Random = () => number
 
 export const seededRandom = (seed: number): Random => {
@@ -35,12 +35,12 @@ export const messagesOf = (api: Api): ReadonlyArray<readonly [Direction, Message
   ["response", api.response]
 ]
 
-/** A value for every field of the version; `lacking` fields (of other versions) are left out. */
+/** Generates values for the fields of this version. Fields of other versions are omitted. */
 export const randomMessage = (fields: Fields, version: number, random: Random): Record<string, unknown> => {
   const value: Record<string, unknown> = {}
   for (const [name, field] of Object.entries(fields)) {
     if (!isIn(field.versions, version)) continue
-    // Left out, it takes its default; which only non-nullable records do not have.
+    // An omitted field gets its default. Only non-nullable records have no default.
     const hasDefault = field.kind !== "records" || isIn(field.nullable, version)
     if (field.optional && hasDefault && random() < 0.1) continue
     value[name] = randomValue(field, version, random)
@@ -114,7 +114,7 @@ const defaultValue = (field: Field): unknown => {
   return defaultOf(field)
 }
 
-/** What decoding gives for a value that was encoded: all fields, records as one buffer. */
+/** Returns the expected result of encoding and decoding the value: all fields are set, and records are one buffer. */
 export const decodedForm = (
   fields: Fields,
   version: number,

@@ -1,12 +1,12 @@
 /**
- * The batches of other clients, for the tests of this folder: decoded by Kafka's own classes (Java), or as kcat's command
- * line said (librdkafka).
+ * Golden batches from other clients, for the tests in this folder. The expected records of the Java batches were
+ * decoded by Kafka's own classes. Those of the librdkafka batches are known from the input given to kcat.
  */
 import { readFileSync } from "node:fs"
 import { crc32c } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 
-/** offset, timestamp, key, value, headers; bytes as hex, or `length:crc32c` of more than 64. */
+/** A record in printable form. Bytes are in hex, or `length:crc32c` if there are more than 64. */
 export type PrintedRecord = readonly [
   offset: number,
   timestamp: number,
@@ -32,11 +32,11 @@ export const javaBatches: ReadonlyArray<JavaBatch> = (
 export const javaBatch = (name: string): JavaBatch => {
   const found = javaBatches.find((each) => each.name === name)
   if (found === undefined) throw new Error(`no golden batch is named ${name}`)
-  // A copy: tests change bytes.
+  // Return a copy, because tests modify the bytes.
   return { ...found, batch: Buffer.from(found.batch) }
 }
 
-/** By topic, one for each codec. */
+/** The batches of each topic. There is one topic for each codec. */
 export const librdkafkaBatches: ReadonlyArray<readonly [topic: string, batches: ReadonlyArray<Buffer>]> =
   Object.entries(golden("librdkafka.json") as Record<string, ReadonlyArray<string>>).map(([topic, batches]) => [
     topic,

@@ -1,4 +1,4 @@
-/** An agent as a member, with what clients are told by it: over a metadata store, without sockets. */
+/** Starts an agent's membership and the cluster view that its clients get, on a metadata store and without sockets. */
 import { Context, Effect, Exit, Layer, Scope } from "effect"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { ROLES } from "#core/model/agent-profile.ts"
@@ -16,7 +16,7 @@ export const TTL_MS = 3_000
 let lastSession = 0
 const entropy = Entropy.of({ uuid: () => (++lastSession).toString(16).padStart(12, "0").padEnd(32, "0") })
 
-/** Agents that can be asked, by their session. */
+/** The peer directories of the agents that respond to requests, by session. */
 const directories = new Map()
 
 const linksOf = ({ self }) =>
@@ -33,7 +33,7 @@ const linksOf = ({ self }) =>
     openStream: () => Effect.die("nobody needs one here")
   })
 
-/** What the log says of regions, for all agents. */
+/** The region configs in the log, which all agents share. */
 let regionConfigs = new Map()
 export const setRegions = (configs) => {
   regionConfigs = new Map(configs)
@@ -53,10 +53,10 @@ export const state = {
     type === "topic" ? (topics.find(({ topicId }) => topicId === name)?.configs ?? new Map()) : regionConfigs
 }
 
-/** The listener for clients of a region. */
+/** Returns the name of the listener for a region's clients. */
 export const listenerOf = (region) => `for ${region}`
 
-/** The answer has its services, and what stops it. `guests`: regions whose clients it serves too. */
+/** Returns the agent's services and an effect that stops it. `guests` lists other regions whose clients it serves. */
 export const startAgent = Effect.fnUntraced(function* (
   store,
   {

@@ -1,4 +1,4 @@
-/** A right topology for tests that change it, and what is said of the changed one. */
+/** A valid topology for tests to modify, and helpers that return the problems of the modified version. */
 import { Result } from "effect"
 import { parseTopology, type Topology } from "#regions/topology/topology.ts"
 

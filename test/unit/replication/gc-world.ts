@@ -1,4 +1,7 @@
-/** A log with index pages and segment lists in a memory database, and memory buckets, for the tests of garbage collection. */
+/**
+ * A log with index pages and segment lists in a memory database, and memory buckets, for the tests of garbage
+ * collection.
+ */
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
@@ -20,8 +23,8 @@ export const DELAY_MS = 60_000
 export const ALL = { shard: 0, bucketSet: QUORUM_SET }
 
 /**
- * Starts with segments that were created `gapMs` apart, and whose runs are in index pages. Each segment has one record of
- * both partitions, each run has its own page, and each partition is in its own group.
+ * Starts with segments that were created `gapMs` apart, and whose runs are in index pages. Each segment has one record
+ * of both partitions, each run has its own page, and each partition is in its own group.
  */
 export const startWorld = Effect.fnUntraced(function* (level: number, { count = 3, gapMs = 0 } = {}) {
   yield* withLimits({ gcGroups: 2, gcAdjacentPartitions: 1 })

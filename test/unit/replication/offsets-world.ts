@@ -182,7 +182,9 @@ export class World {
     return feedProgressOf(this.state, this.partition)!
   }
 
-  /** Stores that the feed has passed these points, the last of which is its position. Returns whether that was stored. */
+  /**
+   * Stores that the feed has passed these points, the last of which is its position. Returns whether that was stored.
+   */
   feed(points: ReadonlyArray<readonly [number, number]>, more: Partial<FeedProgress> = {}): boolean {
     const jumps = points.map(([offset, sourceOffset]) => ({ offset, sourceOffset }))
     const missing = jumps.at(-1)!.offset - this.partition.highWatermark

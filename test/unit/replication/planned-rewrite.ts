@@ -1,6 +1,6 @@
 /**
- * One open rewrite plan and the real worker that executes it, with a bucket in memory. The input runs have large and tiny
- * batches, rejected batches and append times. Their bytes are the same in every call.
+ * One open rewrite plan and the real worker that executes it, with a bucket in memory. The input runs have large and
+ * tiny batches, rejected batches and append times. Their bytes are the same in every call.
  */
 import { createHash } from "node:crypto"
 import { Effect } from "effect"

@@ -1,5 +1,5 @@
 /**
- * A quorum over memory buckets with a fault plan each, for the tests of this folder: nothing here asserts anything.
+ * A quorum of memory buckets, each with its own fault plan, for the tests in this folder. This file has no assertions.
  */
 import { Clock, Context, Effect, Exit, Fiber, Scope } from "effect"
 import { TestClock } from "effect/testing"
@@ -21,7 +21,7 @@ export interface WorldBucket {
   readonly name: string
   readonly region: string
   readonly plan: faulty.FaultPlan
-  /** The store behind the faults. */
+  /** The underlying store, without fault injection. */
   readonly inner: ObjectStore
   readonly bucket: Bucket
 }
@@ -31,12 +31,12 @@ export interface World {
   readonly store: SegmentStore["Service"]
   readonly status: Quorum.QuorumStatus["Service"]
   readonly metadata: MetadataStore["Service"]
-  /** Ends the layer. */
+  /** Closes the quorum's scope. */
   readonly close: Effect.Effect<void>
 }
 
 export interface WorldOptions {
-  /** Region and zone of each bucket; three regions where nothing is said. */
+  /** The region and zone of each bucket. By default, there are three buckets in three regions. */
   readonly places?: ReadonlyArray<{ readonly region: string; readonly zone?: string }>
   readonly set?: Partial<TopologyBucketSet>
   readonly region?: string
@@ -121,7 +121,7 @@ export const makeAddress = Effect.map(Clock.currentTimeMillis, (createdAtMs): Se
   return { segmentId: lastSegment.toString(16).padStart(32, "0"), createdAtMs, bucketSet: QUORUM_SET }
 })
 
-/** Runs the effect while the clock goes on; its exit and how long it took. */
+/** Runs the effect while the test clock advances by `withinMs`. Returns its exit and how long it took. */
 export const timed = <A, E>(effect: Effect.Effect<A, E>, withinMs = 200_000) =>
   Effect.gen(function* () {
     const startedAtMs = yield* Clock.currentTimeMillis

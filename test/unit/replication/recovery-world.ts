@@ -1,4 +1,7 @@
-/** A restored database and buckets in memory. A test puts the segments that the lost log had, and runs the real recovery on them. */
+/**
+ * A restored database and buckets in memory. A test puts the segments that the lost log had, and runs the real recovery
+ * on them.
+ */
 import { Effect, Logger, Result } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { makeDatabase } from "#backends/metadata/memory.ts"

@@ -20,7 +20,10 @@ import { segmentBytes } from "./segment-bytes.ts"
 
 export const SELF = agentIn("r3")
 
-/** A segment in these buckets and a row for each of those; a damaged copy, of the right size and with a sound footer, in others. */
+/**
+ * Writes a segment to the `present` buckets, and a corrupted copy with the right size and a valid footer to the
+ * `damaged` ones. Records a missing-copy row for each `missing` and each `damaged` bucket.
+ */
 export const lay = Effect.fnUntraced(function* (
   world: World,
   options: {
@@ -47,7 +50,7 @@ export const lay = Effect.fnUntraced(function* (
   return { address, key, bytes, wrong }
 })
 
-/** In small steps: each gives way to what the last one woke, and that is a chain of many turns. */
+/** Advances the clock in small steps, because the work that a step wakes needs many turns to finish. */
 export const pass = Effect.fnUntraced(function* (ms: number, steps = 100) {
   for (let step = 0; step < steps; step++) yield* TestClock.adjust(ms / steps)
 })
@@ -60,7 +63,7 @@ interface Options extends WorldOptions {
   readonly absence?: Absence
   readonly isAbandoned?: boolean
   readonly stay?: Stay
-  /** What the log refers to. */
+  /** The segments that the log refers to. */
   readonly referred?: ReadonlyArray<{ readonly address: SegmentAddress; readonly bytes: Buffer }>
   readonly isOurs?: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * A log in a metadata store, with its segments in buckets: for the tests of scrub. Entries are decided and applied as an agent
- * does it, windows are moved out of memory and into lists at the test's word. Nothing here asserts anything.
+ * A log in a metadata store, with its segments in buckets, for the tests of scrub. Entries are decided and applied as
+ * on an agent. The test decides when a window moves from memory to segment lists. This file has no assertions.
  */
 import { Effect } from "effect"
 import { type Command } from "#core/log/format/command.ts"
@@ -36,7 +36,7 @@ export class ScrubLog {
   readonly state: MutableLogState = createLogState(0)
   readonly store: MetadataStore["Service"]
   readonly buckets: ReadonlyArray<ObjectStore>
-  /** Of the log. */
+  /** The log's time. */
   nowMs: number
   readonly clusterId = idOf("cluster", 1)
   #segments = 0
@@ -51,7 +51,7 @@ export class ScrubLog {
     this.nowMs = options.nowMs
   }
 
-  /** With a topic of two partitions. */
+  /** Starts the log, with one topic of two partitions. */
   begin(): Laying<void> {
     return Effect.andThen(
       this.append([{ kind: "genesis", clusterId: this.clusterId }]),
@@ -59,7 +59,7 @@ export class ScrubLog {
     )
   }
 
-  /** Bytes of a new segment in all buckets but these; nothing refers to it yet. */
+  /** Writes a new segment to all buckets except the `missing` ones, without committing it. */
   put(options: PutOptions = {}): Laying<LaidSegment> {
     const { missing = [], createdAtMs = this.nowMs, bucketSet = QUORUM_SET } = options
     const address = { segmentId: idOf("segment", ++this.#segments), createdAtMs, bucketSet }
@@ -76,12 +76,12 @@ export class ScrubLog {
     return this.settle([{ kind: "commit-segment", ...address, ackedBuckets: ["b1"], segmentBytes, blockOffsets, runs }])
   }
 
-  /** A segment that the log refers to. */
+  /** Writes a new segment and commits it. */
   lay(options: PutOptions = {}): Laying<LaidSegment> {
     return Effect.tap(this.put(options), (laid) => this.commit(laid))
   }
 
-  /** Writes the lists of the window that goes next, then says that it has gone. Two of these move all that there is. */
+  /** Writes the segment lists of the next window, and appends its `indexed` entry. Two calls flush everything. */
   flushIndex(lists: "with-lists" | "without-lists" = "with-lists"): Laying<void> {
     const throughSeq = Math.max(1, this.state.indexedAtSeq)
     const byPeriod = new Map<number, Array<SegmentRef>>()

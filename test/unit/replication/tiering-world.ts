@@ -1,4 +1,4 @@
-/** Three zones and a regional bucket in memory, with tiering on them; the test decides what the log and the log state say. */
+/** Runs tiering on three zonal buckets and a regional bucket in memory. The test plays the log and the log state. */
 import { Clock, Effect, Exit, References, Scope } from "effect"
 import { TestClock } from "effect/testing"
 import { type ListedSegment, encodeSegmentList, listsBegin, periodOf } from "#core/log/format/segment-list.ts"
@@ -37,14 +37,14 @@ export const SET: TopologyBucketSet = {
 
 export interface Bench {
   readonly world: World
-  /** The log state's word: of what was created by then nothing more can be committed. */
+  /** No further segment that was created up to this time can be committed, according to the log state. */
   throughMs: number
-  /** What its runs refer to. */
+  /** The segments that the log state's resident runs refer to. */
   resident: Array<ListedSegment & { readonly bucketSet: string }>
   readonly logs: LogCollector
   isTopologyShared: boolean
   readonly abandoned: Set<string>
-  /** Of buckets that were replaced. */
+  /** The incarnations of the buckets that were replaced. */
   readonly incarnations: Map<string, Incarnation>
 }
 
@@ -82,7 +82,7 @@ export const begin = Effect.fnUntraced(function* (
     self?: AgentRecord
     members?: ReadonlyArray<AgentRecord>
     set?: TopologyBucketSet
-    /** What counts may change. */
+    /** A test can change this map to change the quorum's members. */
     bucketSets?: ReadonlyMap<string, TopologyBucketSet>
   } = {}
 ) {
@@ -123,7 +123,7 @@ export interface Laid {
 
 let lastSegment = 0
 
-/** A segment created now, in these zones. */
+/** Writes a segment, created now, to the `present` buckets. */
 export const lay = Effect.fnUntraced(function* ({ world }: Bench, present: ReadonlyArray<string> = ZONES) {
   const createdAtMs = yield* Clock.currentTimeMillis
   const address: SegmentAddress = {
@@ -139,7 +139,7 @@ export const lay = Effect.fnUntraced(function* ({ world }: Bench, present: Reado
   return laid
 })
 
-/** With one segment that is listed and closed. */
+/** Starts with one segment that is in a segment list, and whose period is closed. */
 export const startWithOne = Effect.fnUntraced(function* (
   options: Parameters<typeof startBench>[0] & { readonly present?: ReadonlyArray<string> } = {}
 ) {
@@ -150,7 +150,7 @@ export const startWithOne = Effect.fnUntraced(function* (
   return { bench, laid }
 })
 
-/** As the index flusher does: a list a period. */
+/** Writes one segment list per period, as the index flusher does. */
 export const list = Effect.fnUntraced(function* ({ world }: Bench, laid: ReadonlyArray<Laid>, throughSeq = 100) {
   const byPeriod = Map.groupBy(laid, ({ listed }) => periodOf(listed.createdAtMs))
   yield* world.metadata.writeSegmentLists(
@@ -172,7 +172,7 @@ export const pass = Effect.fnUntraced(function* (ms: number, steps = Math.max(10
   for (let passedMs = 0; passedMs < ms; passedMs += stepMs) yield* TestClock.adjust(Math.min(stepMs, ms - passedMs))
 })
 
-/** The log state settles all that was created up to now. */
+/** Makes the log state report that no further segment created up to now can be committed. */
 export const confirmNow = Effect.fnUntraced(function* (bench: Bench) {
   bench.throughMs = (yield* Clock.currentTimeMillis) + PERIOD_MS
 })
@@ -183,7 +183,7 @@ export const keysIn = (world: World, name: string) =>
     .inner.list({ prefix: segmentKeyPrefix(QUORUM_SET), limit: 1_000 })
     .pipe(Effect.map((heads) => heads.map(({ key }) => key)))
 export const isIn = ({ world }: Bench, name: string, { key, bytes }: Laid) => holds(bucketOf(world, name), key, bytes)
-/** In how many zones it is. */
+/** Counts the zones that have the segment. */
 export const zonesWith = Effect.fnUntraced(function* (bench: Bench, laid: Laid) {
   let count = 0
   for (const zone of ZONES) if (yield* isIn(bench, zone, laid)) count++

@@ -1,6 +1,6 @@
 /**
- * A SASL listener without a network: the real connection, dispatcher and mechanisms, and a clock that the test moves. Heartbeat stands
- * for all other APIs, and notes under which principal it ran.
+ * A SASL listener without a network. The connection, the dispatcher and the mechanisms are real, and the test advances
+ * the clock. Heartbeat stands in for all other APIs, and records the principal that it ran as.
  */
 import { randomUUID } from "node:crypto"
 import { Clock, Duration, Effect } from "effect"
@@ -39,7 +39,7 @@ export const handshake = (mechanism, version = 1) => requestOf(SaslHandshake, ve
 export const token = (text) => requestOf(SaslAuthenticate, 1, { authBytes: Buffer.from(text) })
 export const work = (groupId = "") => requestOf(Heartbeat, 0, { groupId, generationId: 0, memberId: "" })
 
-/** Valid are the tokens `of-USER`. */
+/** Builds an OAUTHBEARER message. Tokens of the form `of-USER` are valid. */
 export const bearer = (value) => `n,,\u0001auth=Bearer ${value}\u0001\u0001`
 const verifyToken = (value) =>
   Effect.succeed(
@@ -136,7 +136,7 @@ export const loginWorld = ({ sessionMsMax = 0, admitPrincipal, barrier = Effect.
     send(...frames)
     return { connection, transport, ends, send, answer }
   }
-  /** The step of a mechanism, without a connection. */
+  /** Runs one step of a mechanism, without a connection. */
   const take = (takeToken, text) =>
     new Promise((resolve) => run(takeToken(Buffer.from(text))).addObserver(({ value }) => resolve(value)))
   return { connect, take, run, mechanisms, pass, table, ranAs, logs, log, counters, budget: shared.requestBudget }

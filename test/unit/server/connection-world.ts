@@ -1,6 +1,6 @@
 /**
- * A connection over a transport in memory, with a dispatcher whose requests end when the test says so. A request is 8 bytes: its kind,
- * then its name.
+ * A connection on an in-memory transport, with a dispatcher whose requests the test completes. By default, a request
+ * has 8 bytes: its kind, and then its name.
  */
 import { Effect } from "effect"
 import { RequestBudget } from "#core/server/request-budget.ts"
@@ -15,7 +15,7 @@ export const HOLDS_UNTIL_DURABLE = 3
 export const IN_FLIGHT_MAX = 64
 export const UNORDERED_MAX = 3
 
-/** Of it small requests have a quarter, and these are all small. */
+/** Small requests, which include all those of the default size, get a quarter of `budgetBytes`. */
 export const setUp = (budgetBytes = 1_000_000, frameBytesMax = 1_000) => {
   const transport = new MemoryTransport()
   const budget = new RequestBudget(budgetBytes)

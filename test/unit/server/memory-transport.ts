@@ -6,7 +6,7 @@ export class MemoryTransport implements AcceptedTransport {
   readonly written: Array<Buffer> = []
   paused = false
   destroyed = false
-  /** The peer takes nothing: writes answer "full" and their `taken` waits for `drain`. */
+  /** If true, the peer does not read: writes return "full", and their `taken` callbacks wait for `drain`. */
   stalled = false
   unsent = 0
   #sink: ByteSink = { nextBuffer: () => Buffer.alloc(1), received: () => {} }
@@ -48,7 +48,7 @@ export class MemoryTransport implements AcceptedTransport {
     this.#close()
   }
 
-  /** The peer sends; a paused socket delivers nothing, so tests must not call it then. */
+  /** Delivers bytes from the peer. Tests must not call this while paused, because a paused socket delivers nothing. */
   receive(chunk: Buffer): void {
     for (let at = 0; at < chunk.length && !this.destroyed;) {
       const bytes = chunk.copy(this.#sink.nextBuffer(), 0, at)

@@ -1,6 +1,4 @@
-/**
- * KIP-848 groups with a clock, topics, members and a log, for scripts: each step is one line.
- */
+/** Drives KIP-848 groups with a clock, topics and a log, so that each step of a test is one line. */
 import { assert } from "vitest"
 import { ConsumerGroup } from "#core/groups/consumer/consumer-group.ts"
 import {
@@ -21,7 +19,7 @@ import { defaultConsumerGroupSettings, defaultGroupSettings } from "../default-s
 export const GROUP = "g"
 type Answered = Extract<GroupAction, { token: number }>
 
-/** Topics as a log state has them. */
+/** A stand-in for the topics of a log state. */
 export class TestTopics implements GroupTopics {
   private readonly byName = new Map<string, GroupTopic>()
   private lastId = 0
@@ -49,7 +47,7 @@ export class TestTopics implements GroupTopics {
 }
 
 export type Asked = Partial<Omit<ConsumerHeartbeatRequest, "topicPartitions">> & {
-  /** `topic:partition`. */
+  /** The partitions that the member owns, each as `topic:partition`. */
   readonly has?: ReadonlyArray<string> | null
 }
 
@@ -57,7 +55,7 @@ export class ConsumerScript {
   readonly topics = new TestTopics()
   groups: Groups
   nowMs = 1_000_000
-  /** Entries settle by themselves, with this code; false: by `settle`. */
+  /** The code with which entries are confirmed automatically. If false, the test must call `settle`. */
   confirmsWith: number | false = errorCodes.NONE
   readonly answers = new Map<number, Answered>()
   readonly persisted: Array<Persist> = []
@@ -76,7 +74,7 @@ export class ConsumerScript {
     this.topics.create("u", 2)
   }
 
-  /** The token of a heartbeat: in epoch `memberEpoch`, with what else is said. */
+  /** Sends a heartbeat, and returns the token of its response. `asked` overrides the request's default fields. */
   ask(memberId: string, memberEpoch: number, { has = null, ...asked }: Asked = {}): number {
     const request: ConsumerHeartbeatRequest = {
       groupId: GROUP,
@@ -98,7 +96,7 @@ export class ConsumerScript {
     return this.call((token) => this.groups.consumerHeartbeat(token, request, this.nowMs))
   }
 
-  /** Its answer, in short: `epoch: what it has` where it is told, or the error. */
+  /** Sends a heartbeat, and summarizes its response as `epoch`, `epoch: assignment`, an error name, or "waits". */
   heartbeat(memberId: string, memberEpoch: number, asked: Asked = {}): string {
     return this.told(this.ask(memberId, memberEpoch, asked))
   }
@@ -150,7 +148,7 @@ export class ConsumerScript {
     this.take(this.groups.confirmed(entry.id, code, this.nowMs))
   }
 
-  /** Lets time pass; groups are woken when they asked for it. */
+  /** Advances the clock, and wakes each group at the time that it scheduled. */
   pass(ms: number): void {
     const endMs = this.nowMs + ms
     for (let steps = 0; ; steps += 1) {

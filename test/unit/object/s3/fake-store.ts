@@ -1,4 +1,4 @@
-/** The S3 adapter on the in-process fake, for its unit tests, and what they all ask of errors. */
+/** Opens the S3 adapter on the in-process S3 fake, and has the error assertions that the adapter's unit tests share. */
 import { assert } from "@effect/vitest"
 import { Effect, type Scope } from "effect"
 import * as s3 from "#backends/object/s3/store.ts"

@@ -51,7 +51,7 @@ export const report = (changes: Partial<AgentReport> = {}): AgentReport => ({
 export const acting = (changes: Partial<AgentReport> = {}): AgentReport =>
   report({ sequencer: { epoch: 3, isActing: true, epochForMs: 30_000 }, ...changes })
 
-/** The first agent puts it together. */
+/** Assembles the status as the first agent would. */
 export const statusOf = (
   answers: Partial<Record<string, AgentResponse>> = {},
   changes: Partial<StatusFacts> = {},
