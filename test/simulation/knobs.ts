@@ -1,15 +1,16 @@
 /**
- * Bounds of the product that a run makes small, so that what happens in production once a year happens every minute here:
- * queues overflow, waits end, entries and pages are full.
+ * Lowers the product's limits, so that events which are rare in production happen in every run: queues overflow, waits
+ * time out, and entries and pages fill up.
  *
- * Only bounds that may have any such value without a promise being broken; relations between them are kept.
+ * A limit is listed only if the product's guarantees hold for its small values. Dependencies between limits are
+ * respected.
  */
 import { type LimitName } from "../limits.ts"
 import { type Prng } from "./engine/prng.ts"
 
 export type Knobs = Partial<Readonly<Record<LimitName, number>>>
 
-/** Besides its real value each has one of these. */
+/** The small values that each limit can get instead of its default. */
 const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   commandsQueued: [1, 3],
   updatesInFlight: [1],
@@ -56,14 +57,15 @@ const SMALL: Readonly<Partial<Record<LimitName, ReadonlyArray<number>>>> = {
   bucketProbeDelayMaxMs: [2_000]
 }
 
-/** In half of the runs none. */
+/** Draws the limits to lower. Half of the seeds lower none. */
 export const knobsOf = (random: Prng): Knobs => {
   if (random.chance(0.5)) return {}
   const knobs: Partial<Record<LimitName, number>> = {}
   for (const [name, values] of Object.entries(SMALL) as ReadonlyArray<[LimitName, ReadonlyArray<number>]>) {
     if (random.chance(0.25)) knobs[name] = random.pick(values)
   }
-  // A batch a segment and a segment an entry is less than the clients ask for: those that give up after a second never end.
+  // With one batch per segment and one segment per entry, throughput is below the clients' load. Clients with a timeout
+  // of one second would then never finish.
   const isNarrow = knobs.commandsQueued !== undefined || knobs.commandsPerEntry !== undefined
   if (isNarrow) delete knobs.segmentBatchesMax
   // The budget for responses to other agents would otherwise follow the size of the cache, and never be reached.
@@ -72,8 +74,8 @@ export const knobsOf = (random: Prng): Knobs => {
 }
 
 /**
- * Of a cluster whose segments move: what takes half an hour takes half a minute, and much is small. Always, since otherwise
- * nothing would move.
+ * The limits for a cluster with tiering. They shorten half an hour to half a minute, and make many batch sizes small.
+ * They always apply, because no segment would otherwise move during a run.
  */
 export const zoneKnobsOf = (random: Prng): Knobs => ({
   orphanHorizonMs: 10_000,
@@ -96,7 +98,10 @@ export const zoneKnobsOf = (random: Prng): Knobs => ({
   repairRowPauseMaxMs: 10_000
 })
 
-/** Makes small windows take several shares, which other agents write if the sequencer's region has any. */
+/**
+ * Splits even small index windows into several shares, which other agents in the sequencer's region write if there are
+ * any.
+ */
 export const flushKnobsOf = (random: Prng): Knobs => ({
   indexShareRuns: random.pick([1, 5, 16_000]),
   encodedRunsPerSlice: random.pick([1, 1_000]),
@@ -120,7 +125,7 @@ export const jobKnobsOf = (random: Prng): Knobs =>
         validationJobWork: random.pick([1, 2 ** 23])
       }
 
-/** Of a cluster with compacted topics: a pass takes several plans, and what failed is soon tried again. */
+/** The limits for a cluster with compacted topics. A pass needs several plans, and failures are retried soon. */
 export const compactionKnobsOf = (random: Prng): Knobs => ({
   pieceBytes: random.pick([300, 2_000]),
   planBytes: random.pick([1_000, 100_000]),
@@ -131,7 +136,7 @@ export const compactionKnobsOf = (random: Prng): Knobs => ({
   retryMsMax: 3_000
 })
 
-/** Of a cluster that merges: plans end within pages, follow each other, and have many outputs. */
+/** The limits for a cluster that merges. Plans end in the middle of pages, follow each other, and have many outputs. */
 export const mergeKnobsOf = (random: Prng): Knobs => ({
   mergePlanBytes: random.pick([30_000, 200_000, 2 ** 26]),
   mergeSliceBytesMax: random.pick([10_000, 60_000, 2 ** 30]),

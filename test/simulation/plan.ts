@@ -1,7 +1,7 @@
 /**
- * What a seed decides before anything runs [pure]: cluster, topics, actors and the schedule of faults.
+ * Generates the plan of a run from its seed [pure]: the cluster, the topics, the actors and the schedule of faults.
  *
- * A plan is data, so that the trace can show it and a failure can be understood from it.
+ * A plan is plain data, so the trace can print it to help explain a failure.
  */
 import { type Settings } from "#core/config/settings.ts"
 import { type Role } from "#core/model/agent-profile.ts"
@@ -56,33 +56,33 @@ export interface Plan {
   readonly roles: ReadonlyMap<string, ReadonlyArray<Role>> | undefined
   readonly settings: Partial<Settings>
   readonly knobs: Knobs
-  /** Of scrubs in the background: seldom, where the scenario says nothing. */
+  /** The schedule of the background scrubs. They are rare unless the scenario overrides it. */
   readonly scrub: ScrubPace
-  /** See Scenario; 0: nothing is planted. */
+  /** See `Scenario.plantMs`. With 0, nothing is planted. */
   readonly plantMs: number
-  /** Scrubs come so often that they mend everything before the run is over. */
+  /** Whether scrubs are frequent enough to repair everything before the run ends. */
   readonly isScrubbed: boolean
   readonly buckets: BucketPlan
   /** By host name. */
   readonly clocks: ReadonlyMap<string, ClockError>
   readonly topics: ReadonlyArray<NewTopic>
-  /** Compacted ones, which have actors of their own. */
+  /** The compacted topics, which have their own actors. */
   readonly keyedTopics: ReadonlyArray<NewTopic>
   readonly producers: ReadonlyArray<PlannedProducer>
   readonly fetchers: ReadonlyArray<FetcherOptions & { readonly region: string }>
   readonly probers: ReadonlyArray<{ readonly index: number; readonly pauseMs: number; readonly region: string }>
   readonly members: ReadonlyArray<MemberOptions & { readonly region: string }>
   readonly deleters: ReadonlyArray<DeleterOptions & { readonly region: string }>
-  /** Those of groups that commit once, and are never heard of again. */
+  /** The actors that create groups which commit only once. */
   readonly passers: ReadonlyArray<{ readonly region: string }>
-  /** See Scenario. */
+  /** See `Scenario.keepsMs`. */
   readonly keepsMs: number | undefined
   readonly activeMs: number
-  /** See Scenario; 0: no rows are lost. */
+  /** See `Scenario.standbyBehindMs`. With 0, no rows are lost. */
   readonly standbyBehindMs: number
   readonly restore: RestorePlan | undefined
   readonly schedule: Schedule
-  /** See Scenario. */
+  /** See `Scenario.isOtherwiseWell`. */
   readonly isOtherwiseWell: boolean
   readonly frees: boolean
   readonly isLedAway: boolean
@@ -96,7 +96,7 @@ export interface Plan {
   readonly transactions: TransactionsPlan | undefined
   readonly placements: PlacementsPlan | undefined
   readonly migration: MigrationPlan | undefined
-  /** Of a mirror. */
+  /** The source cluster of a mirror. */
   readonly source: SourcePlan | undefined
 }
 
@@ -340,7 +340,7 @@ export const clockErrorOf = (random: Prng, clocks: Scenario["clocks"]): ClockErr
   }
 }
 
-/** Settings that a seed may have: the defaults in half of the runs. */
+/** Draws the agents' settings. Half of the seeds use the defaults. */
 const settingsOf = (random: Prng): Partial<Settings> =>
   random.chance(0.5)
     ? {}
@@ -356,7 +356,7 @@ const settingsOf = (random: Prng): Partial<Settings> =>
         putBudgetPerSecond: random.pick([0, 1, 4, 40])
       }
 
-/** Longer than a run and the outage after it: every backup is younger. */
+/** Longer than a run and the following outage, so that every backup is within the garbage collection delay. */
 const LONG_FREE_DELAY_MS = 130_000
 
 const restoreOf = (
@@ -385,7 +385,7 @@ const restoreOf = (
   return { kind, ageMs, recreated, promoteAfterMs, activeMs: after.activeMs, schedule }
 }
 
-/** Once and of one bucket: of what two have lost no copy may be left. */
+/** Replaces at most one bucket, once. With two replaced buckets, a segment could lose all of its copies. */
 const exchangeOf = (random: Prng, { exchangeMs }: Scenario): Schedule => {
   if (exchangeMs === undefined) return []
   const by = random.pick(["empty", "foreign"] as const)
@@ -400,7 +400,7 @@ const sourceOf = (random: Prng): SourcePlan => ({
   hasDeletions: random.chance(0.6)
 })
 
-/** Of groups: as short as members of simulated clusters are patient. */
+/** Short group timeouts, to match those of the simulated members. */
 const GROUP_SETTINGS = {
   groupInitialRebalanceDelayMs: 200,
   groupMinSessionTimeoutMs: 500,
@@ -408,7 +408,7 @@ const GROUP_SETTINGS = {
   groupConsumerAssignmentIntervalMs: 200
 }
 
-/** One or two groups, whose members are all over the world. */
+/** Draws one or two groups, with members in random regions. */
 const membersOf = (random: Prng, topics: ReadonlyArray<NewTopic>): Plan["members"] =>
   Array.from({ length: random.whole(1, 2) }, () => random.pick(topics)).flatMap(({ name, partitions }, group) => {
     const protocol = random.chance(0.5) ? "consumer" : "classic"
@@ -435,14 +435,14 @@ const topicsOf = (random: Prng): ReadonlyArray<NewTopic> =>
     configs: random.chance(0.2) ? { "message.timestamp.type": "LogAppendTime" } : {}
   }))
 
-/** Some topics keep little, and so delete by themselves. */
+/** Gives half of the topics small retention limits, so that retention deletes their records. */
 const withBounds = (random: Prng, topic: NewTopic): NewTopic => {
   const bounds = { "retention.bytes": String(random.magnitude(1_000, 100_000) | 0), "retention.ms": "5000" }
   const { configs } = topic
   return random.chance(0.5) ? topic : { ...topic, configs: { ...configs, ...bounds } }
 }
 
-/** A recovery recognizes a retry by its records. The other producers stand for clients that reuse a sequence. */
+/** A recovery recognizes a retry by its records. The other producers represent clients that reuse a sequence. */
 const repeatingRecords = (producer: PlannedProducer): PlannedProducer =>
   producer.isIdempotent && producer.index !== 1 ? { ...producer, repeatsRecords: true } : producer
 
@@ -454,7 +454,7 @@ const producerOf = (
   { name, partitions }: NewTopic,
   { index, pace }: { readonly index: number; readonly pace: number }
 ): PlannedProducer => {
-  // The first always is: some promises concern only those.
+  // The first producer is always idempotent, because some guarantees apply only to such producers.
   const isIdempotent = index === 0 || random.chance(0.6)
   return {
     index,
@@ -472,7 +472,7 @@ const producerOf = (
   }
 }
 
-/** Some begin when much is there already: in index pages. */
+/** Some fetchers start late, so that they read records that are already in index pages. */
 const fetchersOf = (random: Prng, topics: ReadonlyArray<NewTopic>, activeMs: number): Plan["fetchers"] =>
   topics.flatMap(({ name, partitions }) =>
     random.sample(REGIONS, random.whole(1, 2)).map((region) => ({
@@ -486,7 +486,7 @@ const fetchersOf = (random: Prng, topics: ReadonlyArray<NewTopic>, activeMs: num
     }))
   )
 
-/** Beyond the producers' numbers. */
+/** Above the indexes of the producers. */
 const FIRST_PROBER_INDEX = 100
 
 const probersOf = (random: Prng, pace: number): Plan["probers"] =>

@@ -1,6 +1,6 @@
 /**
- * `npm run simulate`: runs seeds of scenarios and says what came of them. Exit codes: 0 all is well, 1 a check failed, 2 the
- * command line cannot be understood.
+ * `npm run simulate` runs seeds of scenarios, and reports the results. It exits with 0 on success, with 1 if a check
+ * failed, and with 2 for an invalid command line.
  */
 import { type ScenarioName } from "./faults/scenarios.ts"
 import { runMutations } from "./mutations/run-mutations.ts"
@@ -36,7 +36,7 @@ const runsOf = ({ seeds, from, scenarios }: RunArguments): ReadonlyArray<{ seed:
     scenario: scenarios[index % scenarios.length]!
   }))
 
-/** One after the other in this process, every event a line. */
+/** Runs the seeds sequentially in this process, and prints their traces. */
 const traceSeeds = (given: RunArguments): number => {
   let failed = 0
   for (const { seed, scenario } of runsOf(given)) {

@@ -1,9 +1,11 @@
 /**
- * One run: a cluster, a workload and a schedule of faults, all from one seed, with the checkers looking on.
+ * One run of the simulation: a cluster, a workload and a schedule of faults, all derived from one seed and observed by
+ * the checkers.
  *
- * In order: the cluster starts and topics are made, in peace; then faults and work, for a while; then everything heals, and
- * what was begun must come to its end within a bounded time; then everything that is there is read once more through every
- * agent, and the agents are compared.
+ * 1. The cluster starts and the topics are created, without faults.
+ * 2. The workload runs with faults.
+ * 3. All faults heal, and every operation in progress must complete within a bounded time.
+ * 4. Every record is read again through every agent, and the agents' states are compared.
  */
 import { type Effect, type Fiber } from "effect"
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -89,22 +91,25 @@ export interface Counts {
   readonly events: number
   readonly tasks: number
   readonly faults: number
-  /** Of a mirror, beside the faults. */
+  /** The number of agents that were killed while they copied for a mirror. `faults` does not include them. */
   readonly workerDeaths: number
   readonly rows: number
   readonly voidRows: number
   readonly acknowledged: number
-  /** Of them, those without an offset: old duplicates. */
+  /** How many of the acknowledged records were old duplicates, which get no offset. */
   readonly withoutOffset: number
   readonly recordsRead: number
   /** From the end of the faults until all work was done. */
   readonly recoveryMs: number
-  /** Copies that are missing at the end and of which only the log knows: their authors died too soon. */
+  /** The number of copies that are missing at the end and that only a scrub would find (see checkers/healed.ts). */
   readonly forScrub: number
-  /** Copies of segments that nothing referred to, and damaged ones that were replaced. */
+  /**
+   * The number of deleted copies that the log did not refer to. `damageMended` counts the damaged copies that were
+   * replaced.
+   */
   readonly orphansDeleted: number
   readonly damageMended: number
-  /** Of these, of one wrong byte. */
+  /** How many of the repaired copies had one corrupt byte. */
   readonly wrongBytesMended: number
   /** How often each path of transactions, placements and migrations has been exercised. */
   readonly paths: Readonly<Record<string, number>>
@@ -119,11 +124,14 @@ export interface Work {
 const BOUNDS_MS = 250
 /** Longer than a rebalance. */
 const MEMBER_REQUEST_MS = 8_000
-/** Agents start and topics are made within this time. */
+/** The agents must start, and the topics must be created, within this time. */
 const START_MS_MAX = 20_000
-/** Work goes on for a while after everything has healed. */
+/** The workload continues for this long after all faults have healed. */
 const AFTERMATH_MS = 1_500
-/** Everything that was begun ends within this time after everything has healed: copies that hang hold what they hold for a minute. */
+/**
+ * All operations must complete within this time after the faults have healed. A hung PUT holds its resources for a
+ * minute.
+ */
 const RECOVERY_MS_MAX = 90_000
 
 export const run = (options: RunOptions): RunResult => {
@@ -198,7 +206,8 @@ class Simulation {
     this.available = new Available(this.world)
     this.acknowledgements = new Acknowledgements(() => this.truth, this.reads)
     const { database } = this.cluster
-    // Without whole lists, a freed segment that a slow reader reports cannot be told from a lost one.
+    // Without complete segment lists, a garbage-collected segment that a slow reader reports is indistinguishable from
+    // a lost one.
     database.isFirstWindowUnlisted &&= !plan.frees
     const nowMs = (): number => EPOCH_MS + this.world.nowMs
     this.ages = new Ages({ keepsMs: plan.keepsMs, nowMs, clockErrors: database.clockErrors })
@@ -280,7 +289,7 @@ class Simulation {
           this.evacuated.putting(key, writer)
         },
         put: (put) => {
-          // Marks and witnesses are each bucket's own.
+          // Other objects, such as identities and restore guards, may differ between buckets.
           if (!put.key.startsWith("segments/")) return
           written.put(put)
           this.roles?.put(put)
@@ -396,7 +405,9 @@ class Simulation {
     }
   }
 
-  /** An actor in a process of its own; its agents are those of its region, then the others, unless they are named. */
+  /**
+   * Creates an actor in its own process. By default, it prefers the agents of its region, and then tries the others.
+   */
   actor(
     kind: string,
     region: string,
@@ -422,7 +433,7 @@ class Simulation {
     }
   }
 
-  /** Their connections are reset. */
+  /** Kills all actors, and resets their connections. */
   killClients(): void {
     for (const process of this.#processes) {
       process.kill()
@@ -467,7 +478,7 @@ class Simulation {
     world.after(BOUNDS_MS, undefined, () => this.#watchBounds())
   }
 
-  /** What must come to its end; fetchers go on for ever. */
+  /** Starts the actors, and returns those whose work must complete. Fetchers run forever, so they are not returned. */
   #startWork(): ReadonlyArray<Work> {
     const { producers, fetchers, probers, members, deleters, passers, topics } = this.plan
     const work = [...startTransactions(this), ...startChanges(this), ...(this.migration?.start(this.#injector) ?? [])]

@@ -1,8 +1,8 @@
 /**
- * The rule of a recovery: it accounts for every segment in every bucket. Each segment that the backup lacks is committed, or is listed
- * as left out, in the dry run too. Each batch of a producer in a committed segment is restored, or the log has its records from another
- * batch. Each copy of a mirror is restored, is in the log already, or is listed as refused. The retries of an idempotent producer are
- * restored only once.
+ * The rule of a recovery: it accounts for every segment in every bucket. Each segment that the backup lacks is
+ * committed, or is listed as left out, in the dry run too. Each batch of a producer in a committed segment is restored,
+ * or the log has its records from another batch. Each copy of a mirror is restored, is in the log already, or is listed
+ * as refused. The retries of an idempotent producer are restored only once.
  *
  * The segments are taken from the buckets themselves, so the rule also covers those that the lost log never committed.
  */
@@ -23,7 +23,7 @@ export class Accounting {
   readonly #validHolders = new Map<string, ReadonlyArray<string>>()
   readonly #batchesInBackup: number
 
-  /** Before the recovery. */
+  /** Construct this before the recovery runs. */
   constructor(simulation: Simulation, restored: Timeline) {
     this.#simulation = simulation
     this.#restored = restored
@@ -46,7 +46,7 @@ export class Accounting {
     }
   }
 
-  /** After the recovery. */
+  /** Call this after the recovery. */
   check({ dryRun, all, away }: Transcript): void {
     const { world, cluster, scrubbing } = this.#simulation
     for (const [key, holders] of this.#holders) {
@@ -88,7 +88,10 @@ export class Accounting {
     }
   }
 
-  /** Checks that the recovery restores no record of an idempotent producer twice, apart from the cases in docs/reference/recovery.md#duplicates-and-order. */
+  /**
+   * Checks that the recovery restores no record of an idempotent producer twice, apart from the cases in
+   * docs/reference/recovery.md#duplicates-and-order.
+   */
   checkDoubles({ away }: Transcript, gone: ReadonlySet<string>): void {
     const { world, plan, acknowledgements } = this.#simulation
     const producers = new Set(plan.producers.filter((each) => each.repeatsRecords).map(({ index }) => String(index)))

@@ -1,8 +1,8 @@
 /**
- * What producers were told, against what the log says: at the moment of each answer, and at each append after that.
+ * Compares the responses that producers receive with the log, at each response and at each later append.
  *
- * An acknowledged record is at its offset (before the answer, not some time later), one that was surely refused is in the log
- * neither before nor after. What was answered by nothing or by "maybe" may be there or not, but once only.
+ * An acknowledged record must be at its offset before the response is sent. A record that was definitely refused must
+ * never be in the log. A record with no response, or with an unknown outcome, may be in the log at most once.
  */
 import { CheckFailed } from "../engine/check-failed.ts"
 import { nameText, type RecordName } from "../workload/payload.ts"
@@ -12,11 +12,11 @@ import { type PartitionTruth, type Truth } from "./truth.ts"
 export interface ProducerKind {
   readonly index: number
   readonly isIdempotent: boolean
-  /** The attempts of a record cannot be told apart. */
+  /** The producer retries with identical records, so its attempts cannot be distinguished. */
   readonly repeatsRecords?: boolean
 }
 
-/** Where an acknowledged record is. */
+/** The location of an acknowledged record. */
 export interface Acknowledged {
   readonly record: RecordName
   readonly topicId: string
@@ -26,20 +26,25 @@ export interface Acknowledged {
 
 export class Acknowledgements {
   readonly acknowledged: Array<Acknowledged> = []
-  /** Of them, those that were acknowledged as old duplicates. */
+  /** The number of records that were acknowledged as old duplicates, without an offset. */
   withoutOffset = 0
-  /** The records, as "PRODUCER:NUMBER", that were sent with a sequence before their producer's first one. No real client does that. */
+  /**
+   * The records, as "PRODUCER:NUMBER", that were sent with a sequence before their producer's first one. No real client
+   * does that.
+   */
   readonly strays = new Set<string>()
   readonly #truth: () => Truth
   readonly #reads: Reads
   readonly #producers = new Map<number, ProducerKind>()
   readonly #producerIds = new Map<number, string>()
-  /** Attempts that were surely refused. */
+  /** The attempts that were definitely refused. */
   readonly #refused = new Set<string>()
-  /** Where each attempt is in the log, and each record of an idempotent producer, at whatever attempt. */
+  /**
+   * The location in the log of each attempt, and of each record of an idempotent producer regardless of the attempt.
+   */
   readonly #attempts = new Map<string, string>()
   readonly #numbers = new Map<string, string>()
-  /** The last number of each idempotent producer in each partition. */
+  /** The number of the last appended record of each idempotent producer in each partition. */
   readonly #lastNumber = new Map<string, number>()
 
   constructor(truth: () => Truth, reads: Reads) {
@@ -47,12 +52,12 @@ export class Acknowledgements {
     this.#reads = reads
   }
 
-  /** To be called before its first record is sent. */
+  /** Call this before the producer sends its first record. */
   register(producer: ProducerKind): void {
     this.#producers.set(producer.index, producer)
   }
 
-  /** A record has got its offset. */
+  /** Checks a record to which the log has just assigned an offset. */
   accepted(record: RecordName, partition: PartitionTruth, offset: number): void {
     const facts = { record: nameText(record), partition: partition.name, offset }
     const producer = this.#producers.get(record.producer)
@@ -88,7 +93,7 @@ export class Acknowledgements {
     this.#producerIds.set(producerId, producer)
   }
 
-  /** A producer was told that its records are at these offsets. */
+  /** Checks an acknowledgement: the records must be in the log at the reported offsets. */
   acknowledge(
     at: { readonly topic: string; readonly partition: number; readonly baseOffset: number },
     records: ReadonlyArray<RecordName>
@@ -116,7 +121,7 @@ export class Acknowledgements {
     }
   }
 
-  /** A producer was told that its records are in the partition, and nobody knows any more where: there is just one of each. */
+  /** Checks an acknowledgement without an offset: each record must be in the partition exactly once. */
   acknowledgeWithoutOffset(
     at: { readonly topic: string; readonly partition: number },
     records: ReadonlyArray<RecordName>
@@ -145,7 +150,7 @@ export class Acknowledgements {
     for (const { producer, number } of records) this.strays.add(`${producer}:${number}`)
   }
 
-  /** A producer was told that these attempts surely have no effect. */
+  /** Checks a definite refusal: these attempts must not be in the log, now or later. */
   refuse(records: ReadonlyArray<RecordName>): void {
     for (const record of records) {
       if (this.#producers.get(record.producer)?.repeatsRecords === true) continue

@@ -1,8 +1,9 @@
 /**
- * What was deleted for its age was so old, by a clock that is right: records by `retention.ms`, and offsets of groups that nobody
- * hears of any more.
+ * Checks against the true time that nothing expires early. This covers records under `retention.ms`, and the committed
+ * offsets of inactive groups.
  *
- * What the database's clock has told for long enough counts as right, so an error that lasts may make things older or younger.
+ * A time that the database's clock has reported for long enough is considered correct, so a persistent clock error may
+ * make data appear older or younger.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -10,15 +11,15 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type ClockErrorSince } from "../outside/database.ts"
 import { type PartitionTruth } from "./truth.ts"
 
-/** Groups that commit once (workload/passer.ts). */
+/** The id prefix of the groups that commit only once (workload/passer.ts). */
 export const PASSERS = "passer-"
 export const isPasser = (groupId: string): boolean => groupId.startsWith(PASSERS)
 
-/** Between two looks at the database's clock, and while an answer is under way, nobody knows better. */
+/** The uncertainty of an agent's estimate of the database's time, due to the polling interval and the latency. */
 const DOUBT_MS = 1_000
 
 export interface AgesOptions {
-  /** How long everything is kept; undefined: others delete as well, and nothing is checked. */
+  /** The retention time of records and offsets. Undefined disables the check, because other actors delete too. */
   readonly keepsMs: number | undefined
   readonly nowMs: () => number
   readonly clockErrors: ReadonlyArray<ClockErrorSince>
@@ -34,7 +35,7 @@ export class Ages {
     this.#options = options
   }
 
-  /** Everything before the offset. */
+  /** Checks the age of all records before the new log start offset. */
   deleting(partition: PartitionTruth, logStartOffset: number): void {
     for (let offset = partition.logStartOffset; offset < logStartOffset; offset++) {
       this.recordsDeleted++
@@ -61,9 +62,9 @@ export class Ages {
 }
 
 /**
- * Between the earliest and the latest time that the clock has told for long enough to be believed.
+ * Returns the spread between the lowest and the highest clock error that lasted long enough for agents to trust it.
  *
- * An error that was over before anyone looked interrupts nothing: what the clock told before it and after it counts as told all the time.
+ * Errors that are too short for any agent to observe are ignored, so the periods before and after them count as one.
  */
 const persistentErrorMs = (all: ReadonlyArray<ClockErrorSince>, nowMs: number): number => {
   const errors = all.filter(({ atMs }, index) => (all[index + 1]?.atMs ?? nowMs) - atMs >= DOUBT_MS)

@@ -1,6 +1,7 @@
 /**
- * What must hold when everything has healed and all work is done: every agent serves, has applied the same, holds nothing of
- * what is over, and gives every record that is in the log, through the protocol.
+ * The checks that run after all faults have healed and the workload has finished. Every agent must serve clients, have
+ * the same log state, hold no resources for finished requests, and return every record of the log over the Kafka
+ * protocol.
  */
 import { Effect, Result } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -22,18 +23,21 @@ import { checkListedAtEnd } from "./listed.ts"
 import { stillHeld } from "./bounds.ts"
 import { type PartitionTruth } from "./truth.ts"
 
-/** All agents serve within this time: one that was fenced again and again waits longer each time. */
+/** All agents must serve within this time. An agent that was fenced repeatedly waits longer each time. */
 const SERVE_MS_MAX = 60_000 + regionLimits.unfenceAfterMaxMs
-/** All is read within this time. */
+/** All partitions must be read within this time. */
 const READ_MS_MAX = 120_000
 const APPLY_MS_MAX = 30_000
-/** Whatever a client that is gone had asked for has ended by then. */
+/** All requests of a disconnected client have ended after this time. */
 const IDLE_MS = 40_000
 const IDLE_ROUNDS_MAX = 10
 const AGAIN_MS = 200
-/** So many clusters are watched until they have come to rest. */
+/** One seed in this many keeps running until its cluster is idle (listed.ts). */
 const LEFT_ALONE_EVERY = 4
-/** A statement that a fault has delayed can make an agent step aside after the fault. It must be back within READ_MS_MAX. */
+/**
+ * A statement that a fault has delayed can make an agent step aside after the fault. It must be back within
+ * READ_MS_MAX.
+ */
 const STEPPED_ASIDE = errorCodes.NOT_LEADER_OR_FOLLOWER
 const LATEST = -1
 const NO_RECORDS = Buffer.alloc(0)
@@ -56,7 +60,7 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined) readEverything(simulation)
   if (cluster.tieredSet !== undefined && world.failure === undefined) {
     checkMoved(simulation)
-    // Started anew, agents have nothing in memory to answer from.
+    // Restart the agents, so that they cannot serve the reads from their caches.
     for (const agent of cluster.agents) agent.kill("reset")()
     if (world.failure === undefined && waitUntilServing(simulation)) readEverything(simulation)
     if (world.failure === undefined) compareCopies(simulation)
@@ -64,7 +68,7 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined && simulation.plan.frees) {
     simulation.rewritten.checkAtEnd()
     simulation.freed.checkAtEnd()
-    // Started anew, agents have nothing in memory to answer from.
+    // Restart the agents, so that they cannot serve the reads from their caches.
     for (const agent of cluster.agents) agent.kill("reset")()
     if (world.failure === undefined && waitUntilServing(simulation)) readEverything(simulation)
   }
@@ -76,17 +80,17 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined) simulation.leases.checkAtEnd(cluster)
 }
 
-/** The buckets that were given up are switched off for good. */
+/** Makes the evacuated buckets permanently unavailable, and reads everything again. */
 const readWithoutEvacuated = (simulation: Simulation): void => {
   const { cluster, evacuated } = simulation
   if (evacuated.left().length === 0) return
   for (const bucket of evacuated.left()) cluster.bucketNamed(bucket).away("hang")
-  // Started anew, agents have nothing in memory to answer from.
+  // Restart the agents, so that they cannot serve the reads from their caches.
   for (const agent of cluster.agents) agent.kill("reset")()
   if (waitUntilServing(simulation)) readEverything(simulation)
 }
 
-/** Those of a region that is out of service run, and serve nobody. */
+/** Waits until all agents run and serve clients. The agents of a drained region only have to run. */
 const waitUntilServing = ({ world, cluster, evacuated }: Simulation): boolean => {
   const isRight = ({ running, region }: AgentHost): boolean =>
     running !== undefined && (!running.isFenced() || evacuated.out().includes(region))
@@ -120,13 +124,14 @@ const readEverything = (simulation: Simulation, agents = simulation.cluster.serv
   }
 }
 
-/** Nobody asks for anything any more: soon nothing is held for anyone. */
+/** Kills all clients, and checks that the agents release all resources that they held for them. */
 const checkIdle = (simulation: Simulation): void => {
   const { world, cluster } = simulation
   simulation.killClients()
   const held = (): ReadonlyArray<string> =>
     cluster.agents.flatMap(({ name, running }) => (running === undefined ? [] : stillHeld(name, running)))
-  // What was sent without asking for an answer may still wait in sockets: an agent works it off, however slow it was made.
+  // Requests with acks=0 may still be queued in sockets. Keep waiting while the log grows, because a slowed agent needs
+  // time to process them.
   const tailSeq = (): number => cluster.database.readTruth(cluster.database.truth.tail(0)).seq
   for (let round = 0, seq = -1; round < IDLE_ROUNDS_MAX && held().length > 0 && seq !== tailSeq(); round++) {
     seq = tailSeq()
@@ -135,10 +140,10 @@ const checkIdle = (simulation: Simulation): void => {
   if (held().length > 0) world.fail("bounded", "what was held for clients is not given back", { held: held() })
 }
 
-/** Through one agent, every partition from its beginning to its end. */
+/** Reads every partition from its start to its end through one agent. */
 const readAll = Effect.fnUntraced(function* (actor: Actor, agent: string, partitions: ReadonlyArray<PartitionTruth>) {
   for (const partition of partitions) {
-    // A statement that was lost on its way may still bring more.
+    // A delayed statement may still append more records.
     const logEnd = partition.records.length
     const end = yield* latestOffset(actor, agent, partition)
     if (end === undefined) continue
@@ -213,10 +218,10 @@ const readFrom = Effect.fnUntraced(function* (actor: Actor, agent: string, parti
       reads.logStart(partition, agent, ticket, { fetchOffset: offset, logStartOffset })
       return reads.fetched(partition, agent, { fetchOffset: offset, highWatermark, records: records ?? NO_RECORDS })
     }
-    // What a topic keeps at most goes on being deleted.
+    // Retention keeps deleting records during the read.
     if (errorCode === errorCodes.OFFSET_OUT_OF_RANGE && offset < partition.logStartOffset)
       return partition.logStartOffset
-    // Buckets that failed lately are tried again after a while.
+    // An agent retries a bucket that has recently failed only after a delay.
     if (errorCode !== errorCodes.KAFKA_STORAGE_ERROR && errorCode !== STEPPED_ASIDE)
       throw refused(agent, partition, errorCode)
   }
@@ -237,7 +242,10 @@ const refused = (agent: string, partition: PartitionTruth, errorCode: number): C
     partition: partition.name
   })
 
-/** Every agent follows the log, whether anyone asks it or not. */
+/**
+ * Checks that every agent catches up with the log, even without requests, and that its state equals a replay of the
+ * log.
+ */
 const compareStates = ({ world, cluster, truth }: Simulation): void => {
   const states = (): ReadonlyArray<MutableLogState> =>
     cluster.agents.map(({ running }) => running!.log.state as MutableLogState)

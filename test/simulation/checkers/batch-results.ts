@@ -12,7 +12,7 @@ export interface AcceptedBatch {
 
 const SEQUENCES = 2 ** 31
 
-/** Whether each of its sequences is one of an accepted batch, whichever. */
+/** Whether every sequence number of the batch belongs to some accepted batch. */
 const isAllAccepted = (accepted: ReadonlyArray<AcceptedBatch>, batch: BatchSummary): boolean => {
   for (let n = 0; n < batch.offsetCount; n++) {
     const sequence = (batch.baseSequence + n) % SEQUENCES
@@ -23,7 +23,7 @@ const isAllAccepted = (accepted: ReadonlyArray<AcceptedBatch>, batch: BatchSumma
   return true
 }
 
-/** Kafka's rules, once more, and the one that goes beyond them: what was accepted long ago is known by its sequences. */
+/** Restates Kafka's rules, with one extension: an old duplicate is recognized by its sequence numbers. */
 const resultOf = (
   topic: TopicTruth | undefined,
   partition: PartitionTruth | undefined,

@@ -1,4 +1,4 @@
-/** Invariant 11: what an agent holds stays within its bounds while it runs, and is given back when nobody asks for anything. */
+/** Checks that an agent's resource usage stays within its limits, and is zero without clients (invariant 11). */
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { servedBytesMaxOf } from "#core/peer/block-server.ts"
@@ -8,9 +8,9 @@ import { RESIDENT_RUNS_REFUSE, type RunningAgent } from "../cluster/agent.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 
-/** Of the workload. */
+/** The size of the workload's largest request. */
 const REQUEST_BYTES_MAX = 200_000
-/** Of the workload: runs of one entry. */
+/** The most runs that the workload puts into one log entry. */
 const ENTRY_RUNS_MAX = 60
 /**
  * An agent has a lane for `quorum`, for `async` and for each local set. It uses another region's set if the topic of a
@@ -58,7 +58,7 @@ export const checkBounds = (
   }
 }
 
-/** What an agent holds for clients, in words; empty soon after all clients have gone. */
+/** Describes the resources that an agent holds for clients. The list must be empty soon after all clients have left. */
 export const stillHeld = (name: string, { gauges }: RunningAgent): ReadonlyArray<string> =>
   (
     [

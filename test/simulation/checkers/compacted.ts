@@ -1,9 +1,10 @@
 /**
- * What readers get of compacted topics, against a model: all records that the log ever had, and Kafka's rules.
+ * Compares fetches of compacted topics with a model, which consists of all records ever appended and Kafka's rules.
  *
- * A record that is given is the one that was written at its offset. One that is left out has a later one of its key and
- * has had its lag, or is a tombstone that has had its time. Only a committed record replaces another one. An aborted record
- * may be removed at any time, and a marker only after all records of its transaction.
+ * A fetched record must be the one that was written at its offset. A record may be missing only if it is older than the
+ * minimum compaction lag, and is either superseded by a later record with its key or an expired tombstone. Only a
+ * committed record supersedes another one. An aborted record may be removed at any time, and a marker only after all
+ * records of its transaction.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -14,7 +15,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 
 export interface KeyedRecord {
   readonly key: string
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: string | null
   readonly timestampMs: number
 }
@@ -22,7 +23,7 @@ export interface KeyedRecord {
 export const KEYED_PREFIX = "keyed-"
 export const isKeyed = (topic: string): boolean => topic.startsWith(KEYED_PREFIX)
 
-/** Agents know the database's time only so well. */
+/** The uncertainty of an agent's estimate of the database's time. */
 const DOUBT_MS = 1_000
 
 export class KeyedLog {
@@ -41,7 +42,7 @@ export class KeyedLog {
     this.#nowMs = nowMs
   }
 
-  /** The record at which the cursor stands has got the next offset. `appendTimeMs`: where it has that time. */
+  /** Appends the record at the cursor. `appendTimeMs` is set if the topic uses `LogAppendTime`. */
   add(cursor: RecordCursor, appendTimeMs: number | undefined): void {
     const record = recordAt(cursor)
     this.#offsetsByKey.set(record.key, [...(this.#offsetsByKey.get(record.key) ?? []), this.#records.length])
@@ -57,7 +58,7 @@ export class KeyedLog {
     return this.#offsetsByKey.get(key)!.findLast((offset) => this.#spans.stateAt(offset) === "committed") ?? -1
   }
 
-  /** Offsets that are left when there is nothing more to clean. The last record stays, even if it is a tombstone. */
+  /** Returns the offsets that remain after a complete compaction. The last record stays, even if it is a tombstone. */
   survivors(logStartOffset: number): ReadonlyArray<number> {
     const lastOffset = this.#records.length - 1
     return Array.from(this.#offsetsByKey.keys(), (key) => this.#latestOf(key))
@@ -65,7 +66,7 @@ export class KeyedLog {
       .sort((one, other) => one - other)
   }
 
-  /** Checks the answer to a fetch. Returns the offsets of its records, and where the next fetch begins. */
+  /** Checks a fetch response. Returns the offsets of its records, and the offset of the next fetch. */
   fetched(
     { fetchOffset, records }: { readonly fetchOffset: number; readonly records: Buffer },
     facts: { readonly partition: string; readonly agent: string; readonly logStartOffset: number }
@@ -103,7 +104,10 @@ export class KeyedLog {
     return { offsets, nextOffset }
   }
 
-  /** `found` has the offsets of the records that the same response contains before this offset. */
+  /**
+   * Checks that compaction was allowed to remove this offset. `found` has the offsets of the earlier records in the
+   * same response.
+   */
   #checkGone(offset: number, found: ReadonlyArray<number>, facts: object): void {
     const record = this.#records[offset]
     const fail = (why: string): never => {

@@ -1,9 +1,9 @@
 /**
- * What a mirror copies, against its source: at the moment when a copy appears in the log, and at the end.
+ * Compares mirror topics with their source, whenever a copied batch appears in the log and again at the end.
  *
- * Each batch is one that the source had at that offset, byte for byte, and follows on the last one. Between two of them the source has
- * nothing any more, by a compaction; or it had deleted what was there, and then that is reported as lost, with exactly these
- * offsets. Log starts and positions of groups follow the source's, and are never ahead of it.
+ * Each batch must be byte for byte one that the source had at that offset, and must follow the previous batch. A gap is
+ * allowed only if the source has compacted or deleted those offsets. Deleted offsets must be reported as lost, with
+ * their exact range. Log start offsets and committed offsets follow those of the source, and are never ahead of them.
  */
 import {
   type CommittedRun,
@@ -22,15 +22,15 @@ import { type SourceCluster } from "../outside/source/source-cluster.ts"
 import { type SourceBatch, type SourceLog } from "../outside/source/source-log.ts"
 import { type CopyChange, type PartitionTruth } from "./truth.ts"
 
-/** Groups of the source. */
+/** Whether the group belongs to the source cluster. */
 export const isOfSource = (groupId: string): boolean => groupId.startsWith("old-")
 
 export interface CopiedBatch {
   readonly bytes: Buffer
   readonly nextOffset: number
-  /** Undefined: it stands for what the source had deleted. */
+  /** Undefined if the batch is not from the source: a gap filler, an abort marker of a promotion, or a later write. */
   readonly source: SourceBatch | undefined
-  /** The end of its transaction was deleted before it was copied: so it counts as aborted. */
+  /** The batch counts as aborted, because a gap or a promotion came before the marker of its transaction was copied. */
   isCut: boolean
 }
 
@@ -46,7 +46,10 @@ export class CopiedPartition {
     this.source = source
   }
 
-  /** After the last batch before the first transaction that is open at the source. A compaction may have left a gap between them. */
+  /**
+   * The end of the last batch before the first transaction that is open at the source. Compaction may have left a gap
+   * between the two.
+   */
   get committedEnd(): number {
     const open = this.batches.findIndex(({ source, isCut }) => source?.transaction?.state === "open" && !isCut)
     return Math.max(open < 0 ? this.nextOffset : (this.batches[open - 1]?.nextOffset ?? 0), this.startOffset)
@@ -60,9 +63,9 @@ export class Copied {
     string,
     { readonly offset: number; readonly metadata: string; readonly commit: number }
   >()
-  /** Losses as agents told them: more than once where one of them failed before it was in the log. */
+  /** The losses that agents have reported. A loss is reported again if its agent fails before the gap is committed. */
   readonly #reported = new Set<string>()
-  /** Topics that no mirror writes to any more, with the offsets where their copies end. */
+  /** The promoted topics, with the end offset of the mirrored records in each partition. */
   readonly #promoted = new Map<Uuid, ReadonlyArray<number>>()
   /** Offsets that the source had deleted before they were copied. */
   lostOffsets = 0
@@ -79,7 +82,7 @@ export class Copied {
     return this.partitions.every(({ truth }) => this.#promoted.has(truth.topic.topicId))
   }
 
-  /** Of each entry. */
+  /** Observes every log effect to detect promotions. */
   applied(effect: LogEffect): void {
     if (effect.kind !== "configured" || effect.resource.type !== "topic") return
     if (effect.configs.some(([name]) => name === MIRROR_CONFIG)) return
@@ -89,7 +92,7 @@ export class Copied {
     this.#promoted.set(effect.resource.name, ends ?? [])
   }
 
-  /** What people are told of a promotion. */
+  /** Checks that the offsets in the result of a promotion match the log. */
   told({ promoted }: Pick<Promotion, "promoted">): void {
     for (const each of promoted) {
       const [topic, endOffsets] = [each.topic, firstOffsetsOf(each)]
@@ -100,7 +103,7 @@ export class Copied {
     }
   }
 
-  /** An agent's log event. Answers whether it was to be expected. */
+  /** Records an agent's log event if it reports a loss. Returns whether the event is expected. */
   reported(event: string, facts: unknown): boolean {
     if (event !== "mirror.records_missed") return false
     const { topic, partition, fromOffset, nextOffset } = facts as Record<string, string | number>
@@ -108,7 +111,7 @@ export class Copied {
     return true
   }
 
-  /** The log has it; bytes are those that the buckets have. */
+  /** Checks a change that has just appeared in the log. The bytes of a run come from the buckets. */
   changed(truth: PartitionTruth, change: CopyChange): void {
     if ("start" in change) this.#startMoved(truth, change.start)
     else this.#committed(truth, change.run, change.bytes)
@@ -181,7 +184,7 @@ export class Copied {
     }
   }
 
-  /** In words, what the source has and the copy has not. */
+  /** Describes everything that the source has and the mirror topics still lack. */
   missing(state: LogState): ReadonlyArray<string> {
     const missing: Array<string> = []
     for (const { name, configs, partitions } of this.#source.topics.values()) {
@@ -224,13 +227,13 @@ export class Copied {
     copy.nextOffset = next
   }
 
-  /** Batches without records of anybody, in the place of what the source had deleted. */
+  /** Adds the empty batches that fill a range which the source had deleted. */
   #addGap(copy: CopiedPartition, gap: ReadonlyArray<Buffer>): void {
     const { source, nextOffset, batches } = copy
     const { next } = offsetsOf(gap.at(-1)!)
     const facts = { partition: source.name, end: nextOffset, next, sourceStart: source.startOffset }
     if (next > source.startOffset) throw new CheckFailed("copied", "a copy passes over what the source has", facts)
-    // Before the first record there is nothing to lose: a copy begins where its source does.
+    // A gap before the first batch is not a loss, because a mirror topic starts at its source's log start offset.
     if (batches.length > 0) {
       this.lostOffsets += next - nextOffset
       if (!this.#reported.has(lossText(source.name, nextOffset, next))) {
@@ -249,7 +252,7 @@ export class Copied {
     copy.nextOffset = next
   }
 
-  /** What clients write after the promotion. Their batches get their offsets when they are read. */
+  /** Adds the batches that clients write after the promotion. Stored batches lack offsets, so this fills them in. */
   #addOwn(copy: CopiedPartition, { baseOffset }: CommittedRun, bytes: Buffer): void {
     const facts = { partition: copy.source.name, end: copy.nextOffset, baseOffset }
     if (baseOffset < 0) return
@@ -262,7 +265,7 @@ export class Copied {
     })
   }
 
-  /** Markers of a promotion: what is open at the source ends here. */
+  /** Adds the markers with which a promotion aborts the transactions that are open at the source. */
   #addAborts(copy: CopiedPartition, markers: ReadonlyArray<Buffer>): void {
     for (const bytes of markers) {
       const producerId = batchHeader.producerId(bytes, 0)
@@ -294,16 +297,19 @@ const offsetsOf = (batch: Buffer): { readonly baseOffset: number; readonly next:
 const isOpenOf = ({ source, isCut }: CopiedBatch, producerId: number): boolean =>
   !isCut && source?.transaction?.state === "open" && source.transaction.producerId === producerId
 
-/** Of a transaction that is open at the source, behind all that the source has. */
+/** Whether the batch is a marker beyond the source's end offset, for a transaction that is open at the source. */
 const isAbort = ({ source, batches }: CopiedPartition, batch: Buffer): boolean =>
   batchHeader.isControl(batch, 0) &&
   offsetsOf(batch).baseOffset >= source.nextOffset &&
   batches.some((each) => isOpenOf(each, batchHeader.producerId(batch, 0)))
 
-/** The source's clock is set: all its batches have a time, also those that a compaction has emptied. */
+/**
+ * Whether the batch is a gap filler. All batches of the source have a timestamp, even those that compaction has
+ * emptied.
+ */
 const isOfNobody = (batch: Buffer): boolean => batchHeader.maxTimestamp(batch, 0) === -1
 
-/** Those that Meridian knows of what the source changes. */
+/** The topic configs that the source changes and that Meridian supports. */
 const FOLLOWED = ["cleanup.policy", "max.message.bytes", "retention.ms"]
 
 const lossText = (partition: string, fromOffset: number, nextOffset: number): string =>

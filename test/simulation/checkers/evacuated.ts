@@ -1,6 +1,6 @@
 /**
- * A bucket is given up only when nobody needs it: then the buckets that count have every segment of before; and when it is
- * switched off in the end, everything can still be read.
+ * Checks that an evacuation completes only when the bucket is no longer needed. At that moment, the members of the
+ * quorum must have every earlier segment. At the end, all records must be readable without the bucket.
  */
 import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -35,7 +35,7 @@ export class Evacuated {
   readonly #simulation: Pick<Simulation, "world" | "cluster" | "truth" | "plan">
   #members: BucketMembers = new Map()
   #drained: ReadonlySet<string> = new Set()
-  /** Given up, and not put back since; also where no topology names them any more. */
+  /** The buckets that were evacuated and have not rejoined, including those that no topology lists any more. */
   readonly #left = new Set<string>()
   givenUp = 0
   /** The last entry that changed the members, and the members before it. */
@@ -50,12 +50,12 @@ export class Evacuated {
     this.quorums = new QuorumHistory({ writes: simulation.plan.buckets.set.writes, counts: () => true })
   }
 
-  /** Regions whose bucket nobody needs. A bucket has its region's name. */
+  /** Returns the regions whose bucket has been evacuated. A bucket has the name of its region. */
   left(): ReadonlyArray<string> {
     return [...this.#left]
   }
 
-  /** Regions that are out of service. */
+  /** Returns the drained regions. */
   out(): ReadonlyArray<string> {
     return [...this.#drained]
   }
@@ -71,7 +71,9 @@ export class Evacuated {
     }
   }
 
-  /** Whether only a scrub finds the missing copy, because its author or repair did not know that the bucket had joined. */
+  /**
+   * Whether only a scrub finds the missing copy, because its author or repair did not know that the bucket had joined.
+   */
   isForScrub({ segment, bucket }: { readonly segment: SegmentCommitted; readonly bucket: string }): boolean {
     const joined = this.#joined.get(bucket)
     if (joined === undefined) return false
@@ -80,7 +82,7 @@ export class Evacuated {
     )
   }
 
-  /** Whether agents may take the bucket for one that needs no copy: the scrub that follows when it counts again finds them. */
+  /** Whether agents may assume that the bucket needs no copy. The scrub after it rejoins finds the missing copies. */
   needsNone(bucket: string, nowMs: number): boolean {
     const state = this.#members.get(bucket)?.state ?? "counts"
     return state !== "counts" || nowMs <= (this.#joined.get(bucket)?.sinceMs ?? -Infinity) + LEARNED_MS

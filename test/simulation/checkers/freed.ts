@@ -1,6 +1,7 @@
 /**
- * What is deleted is freed: its segments leave all buckets, not before the delay and in a bounded time, and so do lists and
- * index pages. That nothing else goes is checked at each deletion: see scrubbed.ts.
+ * Checks garbage collection. The segments of deleted records must be removed from all buckets within a bounded time,
+ * but not before the configured delay. Their lists and index pages must be removed too. scrubbed.ts checks at each
+ * deletion that no live segment is deleted.
  */
 import { decodeSegmentList } from "#core/log/format/segment-list.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -14,18 +15,18 @@ import { type CommittedSegment } from "./references.ts"
 export const FREE_SETTINGS = { freeIntervalMs: 700, freeDelayMs: 3_000 }
 
 const LOOK_MS = 500
-/** Clocks of agents run a little fast or slow. */
+/** The tolerance for agents' clocks, which run slightly fast or slow. */
 const EARLY_MS_MAX = 100
-/** Calls that hang, windows, graces and delays, one after the other. */
+/** Long enough for hung calls, index windows, grace periods and delays to elapse in sequence. */
 const FREE_MS_MAX = 180_000
 
 export class Freed {
   readonly #simulation: Simulation
-  /** When each segment was last seen to be referred to. */
+  /** The last time at which the log was seen to refer to each segment. */
   readonly #livedAtMs = new Map<Uuid, number>()
-  /** Keys of those that were seen in a list. */
+  /** The keys of the segments that were seen in a garbage list. */
   readonly #listed = new Set<string>()
-  /** Copies whose deletion has reached their bucket. A late put may bring one back, as an orphan. */
+  /** The copies whose DELETE has reached their bucket. A late PUT may recreate one as an orphan. */
   readonly #asked = new Set<string>()
 
   /** Returns the live segments of the log that is in the database. A restore replaces it. */

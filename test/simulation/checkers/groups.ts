@@ -1,9 +1,10 @@
 /**
- * Consumer groups, by the log and by what members did: who commits, and what.
+ * Checks the offset commits of consumer groups against the log and against what the members have processed.
  *
- * Every commit names its attempt in the offset's metadata, so that the log's entries can be held against those who asked. Of a
- * generation each partition has one member who commits. A committed offset goes back only between two attempts that were both
- * given up, so an acknowledged commit is never undone. What is before a committed offset was processed by someone.
+ * Every commit has the number of its attempt in the offset's metadata, so each log entry can be traced to its member.
+ * In each generation, only one member commits a partition. A committed offset may decrease only between two attempts
+ * that were both abandoned, so an acknowledged commit is never undone. Every record before a committed offset must have
+ * been processed by some member.
  */
 import { type OffsetsCommitted } from "#core/log/format/effect.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
@@ -14,16 +15,16 @@ export interface CommitAttempt {
   readonly groupId: string
   readonly member: string
   readonly generation: number
-  /** Nobody waits for its answer any more, and none came. */
+  /** The member has stopped waiting without receiving a response. */
   isGivenUp: boolean
 }
 
 interface GroupPartition {
-  /** By offset. */
+  /** Indexed by offset. */
   readonly processed: Array<boolean>
-  /** By generation. */
+  /** The member that has committed the partition in each generation. */
   readonly owners: Map<number, string>
-  /** Each that the log ever had, in order. */
+  /** All offsets that were ever committed, in log order. */
   readonly committed: Array<number>
   lastAttempt?: CommitAttempt
 }
@@ -34,27 +35,27 @@ export class GroupsTruth {
   readonly #partitionOf: (topicId: string, partition: number) => PartitionTruth
   readonly memberships = new Memberships()
   commits = 0
-  /** Commits that came after their member had given them up, and set an offset back. */
+  /** The number of commits that arrived after their member had abandoned them, and rewound an offset. */
   setBack = 0
 
   constructor(partitionOf: (topicId: string, partition: number) => PartitionTruth) {
     this.#partitionOf = partitionOf
   }
 
-  /** A member is about to commit; answers with what the offset's metadata must say. */
+  /** Registers a commit that a member is about to send. Returns the metadata that the offset must carry. */
   begin(attempt: Omit<CommitAttempt, "isGivenUp">): { readonly metadata: string; readonly attempt: CommitAttempt } {
     const begun = { ...attempt, isGivenUp: false }
     this.#attempts.push(begun)
     return { metadata: String(this.#attempts.length - 1), attempt: begun }
   }
 
-  /** A member has done its work with these records. */
+  /** Records that a member has processed this offset range. */
   processed(groupId: string, partition: PartitionTruth, from: number, to: number): void {
     const { processed } = this.#of(groupId, partition)
     for (let offset = from; offset < to; offset++) processed[offset] = true
   }
 
-  /** The log has an entry with offsets. */
+  /** Checks an offset commit that has just appeared in the log. */
   committed({ groupId, offsets }: OffsetsCommitted): void {
     for (const { topicId, partition, offset, metadata } of offsets) {
       const truth = this.#partitionOf(topicId, partition)
@@ -83,12 +84,12 @@ export class GroupsTruth {
     }
   }
 
-  /** To be taken before committed offsets are asked for. */
+  /** Call this before an OffsetFetch request is sent, and pass the result to `told`. */
   ticket(groupId: string, partition: PartitionTruth): number {
     return Math.max(0, this.#of(groupId, partition).committed.length - 1)
   }
 
-  /** An answer to such a question; -1 where there was none. */
+  /** Checks that an OffsetFetch response is not stale. The offset is -1 if the group has none. */
   told(groupId: string, partition: PartitionTruth, ticket: number, offset: number): void {
     const { committed } = this.#of(groupId, partition)
     if (committed.slice(ticket).includes(offset) || (offset === -1 && ticket === 0)) return
@@ -96,7 +97,7 @@ export class GroupsTruth {
     throw new CheckFailed("offsets-forward", "a committed offset is told that was over when it was asked for", facts)
   }
 
-  /** Whether the group has committed all that there is. */
+  /** Whether the group has committed the end offset of every partition. */
   isCaughtUp(groupId: string, partitions: ReadonlyArray<PartitionTruth>): boolean {
     return partitions.every((each) => (this.#of(groupId, each).committed.at(-1) ?? 0) >= each.records.length)
   }

@@ -1,11 +1,11 @@
 /**
- * What buckets missed is copied to them: soon after everything has healed each segment that the log refers to is in all
- * buckets of its set, the same everywhere, and no row of a missing copy is left.
+ * Checks the repair of missing copies. Soon after all faults have healed, every live segment must be identical in all
+ * buckets of its set, and no row for a missing copy may remain.
  *
- * One exception, which is the product's: copies that were missing, or not yet there, when their author died or stopped before
- * it had recorded them. Nobody knows of those but the log, whose entry does not name the bucket as one that acknowledged:
- * they are for a scrub. They are counted, not passed over: a living author must have recorded what is missing. So are copies
- * that were put into a bucket that has been exchanged since.
+ * The product allows two exceptions, which only a scrub finds and which this checker counts:
+ * - The author died or stopped before it recorded the missing copy. The only evidence is then the log entry, which does
+ *   not list the bucket as acknowledged. An author that is still alive must have recorded the copy.
+ * - The copy was written to a bucket that has since been replaced.
  */
 import { type SegmentCommitted } from "#core/log/format/effect.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
@@ -18,7 +18,7 @@ import { type CopyName } from "../outside/database.ts"
 import { checkScrubbed, type ScrubbedParts } from "./scrubbed.ts"
 import { type Simulation } from "../simulation.ts"
 
-/** Buckets and rows that failed are left alone for a minute each, and forgiven after another. */
+/** Allows for repair's backoff from a failed bucket or row: about a minute, and another until it is reset. */
 const HEAL_MS_MAX = 240_000
 
 interface Copy {
@@ -29,13 +29,13 @@ interface Copy {
 export class Healing {
   /** The process that first started a PUT of each key. A forwarded PUT starts later, but may take effect first. */
   readonly #authors = new Map<string, Process>()
-  /** Copies that ever had a row. */
+  /** The copies that were ever recorded as missing. */
   readonly #recorded = new Set<string>()
-  /** Under the bucket's name, whichever bucket answered. */
+  /** Whether a bucket with this name has ever stored the key, even if that bucket has been replaced since. */
   readonly #everStored: (bucket: string, key: string) => boolean
   readonly #stored: (bucket: string, segmentId: Uuid) => boolean
   readonly #keys = new Map<Uuid, string>()
-  /** Copies that only a scrub finds. */
+  /** The number of missing copies that only a scrub finds. */
   forScrub = 0
 
   readonly #isAwaited: (copy: CopyName) => boolean
@@ -43,7 +43,7 @@ export class Healing {
   constructor(
     everStored: (bucket: string, key: string) => Buffer | undefined,
     isAwaited: (copy: CopyName) => boolean,
-    /** Whether the segment is where it moves to, or needs not: then a bucket that it leaves may lack it. */
+    /** Whether the segment has been tiered or is no longer live. A zonal bucket may then lack it. */
     hasMoved: (key: string) => boolean
   ) {
     this.#isAwaited = isAwaited
@@ -68,7 +68,7 @@ export class Healing {
     for (const copy of copies) this.#recorded.add(nameOf(copy))
   }
 
-  /** At the moment when a row goes its copy must be there, unless nothing refers to the segment. */
+  /** Checks that a copy exists when its row is deleted, unless the log no longer refers to the segment. */
   forgotten(copies: ReadonlyArray<CopyName>): void {
     for (const { segmentId, bucket } of copies) {
       if (this.#stored(bucket, segmentId) || !this.#isAwaited({ segmentId, bucket })) continue
@@ -76,7 +76,10 @@ export class Healing {
     }
   }
 
-  /** Whether only its author knew of the copy, and is gone; or the bucket is another one than it was. */
+  /**
+   * Whether only a scrub finds the missing copy, because its author died without recording it or the bucket was
+   * replaced.
+   */
   isForScrub({ segment, bucket }: Copy): boolean {
     if (this.#everStored(bucket, segmentKey(segment))) return true
     if (segment.ackedBuckets.includes(bucket) || this.#recorded.has(nameOf({ ...segment, bucket }))) return false
@@ -110,7 +113,8 @@ export const checkHealed = ({ world, cluster, truth, healing, scrubbing, evacuat
       }
       pending.pop()
     }
-    // Of a segment to which nothing refers any more: what to do with it the log says only when it has gone on.
+    // The row of a damaged copy of a dead segment may remain, because repair can resolve it only after the log has
+    // advanced.
     return rows().every(({ segmentId, isDamaged }) => isDamaged === true && !livingIds.has(segmentId))
   }
   const healedAtMs = world.nowMs
@@ -131,13 +135,14 @@ export const checkHealed = ({ world, cluster, truth, healing, scrubbing, evacuat
 
 const LOOK_MS = 500
 
-/** Of what is there, so also of copies that only a scrub would complete. */
+/** Checks that the existing copies of each segment are identical, even if some copies are missing. */
 export const compareCopies = ({ world, cluster, truth, scrubbing }: ScrubbedParts): void => {
   for (const segment of truth.segments) {
     const key = segmentKey(segment)
     const copies = cluster.buckets.flatMap((bucket) => bucket.stored(key) ?? [])
     if (copies.every((copy) => copy.length === segment.segmentBytes && copy.equals(copies[0]!))) continue
-    // Too young for a scrub, or of a topic that is gone, or a wrong byte that no reader met.
+    // Planted damage may remain if it is too recent for a scrub, is in a deleted topic, or is a corrupt byte that no
+    // reader has fetched.
     if (scrubbing.isDamaged(key)) continue
     return world.fail("healed", "a segment is not the same in all buckets", { key })
   }

@@ -1,16 +1,16 @@
 /**
- * Committed offsets, records of groups and configs, by the log's rows alone: whoever applies the log, from its beginning or from a
- * checkpoint, has at each seq what the rows up to it say.
+ * Checks committed offsets, group records and configs against the log's rows alone. At each seq, an agent's state must
+ * match the rows up to that seq, whether it has replayed the whole log or started from a checkpoint.
  *
- * Whoever commits counts on (workload/direct-commits.ts). So in the log an offset never goes back and none comes twice, and of two
- * changes of the same configs none is lost.
+ * Each commit increments a counter (workload/direct-commits.ts). An offset in the log therefore never decreases or
+ * repeats, and a lost update of the configs is detected.
  */
 import { type ConfigResource } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 
-/** Groups that are written to directly; others belong to members (checkers/groups.ts). */
+/** Whether the group's offsets are committed directly at the sequencer. groups.ts checks the groups with members. */
 export const isDirect = (groupId: string): boolean => groupId.startsWith("direct-")
 
 export const COUNTED: ConfigResource = { type: "quota", name: "counted" }
@@ -18,14 +18,14 @@ export const COUNT = "count"
 
 interface Said {
   readonly seq: number
-  /** Undefined: from here on there is none. */
+  /** Undefined if the value was removed at this seq. */
   readonly value: number | undefined
 }
 
 interface Kept {
   readonly read: (state: LogState) => number | undefined
   readonly said: Array<Said>
-  /** The largest that the log ever had. */
+  /** The highest value that the log has ever had. */
   highest: number
 }
 
@@ -35,14 +35,13 @@ export class KeptOffsets {
   commits = 0
   checks = 0
 
-  /** Larger than all before. */
+  /** Returns a value that is higher than all earlier ones. */
   next(): number {
     this.#last++
     return this.#last
   }
 
-  /** An entry of this seq has the effect. */
-  /** By topic id: what was committed when it was last deleted. */
+  /** For each topic id, the committed offsets at the time of its last deletion. */
   readonly #deleted = new Map<string, ReadonlyArray<readonly [key: string, value: number | undefined]>>()
 
   applied(effect: LogEffect, seq: number): void {
@@ -55,7 +54,8 @@ export class KeptOffsets {
       for (const { topicId, partition } of effect.offsets)
         this.#drop(offsetKey(effect.groupId, topicId, partition), seq)
     } else if (effect.kind === "group-changed" && effect.ends && isDirect(effect.groupId)) {
-      // Its last offsets were old. Coordinators end no group to which a client commits, but of these commits they do not know.
+      // The group's last offsets have expired. A coordinator never ends a group to which a client commits, but it does
+      // not see direct commits.
       for (const key of this.#kept.keys()) if (key.split(" ")[0] === effect.groupId) this.#drop(key, seq)
     } else if (effect.kind === "topic-deleted") {
       const keys = [...this.#kept.keys()].filter((key) => key.split(" ")[1] === effect.topicId)
@@ -67,7 +67,7 @@ export class KeptOffsets {
     } else if (effect.kind === "configured" && effect.resource.name === COUNTED.name) this.#count(effect.configs, seq)
   }
 
-  /** Of one agent, at whatever seq it is. */
+  /** Checks an agent's state against the values at the seq that it has applied. */
   check(agent: string, state: LogState): void {
     for (const [key, { said, read }] of this.#kept) {
       const expected = said.findLast(({ seq }) => seq <= state.seq)?.value

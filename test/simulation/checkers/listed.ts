@@ -1,11 +1,12 @@
 /**
- * Segment lists and memory together know every segment: at the moment when an entry says that a window of the log is
- * indexed, each segment of the window that a living topic's records are in is in the window's list; and in the end every
- * apply and the lists have all that the log refers to. Some clusters are left alone: all is listed soon, and then nothing more
- * is appended.
+ * Checks that every live segment is in an agent's memory or in a segment list.
  *
- * In some runs the log's first window is one of an older program, which knew of no lists. Those must never say that they are
- * whole.
+ * When an entry marks a window of the log as indexed, the window's lists must contain all of its live segments. At the
+ * end, each agent's state and the lists together must contain every segment that the log refers to. Some seeds then
+ * leave the cluster idle: all segments must soon be listed, and the log must stop growing.
+ *
+ * In some seeds, an older version without segment lists has flushed the first window. The lists must then never be
+ * marked as complete.
  */
 import { type SegmentCommitted } from "#core/log/format/effect.ts"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
@@ -22,11 +23,11 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedSegment } from "./references.ts"
 
-/** The index flusher looks every 700 ms, and may have failed lately. */
+/** The index flusher polls every 700 ms, and may be backing off after a failure. */
 const SLACK_MS = 32_000
-/** In which runs leave the memory of a cluster at rest. */
+/** An idle cluster must flush all runs from memory within this time. */
 const REST_MS = 2 * INDEX_FLUSH_MAX_MS + SLACK_MS
-/** So often may something that was under way begin it anew. */
+/** How often requests that were still in flight may restart that wait. */
 const RESTS_MAX = 10
 const LOOK_MS = 500
 
@@ -35,7 +36,7 @@ type ReadLists = (query: SegmentListQuery) => ReadonlyArray<SegmentList>
 export class Listed {
   readonly #read: ReadLists
   readonly #bucketSets: ReadonlyArray<string>
-  /** Ends of windows, in the order of their entries. */
+  /** The last seq of each index window, in log order. */
   readonly windows: Array<number> = []
 
   constructor(bucketSets: ReadonlyArray<string>, read: ReadLists) {
@@ -43,7 +44,7 @@ export class Listed {
     this.#read = read
   }
 
-  /** The entry has just appeared. `segments` are those of living topics. */
+  /** Checks an `indexed` entry that has just appeared. `segments` are the live segments. */
   indexed(throughSeq: number, segments: ReadonlyArray<CommittedSegment>): void {
     const after = this.windows.at(-1) ?? 0
     this.windows.push(throughSeq)
@@ -120,7 +121,7 @@ const checkListed = (
   throw new CheckFailed("listed", "a list says other things of a segment than the log", { ...where, ...found })
 }
 
-/** `isLeftAlone`: what it takes until a cluster has come to rest, and then some. */
+/** If `isLeftAlone` is set, this also waits until the cluster is idle, and checks that it stays idle. */
 export const checkListedAtEnd = (simulation: Simulation, isLeftAlone: boolean): void => {
   const { world } = simulation
   checkStates(simulation)
@@ -160,7 +161,7 @@ const checkRest = ({ world, cluster, truth, listed }: Simulation): void => {
   const startedAtMs = world.nowMs
   let last = { atMs: startedAtMs, count: truth.segments.length }
   while (world.failure === undefined && !isAtRest()) {
-    // Who asks for no answers may have sent more than its agent has taken yet.
+    // A producer with acks=0 may have sent requests that its agent has not read yet.
     if (truth.segments.length > last.count) last = { atMs: world.nowMs, count: truth.segments.length }
     if (world.nowMs > last.atMs + REST_MS) {
       return world.fail("listed", "runs stay in memory though nothing comes", { waitedMs: world.nowMs - last.atMs })
@@ -174,7 +175,7 @@ const checkRest = ({ world, cluster, truth, listed }: Simulation): void => {
   const seq = seqOf(cluster)
   world.runUntil(world.nowMs + INDEX_FLUSH_MAX_MS + 2_000)
   const more = listed.windows.length - windows
-  // Segments may still come, and records that grow too old go: windows are due to their entries too.
+  // Late segments and retention may still append entries, and those justify further windows.
   if (more > 0 && seqOf(cluster) - seq <= more) {
     world.fail("listed", "the log of a cluster at rest grows", { windows: more })
   }
@@ -183,7 +184,7 @@ const checkRest = ({ world, cluster, truth, listed }: Simulation): void => {
 const seqOf = ({ agents }: Simulation["cluster"]): number =>
   Math.max(...agents.map(({ running }) => running!.log.state.seq))
 
-/** Pages of purged topics go with a window, too. */
+/** Whether the index flusher has no work left. A window also deletes the pages of purged topics. */
 const restOf = (state: LogState): boolean =>
   state.storedTopics().every(({ partitions }) => partitions.every(({ runCount }) => runCount === 0)) &&
   state.rewrites.unlisted.length === 0 &&

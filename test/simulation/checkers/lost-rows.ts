@@ -1,8 +1,9 @@
 /**
- * The database loses its newest rows, as when a standby that was behind becomes the primary: from then on nothing is acknowledged, and
- * every agent ends, until the loss is accepted. Then the cluster goes on.
+ * Makes the database lose its newest rows, as in a failover to a lagging standby. Until the loss is accepted, nothing
+ * may be acknowledged and every agent must exit. After that, the cluster must continue.
  *
- * The end of a run of the scenario `failover`. The other checkers have done their work by then: they know the lost rows.
+ * This is the last step of the scenario `failover`. The other checkers must have finished, because their models contain
+ * the lost rows.
  */
 import { Effect } from "effect"
 import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
@@ -12,14 +13,14 @@ import { type AgentHost } from "../cluster/agent-host.ts"
 import { type Simulation } from "../simulation.ts"
 
 /**
- * Until every agent has asked the database where its log ends. One that was reading up to the lost rows waits for them first: until its
- * barrier gives up, it serves what it has and acknowledges nothing.
+ * The time until every agent has queried the end of the log. An agent that was catching up to the lost rows first waits
+ * for them. Until its barrier times out, it serves what it has and acknowledges nothing.
  */
 const ALL_ENDED_MS = logLimits.barrierWaitMs + 5_000
 const GO_ON_MS = 30_000
 const KNOWN_MS_MAX = 3_000
 const SUBMIT_PAUSE_MS = 50
-/** From an agent's question how far the others have followed the log until its takeover is in the database. */
+/** The time from an agent's query for the other agents' progress in the log until its takeover is in the database. */
 const TAKEOVER_MS = 1_000
 
 export const checkLostRows = (simulation: Simulation): void => {
@@ -28,7 +29,7 @@ export const checkLostRows = (simulation: Simulation): void => {
   const putBack = database.snapshot()
   const { length } = truth.rows
   world.runUntil(world.nowMs + plan.standbyBehindMs)
-  // What only its author knows, nobody can miss when that one is gone.
+  // The loss of a row is undetectable if only its author knew the row and that author dies.
   const knowing = () => agents.filter(({ running }) => running !== undefined && running.log.state.seq > length).length
   world.runUntil(world.nowMs + KNOWN_MS_MAX, () => knowing() > 1)
   if (knowing() <= 1) return
@@ -37,8 +38,8 @@ export const checkLostRows = (simulation: Simulation): void => {
   putBack()
   cluster.hasLostRows = true
   let rows = 0
-  // A takeover that began before the lost rows were there cannot know of them, and its row fits where the log ends now. The agent
-  // finds out before it acknowledges anything.
+  // A takeover that started before the lost rows were written cannot know of them, and its row fits the new end of the
+  // log. The agent detects the loss before it acknowledges anything.
   const untilMs = world.nowMs + TAKEOVER_MS
   const before = truth.rows[length - 1]!
   const appended = ({ seq, epoch }: LogRow): void => {
@@ -63,7 +64,7 @@ export const checkLostRows = (simulation: Simulation): void => {
   if (rows === 0) world.fail("lost-rows", `no agent goes on ${GO_ON_MS} ms after the loss was accepted`)
 }
 
-/** Configs of a group that nobody has: what the log answers shows that it took them. */
+/** Keeps submitting configs for unused groups. A successful result shows that the log has accepted a command. */
 const submitOnAndOn = (
   agent: AgentHost,
   parts: Pick<Simulation, "world"> & { readonly answered: (agent: AgentHost) => void }

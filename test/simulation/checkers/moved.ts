@@ -1,10 +1,10 @@
 /**
- * Segments of a set that moves: none leaves a zone that may be read and is not, as it was, in every bucket that it moves to;
- * and when all is well, all of them do leave within a bounded time.
+ * Checks tiering. A live segment may be deleted from a zonal bucket only if every target bucket has an identical copy.
+ * After all faults have healed, all segments must leave the zones within a bounded time.
  *
- * Where the log's first window is one of an older program, nothing leaves: see listed.ts.
+ * If an older version has flushed the log's first window, nothing may be deleted (listed.ts).
  *
- * Time goes on for the log where something is committed, so somebody produces while the zones are waited for.
+ * The log's time advances only with commits, so a producer runs while the checker waits for the zones to empty.
  */
 import { limits } from "#core/model/limits.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
@@ -17,16 +17,19 @@ import { type ObservedDeletion } from "../outside/bucket.ts"
 import { type Simulation } from "../simulation.ts"
 import { produce } from "../workload/producer.ts"
 
-/** Buckets that failed are left alone for a minute, and forgiven after another; a put that hangs ends after one. */
+/**
+ * Agents back off from a failed bucket for a minute, and forget the failure after another. A hung PUT times out after a
+ * minute.
+ */
 const CATCH_UP_MS_MAX = 240_000
 const LOOK_MS = 500
-/** Beyond those of the plan. */
+/** A producer index above those of the plan. */
 const KEEPER_INDEX = 200
 
-/** At the moment when the keys go. */
+/** Checks a deletion at the moment when it takes effect. */
 export const checkDeleted = ({ cluster, truth }: Simulation, { name, keys: all }: ObservedDeletion): void => {
   const moves = cluster.tieredSet?.moves
-  // What scrubs may delete is checked elsewhere: see scrubbed.ts. Old witnesses of the log go as well.
+  // scrubbed.ts checks the deletions of scrubs. Old restore guards are deleted too, and are ignored here.
   const keys = moves === undefined ? [] : all.filter((key) => cluster.movesOf(key) !== undefined)
   if (moves === undefined || keys.length === 0) return
   if (cluster.database.isFirstWindowUnlisted) {
@@ -42,7 +45,7 @@ export const checkDeleted = ({ cluster, truth }: Simulation, { name, keys: all }
   }
 }
 
-/** Whether the segment is in all buckets that its set moves to; or nobody can read anything in it. */
+/** Whether a segment of a tiered set is in all target buckets, or is no longer live. */
 export const hasMoved = ({ cluster, truth }: Simulation, key: string): boolean => {
   const moves = cluster.movesOf(key)
   if (moves === undefined) return false
@@ -51,8 +54,9 @@ export const hasMoved = ({ cluster, truth }: Simulation, key: string): boolean =
 }
 
 /**
- * Regional copies of segments that have moved and not left yet get lost, behind everyone's back, again and again until the work is
- * over. Not of those that may leave just now: between the last look at a copy and the deletion of another no one can help.
+ * Until the workload ends, repeatedly and silently loses the regional copy of a tiered segment that is still in the
+ * zones. It skips segments that are about to leave the zones, because no agent can prevent a loss between its last
+ * check of one copy and the deletion of another.
  */
 export const loseMoved = (simulation: Simulation, isOver: () => boolean): void => {
   const { world, cluster, truth } = simulation
@@ -71,12 +75,12 @@ export const loseMoved = (simulation: Simulation, isOver: () => boolean): void =
   })
 }
 
-/** Clocks of agents differ a little from the database's. */
+/** A margin for the difference between the agents' clocks and the database's clock. */
 const LEAVING_MS = 1_500
 
 export const checkMoved = (simulation: Simulation): void => {
   const { world, cluster } = simulation
-  // Nothing moves there.
+  // In these cases, tiering makes no progress.
   if (cluster.database.isFirstWindowUnlisted || cluster.lostRegion === REGIONS[0]) return
   let isOver = false
   const keeper = { ...simulation.actor("keeper", REGIONS[0]), isOver: () => isOver }
@@ -98,7 +102,7 @@ export const checkMoved = (simulation: Simulation): void => {
     })
   )
   const beganMs = world.nowMs
-  // While somebody produces there is always a segment that is about to leave.
+  // While the producer runs, there is always a segment in the zones, so only earlier segments are checked.
   const workedToMs = cluster.database.clock.currentTimeMillisUnsafe()
   const late = (): ReadonlyArray<string> => lateIn(simulation, workedToMs)
   for (let untilMs = beganMs; world.failure === undefined && late().length > 0; untilMs += LOOK_MS) {
@@ -114,7 +118,10 @@ export const checkMoved = (simulation: Simulation): void => {
   world.runUntil(world.nowMs + CATCH_UP_MS_MAX, () => fiber.pollUnsafe() !== undefined)
 }
 
-/** Of what was created by then: what should have left, or should be where it moves to, and rows of copies that are missing. */
+/**
+ * Describes the overdue work for segments created before `workedToMs`: copies that are still in a zone, copies that a
+ * target bucket lacks, and rows for missing copies.
+ */
 const lateIn = ({ cluster, truth }: Simulation, workedToMs: number): ReadonlyArray<string> => {
   const [bucketSet, { database }] = [cluster.tieredSet!, cluster]
   const { moves, buckets } = bucketSet
@@ -152,5 +159,5 @@ const lateIn = ({ cluster, truth }: Simulation, workedToMs: number): ReadonlyArr
   return [...staying, ...away, ...old.map(({ objectKey, bucket }) => `a row of ${objectKey} in ${bucket}`)]
 }
 
-/** Looks, and a sweep, with everything that they ask of others. */
+/** Time for several polls and one sweep, including their requests to the buckets and the database. */
 const SLACK_MS = 12_000

@@ -1,6 +1,7 @@
 /**
- * Checks that a window's runs are in index pages at the moment when its `indexed` entry appears in the database. Several
- * agents write the pages concurrently, and a page that arrives just after the entry would seldom be missed by a fetch.
+ * Checks that a window's runs are in index pages at the moment when its `indexed` entry appears in the database.
+ * Several agents write the pages concurrently, and a page that arrives just after the entry would seldom be missed by a
+ * fetch.
  */
 import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type Window } from "#core/log/upkeep/window.ts"

@@ -1,9 +1,9 @@
 /**
  * The write quorums that the log has defined, and which of them are valid for each segment.
  *
- * An agent uses the members that it has applied, and an outage can delay that for any length of time. A segment therefore
- * needs the quorum that its author had applied at the first PUT, or a later one. Later quorums occur because packs are
- * retried, and because another agent seals the outputs of a rewrite.
+ * An agent uses the members that it has applied, and an outage can delay that for any length of time. A segment
+ * therefore needs the quorum that its author had applied at the first PUT, or a later one. Later quorums occur because
+ * packs are retried, and because another agent seals the outputs of a rewrite.
  */
 import { type QuorumTruth } from "./truth.ts"
 

@@ -1,10 +1,10 @@
 /**
- * What readers are told, against the log and against what was told before.
+ * Compares the responses that readers receive with the log and with earlier responses.
  *
- * Fetched records are the log's at their offsets, whoever reads them from whichever agent. A high watermark never goes back on
- * one agent, and is never ahead of the log. A linearizable answer is at least what was acknowledged, and what an earlier
- * linearizable answer said, before it was asked for. A log start never goes back on one agent, is never ahead of the log's, and
- * who asks for what is below it gets nothing.
+ * - A fetched record is the one that the log has at its offset, for every reader and every agent.
+ * - An agent's high watermark never decreases, and is never ahead of the log.
+ * - A linearizable response includes every acknowledgement and linearizable response that preceded its request.
+ * - An agent's log start offset never decreases, and is never ahead of the log's. A fetch below it returns no records.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -13,7 +13,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { decodePayload, nameText } from "../workload/payload.ts"
 import { type PartitionTruth } from "./truth.ts"
 
-/** What must not be undercut by the answer to a question that is asked now. */
+/** The lower bounds for the response to a request, captured when the request is sent. */
 export interface ReadTicket {
   readonly agentHighWatermark: number
   readonly agentLogStart: number
@@ -21,9 +21,9 @@ export interface ReadTicket {
 }
 
 interface Known {
-  /** The largest offset after a record that was acknowledged, or that a linearizable answer gave. */
+  /** The highest end offset that an acknowledgement or a linearizable response has revealed. */
   linearizable: number
-  /** By agent. */
+  /** The highest values that each agent has returned. */
   readonly highWatermarks: Map<string, number>
   readonly logStarts: Map<string, number>
 }
@@ -33,7 +33,7 @@ export class Reads {
   readonly #cursor = new RecordCursor()
   recordsChecked = 0
 
-  /** To be taken before the question is sent. */
+  /** Call this before the request is sent. */
   ticket(partition: PartitionTruth, agent: string): ReadTicket {
     const known = this.#knownOf(partition)
     const agentLogStart = known.logStarts.get(agent) ?? 0
@@ -45,7 +45,7 @@ export class Reads {
     known.linearizable = Math.max(known.linearizable, nextOffset)
   }
 
-  /** Answer to a question for the latest offset. */
+  /** Checks the response to a ListOffsets request for the latest offset. */
   latest(partition: PartitionTruth, agent: string, ticket: ReadTicket, offset: number): void {
     const facts = { partition: partition.name, agent, offset, ...ticket, logEnd: partition.records.length }
     if (offset > partition.records.length)
@@ -69,7 +69,7 @@ export class Reads {
     highWatermarks.set(agent, Math.max(highWatermarks.get(agent) ?? 0, highWatermark))
   }
 
-  /** Of an answer that gives records, or would. */
+  /** Checks the log start offset of a successful fetch response. */
   logStart(
     partition: PartitionTruth,
     agent: string,
@@ -86,7 +86,7 @@ export class Reads {
     logStarts.set(agent, Math.max(logStarts.get(agent) ?? 0, logStartOffset))
   }
 
-  /** Checks every byte of fetched batches; answers with the offset after the last one. */
+  /** Checks every byte of the fetched batches. Returns the offset after the last batch. */
   fetched(
     partition: PartitionTruth,
     agent: string,
@@ -124,7 +124,7 @@ export class Reads {
     // If a response ends in a gap, a control batch without a producer takes the place of the empty batch.
     const isEndMarker = batchHeader.isControl(bytes, at) && batchHeader.producerId(bytes, at) === -1
     if (isEndMarker || batchHeader.recordCount(bytes, at) === 0) return partition.checkGap(bytes, at, where.nextOffset)
-    // The first batch may begin before the offset that was asked for.
+    // The first batch may start before the fetch offset.
     const isFirst = where.nextOffset === where.fetchOffset
     if (isFirst ? base > where.nextOffset : base !== where.nextOffset) {
       throw new CheckFailed("offsets", "fetched batches have a gap or overlap", facts)

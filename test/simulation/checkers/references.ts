@@ -1,13 +1,15 @@
 /**
- * Which segments the log refers to, by a second opinion: a plain list of runs for each partition, which commits and swaps
- * change. Part of truth.ts.
+ * Tracks which segments the log refers to, independently of the product. It keeps a plain list of runs for each
+ * partition, which commits and swaps update. Part of truth.ts.
  */
 import { type CommittedRun, type LogEffect, type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
 import { type RewritePlan, type RewriteStep, type WrittenOutput } from "#core/log/format/rewrite.ts"
 import { type InlineCommitted, type Pack } from "#core/log/format/inline.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
-/** With the seq of its entry. The output of a rewrite is like a segment without runs that its seal has committed. */
+/**
+ * A segment and the seq of its entry. The output of a rewrite counts as a segment without runs, committed by its seal.
+ */
 export interface CommittedSegment {
   readonly seq: number
   readonly effect: SegmentCommitted
@@ -47,9 +49,9 @@ interface Rewrite {
 }
 
 export class References {
-  /** In the order of their entries. */
+  /** All segments that were ever committed, in log order. */
   readonly segments = new Map<Uuid, CommittedSegment>()
-  /** By topic id and partition: those that end above the log start. */
+  /** The runs that end above the log start offset, by topic id and partition. */
   readonly #runs = new Map<Uuid, Map<number, Array<Run>>>()
   readonly #logStarts = new Map<string, number>()
   readonly #kept = new Set<Uuid>()

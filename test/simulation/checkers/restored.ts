@@ -1,13 +1,14 @@
 /**
- * The database goes back, an operator recovers it, and the cluster goes on under new faults: the end of a run of the scenario
- * `restore`. The other checkers have watched the lost log. This one holds the two histories against each other.
+ * The last phase of the scenario `restore`: the database is rolled back, an operator recovers it, and the cluster
+ * continues under new faults. The other checkers have observed the lost log. This one compares the two histories.
  *
- * - What the backup has is read at its offset, unless the lost log had deleted it and the recovery has said so.
- * - What came later is committed again if any bucket has its segment, also in topics and partitions that the backup lacks. If none has,
- *   and the record was still live, the recovery has said so. The copies of a mirror keep their offsets.
+ * - A record in the backup is readable at its offset, unless the lost log had deleted it and the recovery reports that.
+ * - A later record is committed again if any bucket has its segment, even in topics and partitions that the backup
+ *   lacks. If no bucket has it and the record was still live, the recovery reports that. Mirrored records keep their
+ *   offsets.
  * - Every segment is accounted for (accounted.ts).
- * - Nothing is deleted that the new log refers to, nor an output that only the lost one knows.
- * - In the end all is merged, compacted, freed and repaired.
+ * - No object that the new log refers to is deleted, nor any rewrite output that only the lost log knows.
+ * - At the end, merging, compaction, garbage collection and repair have completed.
  */
 import { Effect } from "effect"
 import { isOutputId } from "#core/log/format/rewrite.ts"
@@ -44,29 +45,30 @@ import { type Content, contentAt, textOf, Timeline } from "./timeline.ts"
 
 export interface RestorePlan {
   /**
-   * `backup`: the agents are gone before the database goes back. `standby`: they meet it. `hole`: only rows of the log are lost,
-   * and index pages and lists stay as they are.
+   * - `backup`: the agents are stopped before the database is rolled back.
+   * - `standby`: the agents keep running, and connect to the rolled-back database.
+   * - `hole`: only rows of the log are lost. Index pages and lists are unchanged.
    */
   readonly kind: "backup" | "standby" | "hole"
-  /** Of the backup or the standby. */
+  /** The age of the backup, or the lag of the standby. */
   readonly ageMs: number
   /** A bucket that is lost with the database, and recreated empty. */
   readonly recreated: string | undefined
-  /** When the mirror is promoted, counted from the backup. Undefined: it is not. */
+  /** The time from the backup until the mirror is promoted, or undefined if it is not promoted. */
   readonly promoteAfterMs: number | undefined
-  /** Work and faults after the recovery. */
+  /** The duration of the workload after the recovery. `schedule` has its faults. */
   readonly activeMs: number
   readonly schedule: Schedule
 }
 
-/** Until agents that have met a standby are stopped. */
+/** How long the agents keep running after a failover to a standby. */
 const STANDBY_MS = 12_000
-/** Until an operator comes: calls that hang have ended by then. */
+/** The time until the operator starts the recovery. All hung calls have ended by then. */
 const OUTAGE_MS = 65_000
 const SETTLE_MS_MAX = 900_000
 const READ_MS_MAX = 180_000
 const LOOK_MS = 2_000
-/** Beyond those of the plan. */
+/** A producer index above those of the plan. */
 const PRODUCER_INDEX = 300
 
 export class Restore {
@@ -77,11 +79,11 @@ export class Restore {
   #backupSeq = 0
   #lost!: Timeline
   #now!: Timeline
-  /** Of the backup, by partition. */
+  /** The high watermark of each partition in the backup. */
   readonly #highWatermarks = new Map<PartitionState, number>()
-  /** Of the backup, by topic id. */
+  /** The name of each topic in the backup, by topic id. */
   readonly #names = new Map<string, string>()
-  /** What the recovery has said. */
+  /** The output of the recovery commands. */
   #said = ""
 
   constructor(simulation: Simulation, plan: RestorePlan) {
@@ -89,7 +91,7 @@ export class Restore {
     this.#plan = plan
   }
 
-  /** When the work begins. */
+  /** Schedules the backup. Call this when the workload starts. */
   awaitBackup(): void {
     const { world, cluster, truth, plan, mirroring } = this.#simulation
     world.after(plan.activeMs - this.#plan.ageMs, undefined, () => {
@@ -100,7 +102,7 @@ export class Restore {
     })
   }
 
-  /** In the middle of work and faults. */
+  /** Runs the rollback, the recovery and the checks. Call this while the workload and the faults are still active. */
   run(healAll: () => void): void {
     const { world, cluster } = this.#simulation
     if (world.failure !== undefined) return
@@ -136,7 +138,7 @@ export class Restore {
     if (world.failure === undefined) this.#work()
     if (world.failure === undefined) this.#settle()
     this.#checkTransactions(recovery)
-    // Started anew, agents have nothing in memory to answer from.
+    // Restart the agents, so that they cannot serve the reads from their caches.
     for (const agent of cluster.agents) agent.kill("reset")()
     if (world.failure === undefined) this.#readEverything()
   }
@@ -147,7 +149,7 @@ export class Restore {
     world.runUntil(world.nowMs)
   }
 
-  /** Answers with what lets the agents start. */
+  /** Rolls the database back and kills the agents. Returns the functions that let the agents restart. */
   #goBack(healAll: () => void): ReadonlyArray<() => void> {
     const simulation = this.#simulation
     const { world, cluster, truth, scrubbing } = simulation
@@ -178,7 +180,7 @@ export class Restore {
       const put: typeof bucket.watcher.put = (observed) => scrubbing.put(observed)
       bucket.watcher = { put, deleting: () => {}, deleted: ({ key }) => this.#deleted(key, bucket.truth.bucket) }
     }
-    // What only its author knows, nobody can miss when that one is gone.
+    // The loss of a row is undetectable if only its author knew the row and that author dies.
     const isMet = kind === "standby" && agents.filter(({ running }) => (running?.log.state.seq ?? 0) > rows).length > 1
     if (isMet) {
       healAll()
@@ -190,7 +192,10 @@ export class Restore {
     return releases
   }
 
-  /** No hole matters that a checkpoint has passed. Answers with how many rows stay. */
+  /**
+   * Deletes rows after the newest checkpoint, because a hole before it has no effect. Returns the number of remaining
+   * rows.
+   */
   #cutRows(): number {
     const { world, cluster, truth } = this.#simulation
     const { database } = cluster
@@ -205,7 +210,7 @@ export class Restore {
     return this.#now.state.storedTopics().flatMap((topic) => topic.partitions)
   }
 
-  /** An agent that started too early has given it an identity. */
+  /** Replaces a bucket with an empty one. It has an identity, as if an agent had started before the recovery. */
   #recreateBucket(): void {
     const { world, cluster } = this.#simulation
     if (this.#plan.recreated === undefined) return
@@ -247,14 +252,14 @@ export class Restore {
     const moves = cluster.movesOf(key)
     const isZone = moves?.to.includes(bucket) === false
     if (isZone && moves.to.every((name) => cluster.bucketNamed(name).stored(key) !== undefined)) return
-    // A deletion that the lost log has asked for may take its time.
+    // A deletion that was issued under the lost log may take effect late.
     if (cluster.hasLostRows && !this.#lost.references.living().some(({ effect }) => effect.segmentId === segmentId)) {
       return
     }
     if (this.#now.references.living().some(({ effect }) => effect.segmentId === segmentId)) {
       throw new CheckFailed("referred-kept", "a copy is deleted that the restored log refers to", { key, bucket })
     }
-    // After a hole they are in lists, and the recovery has taken from them what it needs.
+    // After a `hole`, the lost log's outputs are still in lists, and the recovery has taken what it needs from them.
     const isOnlyLost = this.#lost.references.segments.has(segmentId) && !this.#now.references.segments.has(segmentId)
     const keepsOrphans = this.#simulation.plan.scrub.isByDefault === true
     if (isOutputId(segmentId) && isOnlyLost && keepsOrphans && this.#plan.kind !== "hole" && !isZone) {
@@ -262,7 +267,7 @@ export class Restore {
     }
   }
 
-  /** The offset ranges that the recovery has listed so, as a test for one offset. */
+  /** Returns a predicate for the offsets that the recovery has listed with the phrase `what`. */
   #told(topicId: string, partition: number, what: "are lost" | "are missing" | "may not come back") {
     const names = `(?:${this.#names.get(topicId) ?? topicId}|recovered-${topicId})`
     const told = [...this.#said.matchAll(new RegExp(`^${names}/${partition} offsets (\\d+) to (\\d+) ${what}`, "gm"))]
@@ -276,7 +281,8 @@ export class Restore {
 
   #checkRecommitted(gone: ReadonlySet<string>): void {
     const { world } = this.#simulation
-    // The operator has accepted that the available buckets prove nothing. Offsets that were given up then stay so.
+    // The operator has accepted that the available buckets are inconclusive. Offsets that were given up then remain
+    // lost.
     const wasBlind = this.#said.includes("may be missing in")
     for (const [place, lost] of this.#lost.records) {
       const [topicId, partition] = [place.slice(0, 32), Number(place.slice(33))]
@@ -390,7 +396,10 @@ export class Restore {
       world.fail("restored", "a partition is not readable, or not compacted", { reading })
   }
 
-  /** Answers with what is still to be compacted. */
+  /**
+   * Checks the records that were read from a partition. Returns a description of any record that still awaits
+   * compaction.
+   */
   #checkRead(partition: PartitionState, found: Found): string | undefined {
     const { topicId, name } = partition.topic
     const records = this.#now.recordsOf(topicId, partition.partition)
@@ -400,7 +409,7 @@ export class Restore {
     const [spans, lostSpans] = [this.#now, this.#lost].map((each) => each.spansOf(topicId, partition.partition))
     const latest = latestByKey(records, (offset) => !isGap(offset) && spans!.stateAt(offset) === "committed")
     const latestLost = latestByKey(lost, (offset) => lostSpans!.stateAt(offset) === "committed")
-    // The keys of mirror topics are not followed here.
+    // This checker does not track the keys of mirror topics.
     const mayBeCompacted =
       !isKeyed(name) && this.#lost.state.topicById(topicId)?.configs.get("cleanup.policy") === "compact"
     let dirty: string | undefined
@@ -470,7 +479,7 @@ const scan = Effect.fnUntraced(function* (
   return { records, nextOffset: offset }
 })
 
-/** Whether a batch is answered does not matter: the log says whether it is there. */
+/** Produces records and ignores the responses, because the log shows which batches were committed. */
 const writePlain = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
   const { random, truth, isOver } = actor
   for (let number = 0; !isOver(); number++) {

@@ -1,7 +1,7 @@
 /**
- * Merging: when a plan is sealed, a quorum and all buckets of `movesTo` hold its outputs, and they have each record at its offset, whether or not anybody
- * ever reads it. In the end everything is merged, and no plan is left. That all regions make the same bytes is
- * seen at each put (written.ts).
+ * Checks merging. When a plan is sealed, a quorum and all buckets of `movesTo` must hold its outputs. The outputs must
+ * have each record at its offset, even if no client ever reads it. At the end, all runs must be merged and no plan may
+ * remain. written.ts checks at each PUT that all regions produce the same bytes.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
@@ -16,7 +16,7 @@ import { type Simulation } from "../simulation.ts"
 import { decodePayload, nameText } from "../workload/payload.ts"
 
 const LOOK_MS = 500
-/** Puts that hang, and pauses after dropped plans, one after the other. */
+/** Long enough for hung PUTs and the backoff after dropped plans to elapse in sequence. */
 const MERGE_MS_MAX = 180_000
 
 export class Rewritten {
@@ -69,7 +69,7 @@ export class Rewritten {
       for (let offset = baseOffset; offset < nextOffset; at += batchHeader.batchBytes(body, at)) {
         const first = batchHeader.baseOffset(body, at)
         const facts = { key: segmentKey(effect), partition: name, offset, first }
-        // What these must have is known to copied.ts and compacted.ts, which read them.
+        // copied.ts and compacted.ts check the content of mirror topics and compacted topics when they are read.
         if (!topic.isMirrored && keyed === undefined && batchHeader.isControl(body, at)) {
           checkMarker(spans, body, at, facts)
         } else if (!topic.isMirrored && keyed === undefined && batchHeader.recordCount(body, at) === 0) {

@@ -1,7 +1,8 @@
 /**
  * Checks that the agents of a stable cluster do the work of their roles, and no other work unless a role is missing.
  *
- * The rules of docs/reference/roles.md are restated here, independently of the product. The other checkers show that no work stops.
+ * The rules of docs/reference/roles.md are restated here, independently of the product. The other checkers show that no
+ * work stops.
  */
 import { Effect, Exit } from "effect"
 import { isOutputId } from "#core/log/format/rewrite.ts"

@@ -1,10 +1,11 @@
 /**
- * Scrubs mend what there is to mend, and take away nothing else: each deletion is looked at when it takes effect, against what
- * the log says by then; in the end there are no orphans and no damage of a time that has settled.
+ * Checks that scrubs repair all damage and delete only orphans. Each deletion is checked against the log when it takes
+ * effect. At the end, no orphan or damage may remain in the time range that the log has closed.
  *
- * Orphans and damage are planted here, behind everyone's back: objects that no agent ever wrote, of segments that nobody will
- * commit, and copies that are cut off at some byte, or wrong in one. Never two of one segment: what is sound nowhere nobody can
- * mend. A wrong byte shows in no list: it is mended where a reader meets it, and a row says so until then.
+ * This file also plants the defects silently. An orphan is an object that no agent wrote or will commit. A damaged copy
+ * is truncated or has one corrupt byte. At most one copy of a segment is damaged, because repair needs a valid copy. A
+ * listing does not reveal a corrupt byte, so it is repaired only after a reader finds it. A row records the damage
+ * until then.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
@@ -21,7 +22,7 @@ import { type CopyName } from "../outside/database.ts"
 import { type Plan } from "../plan.ts"
 import { type Simulation } from "../simulation.ts"
 
-/** Some looks, full walks and spans of grace. */
+/** Long enough for several polls, full scans and grace periods. */
 const SCRUB_MS_MAX = 120_000
 const LOOK_MS = 500
 
@@ -32,25 +33,25 @@ export class Scrubbing {
   readonly #plantMs: number
   readonly #isScrubbed: boolean
   /**
-   * Whether full walks come by time, and soon. While a bucket cannot say what it knows of the log no orphan is deleted, and who
-   * walks goes on: what is left behind waits for the next full walk.
+   * Whether full scans are scheduled often enough to delete all orphans during the run. While a bucket's restore guards
+   * cannot be read, a scan deletes no orphans but continues. The orphans that it skips remain until the next full scan.
    */
   readonly takesAllOrphans: boolean
   readonly #random: Prng
-  /** By key: what was put first. */
+  /** The body of the first PUT of each key. */
   readonly #bodies = new Map<string, Buffer>()
-  /** Damage that was planted: bucket by key. */
+  /** For each key with planted damage, the bucket with the damaged copy. */
   readonly #damaged = new Map<string, string>()
   readonly #everDamaged = new Set<string>()
-  /** Keys of copies in which one byte is wrong. */
+  /** The keys of the copies with one corrupt byte. */
   readonly #wrongByte = new Set<string>()
-  /** Copies that ever had a row; whether all of them said that the copy is damaged. */
+  /** For each copy that ever had a row, whether all of its rows marked it as damaged. */
   readonly #recorded = new Map<string, boolean>()
-  /** When a witness of a later log was planted, of which the database knows nothing. */
+  /** The time at which the restore guard of a later log was planted. The database does not know that log. */
   #laterMs = Infinity
   orphansDeleted = 0
   damageMended = 0
-  /** Of these, those that only a reader could meet. */
+  /** How many of those repairs fixed a corrupt byte, which only a reader can detect. */
   wrongBytesMended = 0
 
   constructor(simulation: Simulation, plan: Plan) {
@@ -64,7 +65,7 @@ export class Scrubbing {
   put({ key, body, outcome, replaced, name, writer }: ObservedPut): void {
     if (outcome !== "stored") return
     if (!this.#bodies.has(key)) this.#bodies.set(key, body)
-    // Two may replace one damaged copy, the later with the bytes that it has by then.
+    // Two agents may replace the same damaged copy, so the second one may overwrite valid bytes.
     if (replaced?.equals(this.#bodies.get(key)!) === true && !this.#everDamaged.has(`${key} ${name}`)) {
       const facts = { key, bucket: name, by: writer.name }
       throw new CheckFailed("referred-kept", "a copy is replaced that never was damaged", facts)
@@ -87,14 +88,14 @@ export class Scrubbing {
       this.orphansDeleted++
       return
     }
-    // What leaves a zone is checked elsewhere: see moved.ts.
+    // moved.ts checks the deletions from zonal buckets.
     if (cluster.movesOf(key) !== undefined) return
-    // Sound or damaged: part of a damaged copy may be all that is left of some records one day.
+    // Even a damaged copy must be kept, because its valid part may become the last copy of some records.
     const facts = { key, bucket, by: process.name }
     throw new CheckFailed("referred-kept", "a copy is deleted that the log refers to", facts)
   }
 
-  /** Whether the copy must be there when its row goes: not of a segment that nothing refers to. */
+  /** Whether the copy must exist when its row is deleted. That is required only for a live segment. */
   isAwaited({ segmentId }: CopyName): boolean {
     return this.#simulation.truth.livingSegments().some(({ effect }) => effect.segmentId === segmentId)
   }
@@ -106,10 +107,13 @@ export class Scrubbing {
     }
   }
 
-  /** A row that says "damaged" goes when the copy is not any more, or not wanted. One that only said "missing" knows of no wrong byte. */
+  /**
+   * Checks that the row of a damaged copy is deleted only after the copy is repaired or no longer needed. A row that
+   * only marked the copy as missing does not cover a corrupt byte.
+   */
   forgotten(copies: ReadonlyArray<CopyName>): void {
     for (const { segmentId, bucket, isDamaged } of copies) {
-      // Else the row stays.
+      // Without this flag, the statement does not delete the row of a damaged copy.
       if (!isDamaged) continue
       for (const key of this.#wrongByte) {
         if (!key.endsWith(segmentId) || this.#damaged.get(key) !== bucket) continue
@@ -119,7 +123,7 @@ export class Scrubbing {
     }
   }
 
-  /** What was put first, also where it is deleted. */
+  /** Returns the body of the key's first PUT, even if the object has been deleted. */
   bodyOf(key: string): Buffer | undefined {
     return this.#bodies.get(key)
   }
@@ -138,7 +142,9 @@ export class Scrubbing {
     return this.#laterMs < Infinity
   }
 
-  /** In some runs: a bucket was used with a later log, as where a copy of the database runs here. */
+  /**
+   * In some seeds, makes a bucket look as if a later log had used it, as when the cluster runs on a copy of a database.
+   */
   plantRestoreGuard(): void {
     const { world, cluster } = this.#simulation
     const random = streamOf(world.seed, "witness")
@@ -148,14 +154,14 @@ export class Scrubbing {
       const bucket = random.pick(cluster.buckets)
       bucket.isStrange = true
       world.trace.add("planted", () => `witness of a later log in ${bucket.name}`)
-      // The guard gets a time that every agent's log has reached. With a later time, it could prove to a starting agent that the
-      // database is a restored backup, and that agent would correctly stop the cluster (older-database.ts).
+      // The guard gets a time that every agent's log has reached. With a later time, it could prove to a starting agent
+      // that the database is a restored backup, and that agent would correctly stop the cluster (older-database.ts).
       const reachedMs = Math.min(...cluster.agents.map(({ running }) => running?.log.state.timeMs ?? 0))
       bucket.plant(restoreGuardKey("f".repeat(32), Math.max(reachedMs, 1)), Buffer.from("{}"))
     })
   }
 
-  /** Again and again until the work is over; nothing where the scenario says nothing. */
+  /** Plants orphans and damage until the workload ends, if the scenario enables that. */
   plant(isOver: () => boolean): void {
     const { world } = this.#simulation
     if (this.#plantMs === 0 || isOver()) return
@@ -167,7 +173,10 @@ export class Scrubbing {
     })
   }
 
-  /** Up to when scrubs see to everything: nothing moves any more. 0 where there are none. */
+  /**
+   * Returns the time before which the log accepts no more segments, so that scrubs must fix everything. Returns 0
+   * without scrubs.
+   */
   closedThroughMs(): number {
     const { cluster } = this.#simulation
     if (!this.#isScrubbed) return 0
@@ -198,7 +207,8 @@ export class Scrubbing {
     const body = bucket.stored(key)!
     this.#damaged.set(key, bucket.truth.bucket)
     this.#everDamaged.add(`${key} ${bucket.name}`)
-    // Only where no row is, or was: one that says something else may go at any moment.
+    // Corrupt a byte only if the copy never had a row, because a row that marks it as missing may be deleted at any
+    // time.
     const isCut = this.#random.chance(0.5) || this.#recorded.has(`${key} ${bucket.truth.bucket}`)
     world.trace.add("planted", () => `${isCut ? "cut" : "wrong byte"} ${key.slice(-12)} in ${bucket.name}`)
     if (isCut) return bucket.plant(key, body.subarray(0, this.#random.whole(1, body.length - 1)))
@@ -216,7 +226,7 @@ const closedThroughMsOf = (state: LogState): number => {
   }
 }
 
-/** Everything of a time that has settled comes to be as it should be. */
+/** Waits until scrubs have fixed all orphans and damage from before `untilMs`. */
 export const checkScrubbed = (parts: ScrubbedParts, untilMs: number): void => {
   const { world } = parts
   if (untilMs === 0) return
@@ -249,7 +259,7 @@ const leftOf = ({ cluster, truth, scrubbing }: ScrubbedParts, untilMs: number): 
   return [...damaged, ...orphans]
 }
 
-/** A log that was not listed from its beginning keeps its orphans. */
+/** Whether the segment lists cover the log from its start. Otherwise, scrubs delete no orphans. */
 const isListed = ({ database }: Simulation["cluster"]): boolean => {
   const query = { shard: 0, bucketSet: "", fromMs: 0, beforeMs: limits.segmentListPeriodMs, limit: 1 }
   return database.readTruth(database.truth.segmentLists(query)).length > 0

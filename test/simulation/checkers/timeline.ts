@@ -1,6 +1,6 @@
 /**
- * One history of the log, with the record at each offset. A restore makes two of them, which share their beginning
- * (restored.ts). Unlike truth.ts it judges nothing.
+ * One history of the log, with the record at each offset. A restore creates two histories with a common prefix
+ * (restored.ts). Unlike truth.ts, this model checks nothing.
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type CommitEffect, type LogEffect, type RunsInlined } from "#core/log/format/effect.ts"
@@ -18,15 +18,15 @@ import { isKeyed } from "./compacted.ts"
 import { References } from "./references.ts"
 
 export interface Content {
-  /** Only in compacted topics. */
+  /** Set only in compacted topics. */
   readonly key: string | undefined
-  /** Null: a tombstone. Of a payload its producer and number, whatever the attempt. */
+  /** Null for a tombstone. A generated payload is reduced to its producer and number, without the attempt. */
   readonly value: string | null
 }
 
 export interface Written extends Content {
   readonly segmentKey: string
-  /** A mirror wrote it, at the offset that it has at the source. */
+  /** Whether a mirror wrote the record, at the offset that it has at the source. */
   readonly isCopy: boolean
 }
 
@@ -59,9 +59,9 @@ export const INLINE = "inline/"
 export class Timeline {
   readonly state = createLogState(0)
   readonly references = new References()
-  /** By topic id and partition, as in `recordsOf`. */
+  /** The records of each partition, keyed as in `recordsOf`. */
   readonly records = new Map<string, Map<number, Written>>()
-  /** In the order of their commits, including those that the log has rejected. */
+  /** All batches in commit order, including those that the log has rejected. */
   readonly batches: Array<CommittedBatch> = []
   /** The keys of the segments that were committed with copies in one region only, because of their placement. */
   readonly singleRegionKeys = new Set<string>()
@@ -74,7 +74,7 @@ export class Timeline {
     for (const row of rows) this.append(row)
   }
 
-  /** By offset, ascending. */
+  /** Returns the records of a partition by offset, in ascending order. */
   recordsOf(topicId: string, partition: number): Map<number, Written> {
     const key = `${topicId}/${partition}`
     if (!this.records.has(key)) this.records.set(key, new Map())

@@ -1,9 +1,9 @@
 /**
- * What the log says, by a second opinion: plain arrays, filled from the rows at the moment when they appear in the database,
- * with Kafka's rules written down once more and the records read from the buckets themselves.
+ * An independent model of the log, with which the other checkers compare. It consists of plain arrays, and is updated
+ * whenever a row appears in the database. It restates Kafka's rules, and reads the records from the buckets.
  *
- * Every other checker compares with it. It shares with the product the codecs of entries and batches, and nothing else: it
- * knows neither apply nor decide.
+ * The model shares only the codecs for entries and batches with the product. It uses neither the code that applies
+ * entries nor the code that decides commands.
  */
 import { type BatchSummary } from "#core/log/format/command.ts"
 import {
@@ -42,18 +42,18 @@ export class PartitionTruth {
   readonly topic: TopicTruth
   readonly partition: number
   logStartOffset = 0
-  /** By offset. */
+  /** Indexed by offset. */
   readonly records: Array<RecordName> = []
-  /** By offset: their timestamps, or when they were appended where they have that time; by a clock that is right. */
+  /** The timestamp of each record, by offset. With `LogAppendTime`, this is the true time of the append. */
   readonly timesMs: Array<number> = []
-  /** Of LogAppendTime batches, by their first offset. */
+  /** The append time of each `LogAppendTime` batch, by its base offset. */
   readonly appendTimes = new Map<number, number>()
-  /** Of a compacted topic: what its records are. Those in `records` then only count offsets. */
+  /** The records of a compacted topic. If this is set, `records` has only placeholders. */
   keyed: KeyedLog | undefined = undefined
   readonly spans = new Spans()
   /** The offsets that an operator has given up after the loss of a region. */
   readonly lostOffsets = new Set<number>()
-  /** By producer id. */
+  /** The accepted batches of each producer id. */
   readonly producers = new Map<number, Array<AcceptedBatch>>()
 
   constructor(topic: TopicTruth, partition: number) {
@@ -87,10 +87,10 @@ export class TopicTruth {
   readonly originalName: string
   name: string
   isDeleted = false
-  /** While it is deleted, and not purged. */
+  /** Set while the topic is deleted but not yet purged. */
   keptUntilMs: number | undefined = undefined
   keptForMs = 0
-  /** A mirror writes to it: what it has is judged by checkers/copied.ts. */
+  /** Whether a mirror writes to the topic. copied.ts checks the content of such topics. */
   readonly isMirrored: boolean
   readonly placements: PlacementHistory
   readonly partitions: Array<PartitionTruth> = []
@@ -108,40 +108,43 @@ export class TopicTruth {
   }
 }
 
-/** Clocks of agents drift between two looks at the database's; their own wall clocks may be hours wrong. */
+/**
+ * How far an entry's time may be ahead of the database's clock. An agent's estimate of that clock drifts between two
+ * readings, but must not follow its own wall clock, which may be hours off.
+ */
 const AHEAD_MS_MAX = 30_000
 
 export interface QuorumTruth {
-  /** Buckets in distinct regions. */
+  /** The required number of copies, each in a different region. */
   readonly writes: number
-  /** Whether a copy there is one of them. */
+  /** Whether the bucket is a member of the quorum. */
   readonly counts: (bucket: string) => boolean
 }
 
 export interface TruthOptions {
-  /** The object's bytes, as one of the buckets has them. */
+  /** Returns the bytes that a bucket stores under the key. */
   readonly readObject: (bucket: string, key: string) => Buffer | undefined
   /** Returns the valid quorums. One of them must hold the segment before the log refers to it. */
   readonly quorumsOf: (segment: SegmentCommitted) => ReadonlyArray<QuorumTruth>
   readonly hasOutdatedQuorum?: (segment: SegmentCommitted, seq: number) => boolean
   readonly regionOf: (bucket: string) => string
-  /** The latest time of the database's clock. */
+  /** Returns the highest time that the database's clock has reached. */
   readonly latestMs: () => number
-  /** Right, since 1970. */
+  /** Returns the true time, in milliseconds since 1970. */
   readonly nowMs: () => number
-  /** Told of each record that has got its offset. */
+  /** Is called for each non-transactional record that gets an offset, except in compacted topics and mirror topics. */
   readonly accepted: (record: RecordName, partition: PartitionTruth, offset: number) => void
   /** Is called for each transactional batch that the log accepts. The name is that of the batch's first record. */
   readonly acceptedInTransaction: TransactionHistory["batchAccepted"]
-  /** Told of each entry with offsets of groups. */
+  /** Is called for each commit of a group's offsets. */
   readonly offsetsCommitted: (effect: OffsetsCommitted) => void
-  /** Told of each log start, before it moves on. */
+  /** Is called before a log start offset advances. */
   readonly deleting: (partition: PartitionTruth, logStartOffset: number) => void
-  /** Told of each run of a mirrored topic, with the bytes that it refers to, and of its log starts. */
+  /** Is called for each run of a mirror topic, with its bytes, and for each change of its log start offset. */
   readonly copied: (partition: PartitionTruth, change: CopyChange) => void
-  /** Told of each effect of each entry that has any. */
+  /** Is called for each effect of each entry that is not void. */
   readonly applied: (effect: LogEffect, seq: number) => void
-  /** Told of each entry that says that the log up to this seq is in pages and lists. */
+  /** Is called for each entry that marks the log up to this seq as stored in index pages and segment lists. */
   readonly indexed: (throughSeq: number) => void
 }
 
@@ -151,19 +154,19 @@ export class Truth {
   /** True once an operator has run `region abandon` to its end. */
   isAbandoned = false
   readonly rows: Array<LogRow> = []
-  /** The highest that an entry began, and who began it. */
+  /** The highest epoch that has started. `holder` is its sequencer. */
   epoch = 0
   holder: string | undefined = undefined
   readonly topics = new Map<Uuid, TopicTruth>()
   readonly #byName = new Map<string, TopicTruth>()
-  /** In the order of their commits. */
+  /** The committed segments, in log order. */
   readonly segments: Array<SegmentCommitted> = []
   readonly references = new References()
   readonly #options: TruthOptions
   readonly #cursor = new RecordCursor()
   readonly #inlineIds = new Set<Uuid>()
   #nextProducerId = 0
-  /** The largest of all times: the one that orders segments. */
+  /** The log's time, which is the highest timestamp of any entry. It determines whether a segment is too late. */
   #timeMs = 0
   voidRows = 0
 
@@ -183,12 +186,12 @@ export class Truth {
     return this.references.segments.has(segmentId)
   }
 
-  /** Those that records are in which are not deleted, or whose topic is kept. */
+  /** Returns the segments that contain live records, including those of deleted topics that are not purged yet. */
   livingSegments(): ReadonlyArray<CommittedSegment> {
     return this.references.living()
   }
 
-  /** A row has just appeared. Throws CheckFailed where it must not be as it is. */
+  /** Applies a row that has just appeared in the database. Throws `CheckFailed` if the row is invalid. */
   append(row: LogRow): void {
     const last = this.rows.at(-1)
     const facts = { seq: row.seq, epoch: row.epoch, highestEpoch: this.epoch }
@@ -215,7 +218,9 @@ export class Truth {
     }
   }
 
-  /** A slot whose row was trimmed is free for the very row that had it, delivered once more: nobody sees it. */
+  /**
+   * A delayed duplicate of a trimmed row may fill its slot again, because no agent reads it. Any other row is an error.
+   */
   #appendAgain(row: LogRow): void {
     const first = this.rows[row.seq - 1]!
     const facts = { seq: row.seq, nonce: row.nonce, first: first.nonce, firstIsKept: first.isKept }
@@ -373,7 +378,8 @@ export class Truth {
     }
     this.segments.push(effect)
     this.#timeMs = Math.max(this.#timeMs, effect.appendTimeMs)
-    // Such an entry only records the refusal. The segment is an orphan, and may have been deleted already (invariant 8).
+    // Such an entry only records the refusal. The segment is an orphan, and may have been deleted already (invariant
+    // 8).
     if (this.#isRefusedAsTooLate(effect)) return
     const body = this.durableBody(row, effect)
     for (const run of effect.runs)
@@ -399,7 +405,7 @@ export class Truth {
     return createdAtMs + limits.orphanHorizonMs < this.#timeMs && runs.every(isRefused)
   }
 
-  /** Invariant 2, at the moment when the entry appears. */
+  /** Returns the segment's bytes. Throws unless a quorum holds the segment when its entry appears (invariant 2). */
   durableBody(row: Pick<LogRow, "seq">, effect: SegmentCommitted): Buffer {
     const key = segmentKey(effect)
     const { quorumsOf, regionOf } = this.#options
@@ -516,7 +522,7 @@ export class Truth {
     }
   }
 
-  /** The record that an offset holds, for messages. */
+  /** Describes the record at an offset, for failure messages. */
   textAt(partition: PartitionTruth, offset: number): string {
     const record = partition.records[offset]
     return record === undefined ? "nothing" : nameText(record)

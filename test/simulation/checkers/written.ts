@@ -1,4 +1,4 @@
-/** Invariant 1: an object key has one content, in whichever bucket and however often it is put. */
+/** Checks that every PUT of an object key has the same content, in every bucket (invariant 1). */
 import { crc32c } from "#core/records/crc32c.ts"
 import { type ObservedPut } from "../outside/bucket.ts"
 import { CheckFailed } from "../engine/check-failed.ts"

@@ -1,9 +1,9 @@
 /**
- * A host on which an agent runs, and its supervisor: which process is the present one, how it dies and comes back.
+ * The host and supervisor of one agent. It tracks the current process, and kills and restarts it.
  *
- * An agent that ends by itself is started again, as the playground's supervisor does. Whether it may have ended is decided
- * here: never by a defect or a stopped apply; because its name was taken over only after it had run before under that name;
- * because it could not start only while its database does not answer.
+ * An agent that exits by itself is restarted, as in the playground. The exit fails the simulation unless the agent
+ * could not start, was superseded after a restart, or had to exit because the database lost rows. A defect or a stopped
+ * log state is not a valid reason.
  */
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Cause, Exit, type Fiber } from "effect"
@@ -30,7 +30,7 @@ export interface AgentHostOptions extends Place {
   readonly world: World
   readonly network: SimNetwork
   readonly database: SimDatabase
-  /** All that there are. */
+  /** All buckets of the simulation, including those that the agent's topology does not list. */
   readonly buckets: ReadonlyArray<SimBucket>
   readonly plan: BucketPlan
   readonly settings: Settings
@@ -40,28 +40,28 @@ export interface AgentHostOptions extends Place {
   /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly clock: ClockError
-  /** Whether it should end by itself, and log errors. */
+  /** Whether the agent is expected to exit by itself and to log errors. */
   readonly mustEnd: () => boolean
-  /** Whether an error that it logs tells of what the outside world did. */
+  /** Whether a logged error is an expected consequence of an external event. */
   readonly isExpected: (event: string, facts: unknown) => boolean
-  /** Whether it may cut no client off when it stops. */
+  /** Whether the agent must redirect all of its clients when it stops, instead of disconnecting them. */
   readonly mustLeadAway: boolean
 }
 
 export class AgentHost implements Place {
   readonly name: string
   readonly region: string
-  /** The present process; undefined while there is none. */
+  /** The current process, or undefined while the agent is down. */
   process: Process | undefined = undefined
-  /** Of the present process, once it serves clients. */
+  /** The services of the current process, once it serves clients. */
   running: RunningAgent | undefined = undefined
   /** The creation times of the segments that the log had to refuse because they relied on an evacuated bucket. */
   readonly outdatedSegmentsMs = new Set<number>()
   generation = 0
   readonly workerFaults = new RandomFaults<WorkerFault>()
-  /** What its topology file says of buckets, from its next start on. */
+  /** The buckets in the agent's topology file. A change applies at its next start. */
   plan: BucketPlan
-  /** Faults that hold it down: it is started again when there are none. */
+  /** The number of faults that keep the agent down. It restarts when this reaches zero. */
   #holds = 0
   #main: Fiber.Fiber<string, unknown> | undefined = undefined
   readonly #options: AgentHostOptions
@@ -144,14 +144,17 @@ export class AgentHost implements Place {
     main.addObserver((exit) => this.#ended(process, exit))
   }
 
-  /** kill -9, until the answer is called. `vanish`: the machine is gone as well, so that nobody is told. */
+  /**
+   * Kills the agent as `kill -9` does, and keeps it down until the returned function is called. With `vanish`, the
+   * machine disappears too, so its peers get no reset.
+   */
   kill(manner: "reset" | "vanish"): () => void {
     const release = this.hold()
     this.#bury(manner)
     return release
   }
 
-  /** An orderly stop, until the answer is called. */
+  /** Stops the agent gracefully, and keeps it down until the returned function is called. */
   stop(): () => void {
     const release = this.hold()
     const { process } = this
@@ -169,13 +172,13 @@ export class AgentHost implements Place {
     return () => process?.thaw()
   }
 
-  /** Somebody has set the host's clock right; it still runs a bit too fast or too slow. */
+  /** Corrects the offset of the host's clock. Its drift remains. */
   healClock(): void {
     this.#clock = { ...this.#clock, offsetMs: 0 }
     this.process?.clock.setRight()
   }
 
-  /** Keeps it from being started again, until the answer is called. */
+  /** Prevents a restart until the returned function is called. */
   hold(): () => void {
     this.#holds++
     let isReleased = false
@@ -203,7 +206,7 @@ export class AgentHost implements Place {
     const { world } = this.#options
     const hasServed = this.running !== undefined
     this.#bury("reset")
-    // Not the stack: where it was loaded from must not be in a trace.
+    // Omit the stack trace, because its paths would make the trace depend on the machine.
     world.trace.add(this.name, () => `has ended: ${endText(exit).split("\n")[0]}`)
     const isOrderly = Exit.isFailure(exit) && Cause.hasInterruptsOnly(exit.cause)
     const isSuperseded = Exit.isSuccess(exit) && exit.value === "superseded" && this.generation > 1
@@ -220,7 +223,10 @@ export class AgentHost implements Place {
 const endText = (exit: Exit.Exit<string, unknown>): string =>
   Exit.isSuccess(exit) ? exit.value : causeText(exit.cause)
 
-/** Errors about another cluster's bucket, or about one that was used with a later log. They are allowed if such a bucket exists. */
+/**
+ * Errors about another cluster's bucket, or about one that was used with a later log. They are allowed if such a bucket
+ * exists.
+ */
 const STRANGE_BUCKET_EVENTS = ["bucket.rejected", "database.later_log_found"]
 
 /** The database denies access. Only an injected fault leads to that. */
@@ -238,7 +244,8 @@ const loggerOf = (world: World, host: AgentHost) =>
     world.trace.add(host.name, () => `${level}: ${text}`)
     if (!isError || host.isExpected(event, fields) || host.mustEnd) return
     if (event === "agent.name_taken_over" && host.generation > 1) return
-    // Scenarios shorten the orphan horizon, so a freeze can outlast it. The error is correct only if the segment really is that old.
+    // Scenarios shorten the orphan horizon, so a freeze can outlast it. The error is correct only if the segment really
+    // is that old.
     const ageMs = EPOCH_MS + world.nowMs - Number(fields["createdAtMs"])
     if (event === "produce.segment_too_old" && ageMs > limits.orphanHorizonMs) return
     if (event === "produce.segment_too_old" && host.outdatedSegmentsMs.has(Number(fields["createdAtMs"]))) return
@@ -247,7 +254,7 @@ const loggerOf = (world: World, host: AgentHost) =>
     world.fail("healthy", `${host.name} logs an error`, { text })
   })
 
-/** Without stacks: they hold paths, which are not the same everywhere. */
+/** Omits stack traces, because their paths differ between machines. */
 const causeText = (cause: Cause.Cause<unknown>): string => String(Cause.squash(cause))
 
 const textOf = (part: unknown): string => {

@@ -1,6 +1,4 @@
-/**
- * One agent as the product puts it together (bin/agent/composition.ts), on simulated ports.
- */
+/** Runs one agent with the product's own composition (bin/agent/composition.ts), on simulated ports. */
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { Context, Effect, Layer } from "effect"
 import { RunReader } from "#core/fetch/run-reader.ts"
@@ -53,17 +51,17 @@ export interface AgentParts {
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
 }
 
-/** Of scrubs in the background. */
+/** The schedule of the background scrubs. */
 export interface ScrubPace {
   readonly intervalMs: number
   readonly lookMs: number
-  /** Without `scrub.delete.orphans`. */
+  /** Leaves `scrub.delete.orphans` at its default, which is off. */
   readonly isByDefault?: true
 }
 
-/** What checkers look at. */
+/** The parts of an agent that the checkers inspect. */
 export interface RunningAgent {
-  /** Whether it sends its clients elsewhere. */
+  /** Whether the agent redirects its clients to other agents. */
   readonly isFenced: () => boolean
   /** The number of agents in its list of members. */
   readonly memberCount: () => number
@@ -76,14 +74,14 @@ export interface RunningAgent {
   readonly status: AgentStatus["Service"]
   readonly links: PeerLinks["Service"]
   readonly gauges: Gauges
-  /** As `meridian region` asks for it. */
+  /** Runs the command that `meridian region` sends. */
   readonly changeRegion: (action: RegionRequest, region: string) => Effect.Effect<unknown, CommandRefused>
   readonly mirrors: Mirrors["Service"]
-  /** As `meridian mirror` asks for it. */
+  /** Runs the command that `meridian mirror` sends. */
   readonly changeMirror: (args: CommandArguments) => Effect.Effect<unknown, CommandRefused>
 }
 
-/** Small, so that windows, checkpoints and trimming come many times in a short run. */
+/** The flusher's limits are small, so that a short run has many index windows, checkpoints and trims. */
 export const INDEX_FLUSH_MAX_MS = 6_000
 export const INDEX_PAGE_RUNS = 4
 const INDEX_FLUSHER = {
@@ -96,11 +94,11 @@ const INDEX_FLUSHER = {
   intervalMs: 700,
   residentRunsMax: 40
 }
-/** So that segments have to wait where pages cannot be written for some seconds. */
+/** Low enough that segments must wait if index pages cannot be written for a few seconds. */
 export const RESIDENT_RUNS_REFUSE = 2 * INDEX_FLUSHER.residentRunsMax
 const RETENTION_CHECK_MS = 1_000
 
-/** For clients of its own region, then for those of the others. */
+/** Returns a listener for the clients of the agent's own region, followed by one for each other region. */
 const listenersOf = (region: string, host: string): Composition.AgentParts["listeners"] => {
   const listener = (clientsOf: string, port: number) => ({
     name: clientsOf,
@@ -153,7 +151,10 @@ const UPGRADE_DELAY_MS_MAX = 5_000
 
 const OPERATOR = { principal: "User:operator" }
 
-/** Runs until it ends by itself, which it tells why, or is interrupted. `started` is called when it serves clients. */
+/**
+ * Runs an agent until it is interrupted or exits by itself, and returns the reason for the exit. `started` is called
+ * when the agent serves clients.
+ */
 export const runAgent = (parts: AgentParts, started: (agent: RunningAgent) => void): Effect.Effect<string, unknown> =>
   Effect.scoped(
     Effect.gen(function* () {

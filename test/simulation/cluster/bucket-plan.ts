@@ -1,4 +1,4 @@
-/** Which buckets a cluster has, and what its set does with them [pure]: one in each region, or three zones and what is behind them. */
+/** The buckets and bucket sets of a cluster [pure]: one bucket in each region, or three zonal buckets with tiering. */
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { REGIONS } from "./regions.ts"
@@ -10,7 +10,7 @@ export interface BucketPlan {
   readonly localZones?: TopologyBucketSet
 }
 
-/** One in each region, with its name. */
+/** One bucket in each region, named after the region. */
 export const regionalPlan = (regions: ReadonlyArray<string>): BucketPlan => ({
   buckets: regions.map((region) => ({ name: region, region, zone: region })),
   set: {
@@ -23,7 +23,7 @@ export const regionalPlan = (regions: ReadonlyArray<string>): BucketPlan => ({
 
 export const REGIONAL = regionalPlan(REGIONS)
 
-/** As an agent's file says it. */
+/** Returns the plan as the contents of an agent's topology file. */
 export const topologyOf = ({
   buckets,
   set,
@@ -35,7 +35,10 @@ export const topologyOf = ({
   bucketSets: new Map([set, ...(localZones ? [localZones] : [])].map((each) => [each.name, each]))
 })
 
-/** Returns the bucket set of the topics that are pinned to the region: its zones if it has any, or else its regional bucket. */
+/**
+ * Returns the bucket set of the topics that are pinned to the region: its zones if it has any, or else its regional
+ * bucket.
+ */
 export const localSetIn = ({ localZones }: BucketPlan, region: string): TopologyBucketSet =>
   localZones !== undefined && region === HOME
     ? { ...localZones, name: localSetOf(region) }
@@ -44,10 +47,10 @@ export const localSetIn = ({ localZones }: BucketPlan, region: string): Topology
 const HOME = REGIONS[0]
 const ZONES = ["a", "b", "c"].map((zone) => `${HOME}${zone}`)
 
-/** Segments stay in the zones for so long; `zoneKnobs` makes the bounds of the product fit to it. */
+/** How long segments stay in the zones. `zoneKnobsOf` scales the product's limits to match. */
 const HOLD_MS = 13_000
 
-/** Zones of the first region, where segments are written, then one or two regional buckets. */
+/** Segments are written to the zones of the first region, and are then tiered to one or two regional buckets. */
 export const zonesPlan = (targets: 1 | 2): BucketPlan => {
   const to = REGIONS.slice(0, targets)
   return {

@@ -1,4 +1,6 @@
-/** A whole Meridian in one world: three regions with agents and a bucket each, a database, and the network between them. */
+/**
+ * A simulated Meridian cluster: three regions with their agents and buckets, a database, and the network between them.
+ */
 import { type IndexFlusherOptions } from "#core/log/upkeep/index-flusher.ts"
 import { defaultSettings, type Settings } from "#core/config/settings.ts"
 import { preferring, type Role, ROLES } from "#core/model/agent-profile.ts"
@@ -19,7 +21,7 @@ import { AgentHost } from "./agent-host.ts"
 import { type BucketPlan, localSetIn, topologyOf } from "./bucket-plan.ts"
 import { hostName, REGIONS } from "./regions.ts"
 
-/** What a seed decides about a cluster. */
+/** The properties of a cluster that the seed determines. */
 export interface ClusterPlan {
   /** By region, in the order of REGIONS. */
   readonly agentsPerRegion: ReadonlyArray<number>
@@ -32,7 +34,7 @@ export interface ClusterPlan {
   /** Replaces the small windows of a simulation. Options that it omits have the product's defaults. */
   readonly indexFlusher?: Partial<IndexFlusherOptions> | undefined
   readonly buckets: BucketPlan
-  /** Buckets that come to the topology later. */
+  /** The buckets that are added to the topology during the run. */
   readonly laterBuckets: BucketPlan["buckets"]
   readonly isLedAway: boolean
   readonly clockOf: (host: string) => ClockError
@@ -51,7 +53,7 @@ export class Cluster {
   lostRegion: string | undefined = undefined
   readonly settings: Settings
   readonly regions: ReadonlyArray<string> = REGIONS
-  /** Of its database: then agents must end, and say so. */
+  /** Whether the database has lost rows. The agents must then log an error and exit. */
   hasLostRows = false
 
   constructor(world: World, plan: ClusterPlan) {
@@ -91,7 +93,7 @@ export class Cluster {
     )
   }
 
-  /** With the buckets that count now, as the first agent that serves has it. */
+  /** The main bucket set with its current quorum members, as the first running agent sees it. */
   get bucketSet(): TopologyBucketSet {
     const agent = this.agents.find(({ running }) => running !== undefined) ?? this.agents[0]!
     const members = agent.running === undefined ? new Map() : bucketMembersOf(agent.running.log.state)

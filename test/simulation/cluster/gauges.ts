@@ -1,4 +1,4 @@
-/** The port of metrics that keeps what an agent lets be observed, so that checkers can look at it. */
+/** An implementation of the `Metrics` port that keeps an agent's gauges, so that checkers can read them. */
 import { Effect, Layer } from "effect"
 import { Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
 import { unpublishedMetrics } from "../../stand-in-layers.ts"
@@ -6,7 +6,7 @@ import { unpublishedMetrics } from "../../stand-in-layers.ts"
 export class Gauges {
   readonly #reads = new Map<ObservedName, () => Iterable<{ readonly value: number }>>()
 
-  /** The sum of its values; 0 where nobody observes it. */
+  /** Returns the sum of the gauge's values, or 0 if the gauge is not registered. */
   value(name: ObservedName): number {
     let sum = 0
     for (const { value } of this.#reads.get(name)?.() ?? []) sum += value

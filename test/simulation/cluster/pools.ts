@@ -2,14 +2,19 @@
 import { type Role, ROLES } from "#core/model/agent-profile.ts"
 import { type Prng } from "../engine/prng.ts"
 
-/** Each has room for several pools in the home region, and has at most six agents, because every agent costs CPU time. */
+/**
+ * Each layout has room for several pools in the home region. It has at most six agents, because every agent costs CPU
+ * time.
+ */
 export const POOL_LAYOUTS = [
   [3, 1, 1],
   [3, 2, 1],
   [2, 2, 1]
 ]
 
-/** Most agents get one or two roles, so most regions lack some. In some clusters, no agent at all has a certain role. */
+/**
+ * Most agents get one or two roles, so most regions lack some. In some clusters, no agent at all has a certain role.
+ */
 export const drawRoles = (random: Prng, hosts: ReadonlyArray<string>): ReadonlyMap<string, ReadonlyArray<Role>> => {
   const absent = random.chance(0.3) ? random.pick(ROLES) : undefined
   const present = ROLES.filter((role) => role !== absent)

@@ -1,4 +1,4 @@
-/** A broken promise of the product, found by a checker: its name, and the facts that show it. */
+/** A violation of one of the product's guarantees, with the name of the check and the facts that show the violation. */
 export class CheckFailed extends Error {
   override readonly name = "CheckFailed"
   readonly check: CheckName
@@ -11,7 +11,7 @@ export class CheckFailed extends Error {
   }
 }
 
-/** Every checker, with what it says. Mutations name them: each must be able to fail. */
+/** Every check, with the guarantee that it verifies. Each one needs a mutation that makes it fail. */
 export const CHECKS = {
   "acknowledged-lost": "what was acknowledged is in the log and readable for ever",
   "acknowledged-before-log": "nothing is acknowledged before its entry is in the log (invariant 5)",

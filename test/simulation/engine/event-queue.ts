@@ -1,17 +1,17 @@
 /**
- * What will happen, by simulated time [pure]: a binary heap; of equal times the first to be added comes first.
+ * A binary heap of future events, ordered by simulated time and then by insertion [pure].
  *
- * A cancelled event stays where it is until its time: timeouts are cancelled far more often than they pass, and taking one
- * out of the middle would cost more than carrying it along.
+ * A cancelled event stays in the heap until its time. Most timeouts are cancelled, and removing them from the middle of
+ * the heap would cost more than keeping them.
  */
 import { type Process } from "./process.ts"
 
 export interface SimEvent {
   readonly atMs: number
   readonly order: number
-  /** Whose code runs; undefined: the outside world's (network, database, buckets, faults). */
+  /** The process whose code runs, or undefined for the environment (network, database, buckets and faults). */
   readonly process: Process | undefined
-  /** Undefined: cancelled. */
+  /** Undefined if the event is cancelled. */
   run: (() => void) | undefined
 }
 
@@ -38,7 +38,7 @@ export class EventQueue {
     return event
   }
 
-  /** The earliest; undefined where there is none. */
+  /** Returns the earliest event without removing it. */
   peek(): SimEvent | undefined {
     return this.#heap[0]
   }

@@ -1,8 +1,8 @@
 /**
- * Seeded randomness of the simulation [pure]: the same name gives the same numbers, on every machine.
+ * The seeded random numbers of the simulation [pure]. The same name yields the same numbers on every machine.
  *
- * Each part draws from a stream of its own (`streamOf(seed, "network")`), so that one more draw in one part does not change
- * what the others do: a schedule of faults stays the same when a checker is added.
+ * Each component draws from its own stream, such as `streamOf(seed, "network")`, so an additional draw in one component
+ * does not affect the others. For example, adding a checker does not change the schedule of faults.
  */
 
 const TWO_TO_32 = 2 ** 32
@@ -19,7 +19,7 @@ export class Prng {
     this.#a = a
     this.#b = b
     this.#c = c
-    // The first numbers of a sfc32 still show its seed.
+    // Discard the first outputs, which still correlate with the seed.
     for (let index = 0; index < 12; index++) this.uint32()
   }
 
@@ -32,12 +32,12 @@ export class Prng {
     return sum >>> 0
   }
 
-  /** From 0 to 1, without 1. */
+  /** Returns a number in [0, 1). */
   next(): number {
     return this.uint32() / TWO_TO_32
   }
 
-  /** A whole number from 0 to `count` - 1. */
+  /** Returns an integer from 0 to `count` - 1. */
   below(count: number): number {
     return Math.floor(this.next() * count)
   }
@@ -46,12 +46,12 @@ export class Prng {
     return min + this.next() * (max - min)
   }
 
-  /** A whole number, both ends included. */
+  /** Returns an integer from `min` to `max`, inclusive. */
   whole(min: number, max: number): number {
     return min + this.below(max - min + 1)
   }
 
-  /** From `min` to `max`, each order of magnitude equally often. */
+  /** Returns a log-uniform number from `min` to `max`: each order of magnitude is equally likely. */
   magnitude(min: number, max: number): number {
     return min * (max / min) ** this.next()
   }
@@ -64,7 +64,7 @@ export class Prng {
     return list[this.below(list.length)]!
   }
 
-  /** So many of the list, in a random order. */
+  /** Returns up to `count` distinct elements of the list, in random order. */
   sample<T>(list: ReadonlyArray<T>, count: number): Array<T> {
     const rest = [...list]
     const taken: Array<T> = []

@@ -1,10 +1,10 @@
 /**
- * A simulated process on a host: an agent's or a client's. Its effects run on the world's loop, by its own clock and its own
- * randomness, from its first task until it is killed.
+ * The simulated process of an agent or a client. Its effects run on the world's event loop, with its own clock and its
+ * own random numbers.
  *
- * Killed means kill -9: nothing of it ever runs again, no finalizer either. Frozen means SIGSTOP: nothing of it runs until
- * it thaws; then everything that fell due meanwhile is due at once. A host that is started again is another process of the
- * same name.
+ * Killing a process is like `kill -9`: none of its code runs again, not even finalizers. Freezing it is like SIGSTOP:
+ * nothing runs until it thaws, and then everything that became due runs at once. A restart creates a new process with
+ * the same name.
  */
 import { Clock, Context, Duration, Effect, type Fiber, Logger, Random, References, Scheduler } from "effect"
 import { Entropy } from "#core/ports/entropy.ts"
@@ -12,21 +12,21 @@ import { uuidFromRandom } from "#core/model/uuid.ts"
 import { Prng } from "./prng.ts"
 import { EPOCH_MS, type World } from "./world.ts"
 
-/** Where something is on the network. */
+/** A location on the network. */
 export interface Place {
   readonly name: string
   readonly region: string
 }
 
 export interface ClockError {
-  /** How far ahead of the right time. */
+  /** How far the clock is ahead of the true time. */
   readonly offsetMs: number
-  /** Of elapsed time: 1.001 runs a thousandth too fast. */
+  /** The speed of the clock. With 1.001, it runs 0.1% too fast. */
   readonly rate: number
 }
 
 export interface ProcessOptions extends Place {
-  /** Counts the processes of this name. */
+  /** 1 for the first process with this name, and one more for each restart. */
   readonly generation: number
   readonly clock?: ClockError
   readonly logger?: Logger.Logger<unknown, void>
@@ -42,7 +42,7 @@ export class Process implements Place {
   readonly random: Prng
   readonly clock: ProcessClock
   readonly entropy: Entropy["Service"]
-  /** Of every effect that runs here. */
+  /** The context of every effect that runs in this process. */
   readonly context: Context.Context<never>
   #deferred: Array<() => void> = []
   readonly #onDeath: Array<() => void> = []
@@ -64,7 +64,7 @@ export class Process implements Place {
         nextIntUnsafe: () => (this.random.uint32() - 2 ** 31) * 2 ** 21 + (this.random.uint32() >>> 11),
         nextDoubleUnsafe: () => this.random.next()
       }),
-      // Spans cost more than all else here, and nobody looks at them.
+      // Tracing spans would dominate the CPU time, and nothing reads them.
       Context.add(References.TracerEnabled, false),
       Context.add(Logger.CurrentLoggers, new Set(options.logger === undefined ? [] : [options.logger]))
     )
@@ -91,12 +91,12 @@ export class Process implements Place {
     for (const run of this.#deferred.splice(0)) this.world.task(this, run)
   }
 
-  /** For the world alone: runs when it thaws. */
+  /** Queues a task until the process thaws. Only `World` calls this. */
   defer(run: () => void): void {
     this.#deferred.push(run)
   }
 
-  /** For the outside world: called at once when it is killed. */
+  /** Registers a listener of the environment, which is called synchronously when the process is killed. */
   onDeath(listener: () => void): void {
     this.#onDeath.push(listener)
   }
@@ -108,10 +108,10 @@ const bytesOf = (random: Prng): Buffer => {
   return bytes
 }
 
-/** Clocks are wrong by hours, beyond every horizon; but whole milliseconds since 1970 stay such. */
+/** The largest clock error. It is several hours, which exceeds every horizon but keeps timestamps valid. */
 const OFFSET_MS_MAX = 20_000_000
 
-/** Wall time with its error; elapsed time only drifts, also where wall time jumps. */
+/** A clock with an error. Its wall time may jump, but its monotonic time only drifts. */
 export class ProcessClock implements Clock.Clock {
   readonly #process: Process
   readonly #rate: number
@@ -132,7 +132,7 @@ export class ProcessClock implements Clock.Clock {
     this.#offsetMs = nowMs - nowMs * this.#rate
   }
 
-  /** Whole, as of any real machine. */
+  /** Returns whole milliseconds, as a real clock does. */
   currentTimeMillisUnsafe(): number {
     return Math.floor(EPOCH_MS + this.#offsetMs + this.#process.world.nowMs * this.#rate)
   }
@@ -149,7 +149,7 @@ export class ProcessClock implements Clock.Clock {
   readonly currentTimeNanos = Effect.sync(() => this.currentTimeNanosUnsafe())
   readonly monotonicTimeNanos = Effect.sync(() => this.monotonicTimeNanosUnsafe())
 
-  /** Timers of a real process have whole milliseconds, and are late. */
+  /** Like a real timer, this waits at least 1 ms and fires slightly late. */
   sleep(duration: Duration.Duration): Effect.Effect<void> {
     const ms = Duration.toMillis(duration)
     if (ms <= 0) return Effect.yieldNow
@@ -165,7 +165,7 @@ export class ProcessClock implements Clock.Clock {
   }
 }
 
-/** Operations of a fiber before another may run, where it does not wait by itself: seldom few, so that all is interleaved. */
+/** The range of operations after which a fiber is preempted. Some slices are short, to vary the interleaving. */
 const OPERATIONS_MIN = 64
 const OPERATIONS_MAX = 2_048
 

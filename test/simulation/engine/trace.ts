@@ -1,7 +1,7 @@
 /**
- * What happened, line by line: `time who what`. The same seed gives the same lines, byte for byte.
+ * The trace of a run, with one line per event: `time who what`. The same seed yields the same lines, byte for byte.
  *
- * Lines are functions, so that a run that nobody traces does not pay for them.
+ * Lines are passed as functions, so that a run without tracing does not format them.
  */
 export class Trace {
   readonly lines: Array<string> = []

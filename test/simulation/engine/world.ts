@@ -1,10 +1,13 @@
 /**
- * One simulated world: its time, what is about to happen, and who may run [the only loop of the simulation].
+ * The simulated time and the simulation's only event loop.
  *
- * Invariants: everything that happens is a function of the seed. Time stands still while anything can run; then it goes on
- * to the next event. Among those who can run the seed picks, or the first comes first, by the seed as well. Code of a
- * process runs only from here, as an event or task of that process: so a dead one never runs again, and a frozen one not
- * until it thaws. No promise, timer or clock of the real world takes part: the loop is one synchronous call.
+ * Invariants:
+ * - Everything that happens is a function of the seed.
+ * - Time stands still while any task is runnable, and then advances to the next event.
+ * - The seed determines whether runnable tasks run in random order or in FIFO order.
+ * - The code of a process runs only as one of its events or tasks. A dead process therefore never runs again, and a
+ *   frozen one does not run until it thaws.
+ * - The loop is one synchronous call, and uses no real promise, timer or clock.
  */
 import { CheckFailed, type CheckName } from "./check-failed.ts"
 import { EventQueue, type SimEvent } from "./event-queue.ts"
@@ -12,10 +15,10 @@ import { type Process } from "./process.ts"
 import { type Prng, streamOf } from "./prng.ts"
 import { Trace } from "./trace.ts"
 
-/** Simulated time 0 on a clock that is right. */
+/** The true Unix time at simulated time 0. */
 export const EPOCH_MS = 1_790_000_000_000
 
-/** Tasks at one instant: more are a loop that waits for something without letting time pass. */
+/** More tasks than this at one instant indicate a busy loop that never lets time pass. */
 const TASKS_PER_INSTANT_MAX = 200_000
 
 interface Task {
@@ -26,9 +29,9 @@ interface Task {
 export class World {
   readonly seed: number
   readonly trace: Trace
-  /** Milliseconds since the beginning, with fractions. */
+  /** The milliseconds since the start of the run, with fractions. */
   nowMs = 0
-  /** The first check that failed; nothing happens after that. */
+  /** The first failed check, which stops the run. */
   failure: CheckFailed | undefined = undefined
   eventCount = 0
   taskCount = 0
@@ -36,7 +39,7 @@ export class World {
   readonly #random: Prng
   readonly #order: "random" | "first"
   #runnable: Array<Task> = []
-  /** Of `#runnable`, where the first comes first: so many have run. */
+  /** In FIFO order, the number of tasks in `#runnable` that have already run. */
   #taken = 0
 
   constructor(options: { readonly seed: number; readonly trace: "lines" | "none" }) {
@@ -46,7 +49,7 @@ export class World {
     this.#order = this.#random.chance(0.8) ? "random" : "first"
   }
 
-  /** Runs at that time, or as soon as it can: not before the process thaws, never where it is dead. */
+  /** Schedules an event. It is deferred while its process is frozen, and dropped if the process is dead. */
   at(atMs: number, process: Process | undefined, run: () => void): SimEvent {
     return this.#events.add(Math.max(atMs, this.nowMs), process, run)
   }
@@ -55,7 +58,7 @@ export class World {
     return this.#events.add(this.nowMs + Math.max(0, delayMs), process, run)
   }
 
-  /** Runs before time goes on. */
+  /** Schedules a task that runs before time advances. */
   task(process: Process, run: () => void): void {
     this.#runnable.push({ process, run })
   }
@@ -66,7 +69,7 @@ export class World {
     this.trace.add("check", () => `FAILED ${check}: ${message} ${JSON.stringify(facts)}`)
   }
 
-  /** Until that time, or until `isDone` says so (asked after each event), or a check has failed. */
+  /** Runs until `untilMs`, until a check fails, or until `isDone` returns true. `isDone` is called after each event. */
   runUntil(untilMs: number, isDone: () => boolean = () => false): void {
     this.#runTasks()
     while (this.failure === undefined && !isDone()) {
@@ -130,7 +133,7 @@ export class World {
     return task
   }
 
-  /** What is thrown outside of any fiber would end a real process. */
+  /** Fails the simulation on an exception outside of any fiber, because it would crash a real process. */
   #guarded(run: () => void, process: Process | undefined): void {
     try {
       run()

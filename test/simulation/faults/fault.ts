@@ -1,6 +1,6 @@
 /**
- * Faults as data [pure]: what may go wrong, for how long. A schedule is a list of them; it is a function of the seed, and the
- * trace shows it.
+ * Faults as data [pure]. A schedule lists faults with their start times and durations. It is a function of the seed,
+ * and appears in the trace.
  */
 import { type WorkerFault } from "../cluster/workers.ts"
 import { type BucketFault } from "../outside/bucket.ts"
@@ -8,19 +8,22 @@ import { type DatabaseFault } from "../outside/database.ts"
 import { type SourceFault } from "../outside/source/source-faults.ts"
 import { type Group } from "../network/links.ts"
 
-/** As an agent's name: whoever sequences when the fault begins; any agent where nobody does. */
+/** A placeholder for an agent's name: the sequencer at the start of the fault, or a random agent if there is none. */
 export const SEQUENCER = "@sequencer"
 
 export type Fault =
-  /** kill -9, and started again at the end. `vanish`: with its machine, so that its peers are not told. */
+  /** `kill -9`, and a restart at the end. With `vanish`, the machine disappears too, so its peers get no reset. */
   | { readonly kind: "kill"; readonly agent: string; readonly manner: "reset" | "vanish" }
-  /** An orderly stop, and started again at the end. */
+  /** A graceful stop, and a restart at the end. */
   | { readonly kind: "stop"; readonly agent: string }
   /** SIGSTOP, and SIGCONT at the end. */
   | { readonly kind: "freeze"; readonly agent: string }
   /** In every agent, this share of the jobs loses its worker thread. */
   | { readonly kind: "worker-fault"; readonly fault: WorkerFault; readonly chance: number }
-  /** Nothing gets from one group to the other; `both` ways or one. Where it heals, connections may turn out to be broken. */
+  /**
+   * A network partition between two groups, in one or both directions. When it heals, `resetShare` of the connections
+   * break.
+   */
   | {
       readonly kind: "cut"
       readonly from: Group
@@ -28,21 +31,21 @@ export type Fault =
       readonly ways: "one" | "both"
       readonly resetShare: number
     }
-  /** A region is cut from all others: its database replica and its bucket too. */
+  /** A region, with its database replica and its bucket, is cut off from all other regions. */
   | { readonly kind: "isolate"; readonly region: string }
   | { readonly kind: "slow"; readonly from: Group; readonly to: Group; readonly factor: number }
-  /** Connections of the agent break, now. */
+  /** This share of the agent's connections is reset at once. */
   | { readonly kind: "reset-connections"; readonly agent: string; readonly share: number }
-  /** A broker of a mirror's source: as `kill` and `freeze`. */
+  /** Like `kill` and `freeze`, for a broker of a mirror's source. */
   | { readonly kind: "source-kill"; readonly broker: string; readonly manner: "reset" | "vanish" }
   | { readonly kind: "source-freeze"; readonly broker: string }
   /** This share of the requests at the source has the fault. */
   | { readonly kind: "source-fault"; readonly fault: SourceFault; readonly chance: number }
-  /** The wall clock of a host is set, now. */
+  /** The wall clock of a host jumps. */
   | { readonly kind: "clock-jump"; readonly agent: string; readonly byMs: number }
-  /** As above, of the database. */
+  /** The database's clock jumps. */
   | { readonly kind: "database-clock-jump"; readonly byMs: number }
-  /** The database's clock is wrong by so much, and right again at the end. */
+  /** The database's clock is off by `byMs`, and is corrected at the end. */
   | { readonly kind: "database-clock-wrong"; readonly byMs: number }
   | {
       readonly kind: "database-fault"
@@ -52,8 +55,8 @@ export type Fault =
       readonly operations?: ReadonlyArray<string>
     }
   /**
-   * One agent's password or certificate is taken no more, or it has lost the right to append, or its large statements hang while
-   * small ones pass.
+   * The database rejects one agent's credentials, denies its appends, or lets its large statements hang while small
+   * ones succeed.
    */
   | {
       readonly kind: "database-fails-agent"
@@ -69,15 +72,15 @@ export type Fault =
       readonly caller?: string
     }
   | { readonly kind: "bucket-away"; readonly bucket: string; readonly manner: "refuse" | "hang" }
-  /** An empty bucket takes its place for good, or another cluster's for a while. */
+  /** The bucket is replaced permanently by an empty one, or temporarily by another cluster's bucket. */
   | { readonly kind: "bucket-exchanged"; readonly bucket: string; readonly by: "empty" | "foreign" }
-  /** Everything in a region is gone at once: agents, bucket, database replica. */
+  /** A region's agents, bucket and database replica all fail at once. */
   | { readonly kind: "region-dark"; readonly region: string }
 
 export interface ScheduledFault {
-  /** After the beginning of the faults. */
+  /** The start time, relative to the start of the schedule. */
   readonly atMs: number
-  /** 0 where it is over at once. */
+  /** 0 for an instantaneous fault. */
   readonly durationMs: number
   readonly fault: Fault
 }

@@ -1,8 +1,9 @@
 /**
- * Draws faults [pure]: one function for each kind, a mix that says how often each comes, and a schedule from both.
+ * Generates random faults [pure]. Each kind of fault has a generator, and a mix gives the kinds their weights in a
+ * schedule.
  *
- * Durations are drawn by magnitude, so that most are short (a blink, within every timeout) and some outlast timeouts and
- * leases. What no seed may break is not broken here: at most one region is dark or isolated at a time.
+ * Durations are log-uniform, so most faults are shorter than every timeout, and some outlast timeouts and leases. At
+ * most one region is down or isolated at a time, because the product does not promise to survive more.
  */
 import { type Prng } from "../engine/prng.ts"
 import { type Group } from "../network/links.ts"
@@ -15,11 +16,11 @@ import { type Fault, type Schedule, type ScheduledFault, SEQUENCER } from "./fau
 export interface FaultGround {
   readonly agents: ReadonlyArray<{ readonly name: string; readonly region: string }>
   readonly regions: ReadonlyArray<string>
-  /** By name. */
+  /** The names of the buckets. */
   readonly buckets: ReadonlyArray<string>
-  /** Of a mirror's source. */
+  /** The brokers of a mirror's source. */
   readonly brokers: ReadonlyArray<string>
-  /** Of faults that concern an agent, so many concern the sequencer. */
+  /** The share of the agent faults that target the sequencer. */
   readonly sequencerShare: number
 }
 
@@ -33,7 +34,7 @@ type Draw = (random: Prng, ground: FaultGround) => Drawn
 const agentOf = (random: Prng, { agents, sequencerShare }: FaultGround): string =>
   random.chance(sequencerShare) ? SEQUENCER : random.pick(agents).name
 
-/** Two places or regions that differ. */
+/** Picks the two ends of a link from different regions. Each end is an agent, a region or the sequencer. */
 const groupsOf = (random: Prng, ground: FaultGround): readonly [Group, Group] => {
   const [fromRegion, toRegion] = random.sample(ground.regions, 2) as [string, string]
   const groupOf = (region: string): Group => {
@@ -44,7 +45,7 @@ const groupsOf = (random: Prng, ground: FaultGround): readonly [Group, Group] =>
   return [groupOf(fromRegion), groupOf(toRegion)]
 }
 
-/** An agent and everything else in its region: its clients, its bucket, perhaps the database. */
+/** Picks an agent and the rest of its region: its clients, its bucket and possibly the database. */
 const ownClientsOf = (random: Prng, { agents }: FaultGround): readonly [Group, Group] => {
   const { name, region } = random.pick(agents)
   return [{ place: name }, { region }]
@@ -61,7 +62,7 @@ const databaseFault: Draw = (random, ground) => ({
   durationMs: random.magnitude(100, 6_000)
 })
 
-/** The log goes on, and nothing leaves memory. */
+/** Appends succeed, but index pages and checkpoints cannot be written, so runs accumulate in memory. */
 const withoutRoom = (random: Prng): Drawn => ({
   fault: {
     kind: "database-fault",
@@ -99,7 +100,7 @@ export const DRAWS = {
     const resetShare = random.pick([0, 0, 0.5, 1])
     return { fault: { kind: "cut", from, to, ways, resetShare }, durationMs: random.magnitude(50, 15_000) }
   },
-  /** An agent that does not reach the database, or a bucket. */
+  /** An agent cannot reach the database or a bucket. */
   "cut-outside": (random, ground) => {
     const from: Group = { place: agentOf(random, ground) }
     const bucket = random.pick(ground.buckets)
@@ -140,7 +141,7 @@ export const DRAWS = {
     fault: { kind: "source-fault", fault: random.pick(SOURCE_FAULTS), chance: random.magnitude(0.05, 0.7) },
     durationMs: random.magnitude(500, 8_000)
   }),
-  /** Of one broker, or all of them. */
+  /** An agent or a region is cut off from one broker of the source, or from all of them. */
   "source-cut": (random, ground) => {
     const from: Group = random.chance(0.6)
       ? { place: agentOf(random, ground) }
@@ -164,7 +165,8 @@ export const DRAWS = {
     },
     durationMs: 0
   }),
-  // Forward by less than the time within which a segment must be committed: else what is under way is rightly too late.
+  // A forward jump stays below the deadline for committing a segment. Otherwise, the segments in flight would correctly
+  // be refused as too late.
   "database-clock-jump": (random) => ({
     fault: {
       kind: "database-clock-jump",
@@ -172,7 +174,7 @@ export const DRAWS = {
     },
     durationMs: 0
   }),
-  // Shorter than what a clock must have told to be believed (`clockSteadyMs` of the scenario).
+  // The fault ends before agents would trust the wrong time (the scenario's `clockSteadyMs`).
   "database-clock-wrong": (random) => ({
     fault: {
       kind: "database-clock-wrong",
@@ -241,7 +243,7 @@ export const drawSchedule = (
 
 const isRegionLost = ({ fault }: ScheduledFault): boolean => fault.kind === "region-dark" || fault.kind === "isolate"
 
-/** Of two lost regions at a time the later one is spared. */
+/** Drops a region failure that overlaps with an earlier one. */
 const isNotTooMuch = (each: ScheduledFault, index: number, all: Schedule): boolean =>
   !isRegionLost(each) ||
   !all.slice(0, index).some((other) => isRegionLost(other) && other.atMs + other.durationMs >= each.atMs)

@@ -1,7 +1,7 @@
 /**
- * Lets faults happen to a cluster, and undoes them.
+ * Injects faults into a cluster, and reverts them.
  *
- * Each fault ends by itself after its duration, or with all others by `healAll`; ending it twice does nothing.
+ * A fault ends after its duration, or when `healAll` is called. Ending it twice has no effect.
  */
 import { type Cluster } from "../cluster/cluster.ts"
 import { type WorkerFault } from "../cluster/workers.ts"
@@ -12,13 +12,13 @@ import { type SourceCluster } from "../outside/source/source-cluster.ts"
 import { operationOf } from "../outside/source/source-faults.ts"
 import { type Fault, faultText, type Schedule, SEQUENCER } from "./fault.ts"
 
-/** An entry that begins an epoch is smaller, one that commits a segment larger. */
+/** An entry that starts an epoch is smaller than this, and one that commits a segment is larger. */
 const SMALL_ENTRY_BYTES = 100
 
 interface Others {
-  /** Who sequences. */
+  /** Returns the name of the current sequencer. */
   readonly holder: () => string | undefined
-  /** Of a mirror. */
+  /** The source cluster of a mirror. */
   readonly source: SourceCluster | undefined
 }
 
@@ -40,7 +40,7 @@ export class Injector {
     return this.#active.size > 0
   }
 
-  /** From now on, at their times. */
+  /** Schedules the faults, with their times relative to now. */
   schedule(schedule: Schedule): void {
     const { world } = this.#cluster
     for (const scheduled of schedule) {
@@ -54,7 +54,7 @@ export class Injector {
     }
   }
 
-  /** Until the answer is called, or all is healed. */
+  /** Starts a fault, which lasts until the returned function or `healAll` is called. */
   begin(fault: Fault): () => void {
     const { world } = this.#cluster
     world.trace.add("fault", () => `begins: ${JSON.stringify(fault)}`)
@@ -68,7 +68,7 @@ export class Injector {
     return end
   }
 
-  /** Nothing is at fault from here on. */
+  /** Ends all faults, and cancels those that have not started. */
   healAll(): void {
     this.#isHealed = true
     for (const end of this.#active) end()
@@ -203,7 +203,7 @@ export class Injector {
     }
   }
 
-  /** What stood between them has forgotten some of their connections. */
+  /** Resets some connections across a cut, as a firewall or NAT does that has lost their state. */
   #resetAfterCut(from: Group, to: Group, share: number): void {
     for (const { process } of this.#cluster.agents) {
       if (process === undefined) continue

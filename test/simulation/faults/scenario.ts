@@ -8,51 +8,51 @@ import { type Mix } from "./generate.ts"
 export interface Scenario {
   readonly doc: string
   readonly mix: Mix
-  /** Faults of one run, both ends included. */
+  /** The range of the number of faults in a run, inclusive. */
   readonly faults: readonly [min: number, max: number]
-  /** How long faults and work go on, both ends included. */
+  /** The range of the duration of the workload and the faults, inclusive. */
   readonly activeMs: readonly [min: number, max: number]
   readonly clocks: "right" | "slightly-wrong" | "wrong"
-  /** Pauses between what actors do are so many times as long; 1 where nothing is said. */
+  /** A factor for the pauses between the actors' operations. The default is 1. */
   readonly pace?: number
   /** The number of agents in each region, starting with the home region. By default, the seed selects 1 or 2. */
   readonly agentsPerRegion?: ReadonlyArray<number>
-  /** See FaultGround; a quarter where nothing is said. */
+  /** The share of the agent faults that target the sequencer. The default is a quarter. */
   readonly sequencerShare?: number
-  /** Scrubs of the agents come so often; seldom where nothing is said. */
+  /** The schedule of the agents' scrubs. By default, they are rare. */
   readonly scrub?: ScrubPace | undefined
-  /** Bounds that every run of it has: see knobs.ts. */
+  /** The limits that apply to every seed of the scenario (see knobs.ts). */
   readonly knobs?: Knobs
   /** Settings that override those that the seed selects. */
   readonly settings?: Partial<Settings>
-  /** Objects that nobody refers to, and damage, are planted in buckets this often. */
+  /** The average interval at which orphans and damaged copies are planted in buckets. */
   readonly plantMs?: number
-  /** One bucket, once, comes back empty, or is exchanged for another cluster's for a while; within this time. */
+  /** Within this time range, one bucket is recreated empty, or is temporarily replaced by another cluster's bucket. */
   readonly exchangeMs?: readonly [min: number, max: number]
-  /** Old records are deleted meanwhile, by clients and by what topics keep at most. */
+  /** Clients and retention delete old records during the run. */
   readonly deletes?: true
-  /** What is deleted is freed within seconds, and deleted topics are brought back (checkers/freed.ts). */
+  /** Garbage collection runs within seconds, and deleted topics are undeleted (see checkers/freed.ts). */
   readonly frees?: true
-  /** Keys of compacted topics are changed and deleted meanwhile (workload/keyed.ts). */
+  /** Clients update and delete the keys of compacted topics (see workload/keyed.ts). */
   readonly compacts?: true
-  /** Topics keep records for so long, and groups their offsets; nobody else deletes any. */
+  /** The retention time of records and committed offsets. Nothing else deletes them. */
   readonly keepsMs?: number
   /**
-   * Where segments are written. The default is one bucket in each region. With `zones` they are written to the zones of
-   * one region, and move on from there. With `local zones` that applies only to the topics that are pinned to the region.
+   * Where segments are written. The default is one bucket in each region. With `zones`, they are written to the zones
+   * of one region, and then tiered. With `local zones`, that applies only to the topics that are pinned to the region.
    */
   readonly buckets?: "regions" | "zones" | "local zones"
-  /** In the end the database is put back to what it was so long ago; see checkers/lost-rows.ts. */
+  /** At the end, the database is rolled back by a duration in this range (see checkers/lost-rows.ts). */
   readonly standbyBehindMs?: readonly [min: number, max: number]
-  /** The database is restored in the middle of it; see checkers/restored.ts. */
+  /** The database is restored during the workload (see checkers/restored.ts). */
   readonly restores?: true
-  /** Whether commits must go on, but for short pauses, while the database fails an agent. */
+  /** Whether commits must continue, apart from short pauses, while the database fails for one agent. */
   readonly isOtherwiseWell?: boolean
-  /** Whether agents that stop have time to lead all their clients away. */
+  /** Whether a stopping agent must redirect all of its clients before it exits. */
   readonly isLedAway?: boolean
-  /** Whether regions are taken out and put back, and come and go (workload/operator.ts). */
+  /** Whether an operator drains, evacuates, restores, adds and removes regions (see workload/operator.ts). */
   readonly hasOperator?: boolean
-  /** Whether consumer groups are at work. */
+  /** Whether the workload includes consumer groups. */
   readonly hasGroups?: boolean
   /** Whether another Kafka cluster is mirrored (workload/mirror.ts). */
   readonly hasMirror?: boolean
@@ -62,7 +62,10 @@ export interface Scenario {
   readonly transactions?: "only" | "also"
   /** Operators create and delete snapshots of the transactions' topics. */
   readonly takesSnapshots?: boolean
-  /** If true, the workload starts when all agents run. Otherwise most clients move to the home agents, which start first. */
+  /**
+   * If true, the workload starts when all agents run. Otherwise most clients move to the home agents, which start
+   * first.
+   */
   readonly awaitsAllAgents?: true
   /** The topics have different placements (see placements/). */
   readonly placements?: PlacementsKind
@@ -70,6 +73,6 @@ export interface Scenario {
   readonly afterRestoreMs?: readonly [min: number, max: number]
   /** The agents have random roles (see checkers/roles.ts). */
   readonly hasPools?: true
-  /** Whether agents are killed while they copy, one after the other. */
+  /** Whether the agents that copy records for a mirror are killed one after another. */
   readonly killsWorkers?: boolean
 }

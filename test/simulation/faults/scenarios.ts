@@ -1,7 +1,7 @@
 /**
- * Scenarios by name [pure]: what a seed may draw for its cluster, its workload and its faults.
+ * The scenarios by name [pure]. Each defines the ranges from which a seed draws its cluster, workload and faults.
  *
- * All share one shape, so that a fault found in one can be looked for in all others.
+ * All scenarios have the same structure, so a bug that one of them finds can be searched for in all others.
  */
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
@@ -52,12 +52,12 @@ const STORAGE = {
   }
 } as const satisfies Scenario
 
-/** What `STORAGE` needs on zones. */
+/** The overrides with which `STORAGE` runs on zonal buckets. */
 const ON_ZONES = {
   buckets: "zones",
   scrub: undefined,
   plantMs: 0,
-  // Each deletion asks all buckets first: one segment at a time is slower than they come.
+  // Each deletion first queries all buckets, so deleting one segment at a time cannot keep up with the writes.
   knobs: { ...STORAGE_KNOBS, deleteKeysMax: portLimits.deleteKeysMax }
 } as const
 
@@ -101,8 +101,8 @@ export const SCENARIOS = {
     activeMs: [10_000, 20_000],
     clocks: "slightly-wrong",
     isLedAway: true,
-    // Small values of these limit an agent to about two commits a second. It would then need longer than its shutdown deadline
-    // to complete the requests that it has already accepted.
+    // Small values of these limit an agent to about two commits a second. It would then need longer than its shutdown
+    // deadline to complete the requests that it has already accepted.
     knobs: { commandsQueued: logLimits.commandsQueued, segmentBatchesMax: limits.segmentBatchesMax }
   },
   freezes: {
@@ -135,8 +135,8 @@ export const SCENARIOS = {
     pace: 2,
     sequencerShare: 0.9,
     isOtherwiseWell: true,
-    // Lists, pages and checkpoints that are written bit by bit take seconds, and segments wait for memory meanwhile: a pause that no
-    // agent's failure made.
+    // Writing lists, pages and checkpoints in tiny pieces takes seconds, during which segments wait for memory. That
+    // pause would not be caused by the failure of an agent.
     knobs: {
       sequencerHomeAfterMs: 2_000,
       segmentListsPerWrite: portLimits.segmentListsPerWrite,
@@ -207,9 +207,9 @@ export const SCENARIOS = {
       clockWrongMs: 1_000,
       membershipEndMaxMs: 9_000,
       membershipOfNameEndMs: 9_000,
-      // Producers' ages are counted by another time from then on.
+      // After the upgrade, the ages of producers are measured with a different clock.
       formatUpgradeDelayMs: 5_000,
-      // Longer than any producer is silent.
+      // Longer than any producer is idle.
       producerIdExpirationMs: 100_000
     }
   },
@@ -257,9 +257,9 @@ export const SCENARIOS = {
     activeMs: [58_000, 66_000],
     clocks: "slightly-wrong",
     pace: 12,
-    // No full walk comes by time.
+    // No scheduled full scan occurs during the run.
     scrub: { intervalMs: 3_600_000, lookMs: 1_500 },
-    // When scrubs have done with what came first.
+    // By then, scrubs have already passed the earliest segments.
     exchangeMs: [38_000, 46_000],
     knobs: SCRUB_KNOBS
   },
@@ -334,7 +334,7 @@ export const SCENARIOS = {
     activeMs: [80_000, 110_000],
     clocks: "slightly-wrong",
     pace: 12,
-    // Full walks come only where an operator's change asks for them.
+    // Full scans occur only if an operator's change triggers them.
     scrub: { intervalMs: 3_600_000, lookMs: 1_500 },
     hasOperator: true,
     knobs: { ...SCRUB_KNOBS, evacuationNoticeMs: 2_000, bucketUpkeepMs: 500, bucketsNotedAfterMs: 3_000 }
@@ -451,8 +451,9 @@ export const SCENARIOS = {
     clocks: "slightly-wrong",
     pace: 6,
     placements: "loss",
-    // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region instead. With
-    // a tiny queue, their agent commits under three segments a second, while the clients' retries fill four (seed 530005).
+    // The remaining regions can be 140 ms apart, and a pinned topic's clients cannot use the sequencer's region
+    // instead. With a tiny queue, their agent commits under three segments a second, while the clients' retries fill
+    // four.
     knobs: { ...STORAGE_KNOBS, commandsQueued: logLimits.commandsQueued }
   },
   "placements-restore": {
@@ -469,7 +470,10 @@ export const SCENARIOS = {
   ...migrationScenariosOf(EVERYTHING)
 } as const satisfies Record<string, Scenario>
 
-/** A seed of `pools` draws the work that the pools divide: storage upkeep, repair, a mirror, consumer groups or transactions. */
+/**
+ * A seed of `pools` draws the work that the pools divide: storage upkeep, repair, a mirror, consumer groups or
+ * transactions.
+ */
 export const poolsVariantOf = (random: Prng, scenario: Scenario): Scenario => {
   const storage = { ...STORAGE, ...scenario, knobs: { ...STORAGE.knobs, ...scenario.knobs } }
   return random.pick<Scenario>([
@@ -483,7 +487,10 @@ export const poolsVariantOf = (random: Prng, scenario: Scenario): Scenario => {
   ])
 }
 
-/** A seed of `restore` draws its cluster: zones with tiering or regions, a mirror or none, transactions or none, and objects that are no valid segments. */
+/**
+ * A seed of `restore` draws its cluster: zones with tiering or regions, a mirror or none, transactions or none, and
+ * objects that are no valid segments.
+ */
 export const restoreVariantOf = (random: Prng, scenario: Scenario): Scenario => {
   const placed: Scenario = random.chance(0.35)
     ? { ...scenario, ...ON_ZONES, scrub: scenario.scrub, activeMs: [22_000, 30_000] }

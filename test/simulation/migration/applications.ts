@@ -1,4 +1,6 @@
-/** Applications that write to the source directly, move to Meridian at their own time, and may return after a rollback. */
+/**
+ * Applications that write to the source directly, move to Meridian at their own time, and may return after a rollback.
+ */
 import { Effect } from "effect"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type SourceCluster } from "../outside/source/source-cluster.ts"
@@ -57,7 +59,9 @@ export const runApplication = Effect.fnUntraced(function* (application: Applicat
   }
 })
 
-/** Writes until the application wants to move. A late writer ignores that, and stays for a while after the promotion. */
+/**
+ * Writes until the application wants to move. A late writer ignores that, and stays for a while after the promotion.
+ */
 export const writeAtSource = Effect.fnUntraced(function* (application: Application, wantsToMove: () => boolean) {
   const { actor, plan, topic, source, receipts } = application
   const { random, world } = actor

@@ -1,4 +1,7 @@
-/** Compares the two logs of a partition when each has everything from the other, and reads Meridian's log through an agent. */
+/**
+ * Compares the two logs of a partition when each has everything from the other, and reads Meridian's log through an
+ * agent.
+ */
 import { Effect } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

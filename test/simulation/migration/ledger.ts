@@ -1,4 +1,6 @@
-/** The records of one partition in one of the two clusters, by offset [pure]. It is filled from the bytes of batches. */
+/**
+ * The records of one partition in one of the two clusters, by offset [pure]. It is filled from the bytes of batches.
+ */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"

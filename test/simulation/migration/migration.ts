@@ -1,4 +1,4 @@
-/** Starts the actors of a migration, and connects its checkers to the two clusters. See README.md. */
+/** Starts the actors of a migration, and connects its checkers to the two clusters. See ../README.md. */
 import { Effect } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
@@ -185,8 +185,9 @@ export class Migration {
   }
 
   /**
-   * Kafka forgets a producer after a day, which is longer than a request is delayed or a mirror lags. The simulated source
-   * does so within seconds, and therefore only if the producer's batches are copied and there has been no fault since.
+   * Kafka forgets a producer after a day, which is longer than a request is delayed or a mirror lags. The simulated
+   * source does so within seconds, and therefore only if the producer's batches are copied and there has been no fault
+   * since.
    */
   #expireProducers(): void {
     const [{ world }, { source }] = [this.#simulation, this]

@@ -1,11 +1,11 @@
 /**
  * A consumer group that moves between the two clusters, and the checks of its committed offsets.
  *
- * The group reads from the checker's ledgers, and remembers the names of the records that it has consumed. No offset that
- * is stored for it, in either cluster, may ever skip another record. When the group stops in one cluster, its offsets in
- * the other one must come to denote the same next record. Unless there has been a fault, the mirror must not rewind the
- * group where it runs. It must never overwrite the offsets with which the group has returned to the source before the
- * first promotion.
+ * The group reads from the checker's ledgers, and remembers the names of the records that it has consumed. No offset
+ * that is stored for it, in either cluster, may ever skip another record. When the group stops in one cluster, its
+ * offsets in the other one must come to denote the same next record. Unless there has been a fault, the mirror must not
+ * rewind the group where it runs. It must never overwrite the offsets with which the group has returned to the source
+ * before the first promotion.
  */
 import { Effect } from "effect"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
@@ -35,7 +35,9 @@ export interface Surroundings {
 const MOVE_CHANCE = 0.2
 const TRIAL_CHANCE = 0.3
 const CHECK_MS = 200
-/** Late records have another order in each cluster, so their translation may repeat records. The group waits this long. */
+/**
+ * Late records have another order in each cluster, so their translation may repeat records. The group waits this long.
+ */
 const INEXACT_WAIT_MS = 2_000
 
 export class MovingGroup {
@@ -85,7 +87,9 @@ export class MovingGroup {
     }
   })
 
-  /** Consumes in Meridian before the first promotion, starts to read the same records again at the source, and stops. */
+  /**
+   * Consumes in Meridian before the first promotion, starts to read the same records again at the source, and stops.
+   */
   readonly #tryMeridian = Effect.fnUntraced({ self: this }, function* (this: MovingGroup, actor: Actor) {
     const [pair] = this.topic.pairs as [PartitionPair]
     const progress = this.#progressOf(pair)
@@ -155,7 +159,7 @@ export class MovingGroup {
       if (this.#surroundings.hasConflict(this.groupId))
         return this.topic.count("moves that a conflict of offsets delays")
       for (const [pair, { committed, position }] of this.#progress) {
-        // A commit that its sender has given up can take effect after a later one.
+        // A commit that its sender has abandoned can take effect after a later one.
         if (committed[from] >= position || pair.hasLateRecords) continue
         if (!this.#surroundings.hasHadFaults()) this.#fail(`a group's offset is rewound in ${from}`, pair)
         this.topic.count("offsets that a group has to commit again")

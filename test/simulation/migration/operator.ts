@@ -137,7 +137,9 @@ const carryOver = Effect.fnUntraced(function* (operator: Operator, topics: Reado
   }
 })
 
-/** Pauses the mirror, adds partitions and deletes records. It ignores the responses, because the checkers see the log. */
+/**
+ * Pauses the mirror, adds partitions and deletes records. It ignores the responses, because the checkers see the log.
+ */
 export const administer = Effect.fnUntraced(function* (operator: Operator) {
   const { actor, topics } = operator
   const { client, random } = actor

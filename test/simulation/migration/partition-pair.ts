@@ -50,7 +50,9 @@ export class PartitionPair {
     this.meridian = new Ledger(`${name}/${partition}`)
   }
 
-  /** Whether the source has records that arrived too late, so that the two clusters differ in more than their offsets. */
+  /**
+   * Whether the source has records that arrived too late, so that the two clusters differ in more than their offsets.
+   */
   get hasLateRecords(): boolean {
     return this.source.entries.some((entry) => entry.isStale || this.isLate(entry))
   }

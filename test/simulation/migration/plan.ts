@@ -1,4 +1,4 @@
-/** The scenarios of a migration, and what a seed decides about one [pure]. */
+/** The migration scenarios, and the parts of a migration that the seed determines [pure]. */
 import { logLimits } from "#core/log/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -81,9 +81,10 @@ const MIGRATION = {
     mirrorSourceCheckMs: 1_000,
     mirrorRetryMsMax: 2_000,
     mirrorQuietMs: 300,
-    // Small values of these overload the cluster, and a promotion then rightly waits or gives up for as long as producers
-    // write. With one batch in a segment, an agent commits 7 fetch responses a second, and receives 20. With one queued
-    // command, the sequencer rejects so many commands that the steps under a hold do not complete in its 3.5 s.
+    // Small values of these overload the cluster, and a promotion then rightly waits or gives up for as long as
+    // producers write. With one batch in a segment, an agent commits 7 fetch responses a second, and receives 20. With
+    // one queued command, the sequencer rejects so many commands that the steps under a hold do not complete in its 3.5
+    // s.
     commandsQueued: logLimits.commandsQueued,
     segmentBatchesMax: limits.segmentBatchesMax,
     // The simulated source forgets a producer after 3 seconds.
@@ -122,7 +123,10 @@ export const migrationPlanOf = (random: Prng, { migrates }: Scenario, ground: Fa
   return random.chance(0.15) ? { ...plan, switchFaults: [STALLED_COPY, ...plan.switchFaults] } : plan
 }
 
-/** Gives the mirror a placement, or leaves that to the administrators. In a third of the seeds, its topics are pinned for good. */
+/**
+ * Gives the mirror a placement, or leaves that to the administrators. In a third of the seeds, its topics are pinned
+ * for good.
+ */
 export const withMirrorPlacement = (random: Prng, migration: MigrationPlan, region: string): MigrationPlan => {
   const local = { [PLACEMENT_CONFIG]: `local:${region}` }
   if (random.chance(0.3)) return { ...migration, settings: local, topics: migration.topics.map(asPinned) }

@@ -36,7 +36,9 @@ export class Receipts extends Acknowledgements {
     for (const record of records) this.#topics.get(topic)!.pairs[partition]!.acknowledged.add(nameText(record))
   }
 
-  /** Kafka's errors make no promise about an attempt, and a refused attempt may still be a late record at the source. */
+  /**
+   * Kafka's errors make no promise about an attempt, and a refused attempt may still be a late record at the source.
+   */
   override refuse(): void {}
 
   /** An application's later producers have higher indexes, and each producer numbers its records. */

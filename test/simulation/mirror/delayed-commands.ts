@@ -2,7 +2,10 @@
 import { Deferred, Effect } from "effect"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 
-/** `begin` causes the command. The returned function delivers it, even if its sender has given up. */
+/**
+ * Holds back the first matching command that `begin` causes. The returned function delivers it, even if its sender has
+ * given up.
+ */
 export const holdBack = (m: ScriptedMirror, wanted: RegExp, begin: () => void) => {
   const answered = Deferred.makeUnsafe()
   let held

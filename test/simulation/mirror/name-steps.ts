@@ -11,7 +11,7 @@ export const settings = { autoCreateTopics: true }
 export const restart = (m: ScriptedMirror, name = "orders") =>
   m.ask("restart", { topicIds: [m.state.topicByName(name).topicId] })
 
-/** Leaves the topic as a recovery does. */
+/** Puts the topic into the state that a recovery leaves it in. */
 export const recover = (m: ScriptedMirror, name = "orders") => {
   m.ask("promote", AT_ONCE)
   m.ask("end-feed")

@@ -1,4 +1,6 @@
-/** Three simulated agents and a simulated source, for tests that say step by step what happens. Time passes only when they ask. */
+/**
+ * Three simulated agents and a simulated source cluster, for scripted tests. Time advances only during a test's calls.
+ */
 import { Cause, Effect, Exit } from "effect"
 import { assert, onTestFinished, vi } from "vitest"
 import { type Settings } from "#core/config/settings.ts"
@@ -84,13 +86,13 @@ export class ScriptedMirror {
     return this.cluster.agents.find(({ running }) => running !== undefined)!
   }
 
-  /** At the source. */
+  /** Creates a topic at the source. */
   topic(name: string, partitions = 1, configs: Record<string, string> = {}): ReadonlyArray<SourceLog> {
     const topic = this.source.createTopic(name, Object.entries(configs))
     return Array.from({ length: partitions }, () => this.source.addPartition(topic, 0))
   }
 
-  /** Batches of one record each. */
+  /** Appends `count` batches of one record each at the source. */
   write(
     log: SourceLog,
     count: number,
@@ -116,7 +118,7 @@ export class ScriptedMirror {
     return group
   }
 
-  /** Makes or changes mirror `old`. */
+  /** Creates or updates the mirror `old`. */
   apply(fields: object = {}, args: object = {}): MirrorResponses["apply"] {
     const document = {
       name: "old",
@@ -127,12 +129,14 @@ export class ScriptedMirror {
     return this.ask("apply", { document, ...args })
   }
 
-  /** Throws where it is refused. */
+  /** Runs a mirror command, and throws if it is refused. */
   ask<Action extends keyof MirrorResponses>(action: Action, args: object = {}): MirrorResponses[Action] {
     return this.run(this.agent.changeMirror({ action, name: "old", ...args })) as MirrorResponses[Action]
   }
 
-  /** Runs a command of the `meridian` program in simulated time. Its output includes the message with which it fails. */
+  /**
+   * Runs a command of the `meridian` program in simulated time. Its output includes the message with which it fails.
+   */
   command(use: (ask: Send) => Effect.Effect<unknown, CommandFailed>): {
     readonly exitCode: number
     readonly output: string
@@ -162,7 +166,7 @@ export class ScriptedMirror {
     return mirrorStatusText(this.ask("status"), { partitions: true, groups: false })
   }
 
-  /** Here, through the agent that is farthest from the sequencer. */
+  /** Produces to Meridian, through the agent that is farthest from the sequencer. */
   produce(name: string, batch: Partial<NewBatch> = {}) {
     const body = this.#produceRequest(name, batch, -1)
     const { errorCode, errorMessage, baseOffset } = this.request(Produce, 9, body).responses[0]!.partitionResponses[0]!
@@ -211,7 +215,7 @@ export class ScriptedMirror {
     return this.state.topicByName(topic)?.partitions[partition]?.highWatermark
   }
 
-  /** In partition 0. */
+  /** Returns the group's committed offset for partition 0. */
   committedOffsetOf(group: string, topic: string): number | undefined {
     return this.state.group(group)?.offsets.get(this.state.topicByName(topic)!.topicId, 0)?.offset
   }
@@ -228,7 +232,7 @@ export class ScriptedMirror {
     this.run(Effect.sleep(ms), this.#client.process)
   }
 
-  /** Answers with the time that it took. */
+  /** Runs until `isDone` returns true, and returns the elapsed time. */
   until(what: string, isDone: () => boolean): number {
     const { world } = this
     const startMs = world.nowMs
@@ -254,7 +258,7 @@ export class ScriptedMirror {
     assert.match(this.statusText(), expected, this.statusText())
   }
 
-  /** No agent sees what happens at the source meanwhile, and none remembers anything afterwards. */
+  /** Runs `act` while the mirror is paused. No agent observes the source meanwhile, or keeps its earlier copy state. */
   whilePaused(act: () => void): void {
     this.ask("pause")
     this.until("no agent copies", () =>

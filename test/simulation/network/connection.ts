@@ -1,13 +1,13 @@
 /**
- * A simulated TCP connection: two ends, each with what a kernel keeps for it.
+ * A simulated TCP connection. Each end has the buffers that a kernel would keep for it.
  *
- * Invariants, as TCP's: bytes arrive in order, none missing, none twice, or the connection ends. What was written and did
- * not fit into the sender's window stays with the writer ("full"), so a peer that does not read slows the writer down. A cut
- * link stalls a direction. A process that dies takes its end with it: the other end learns that by a reset, or, where the
- * machine vanished, by nothing at all until the machine is back.
+ * As in TCP, bytes arrive in order and exactly once, or the connection ends. Bytes that do not fit into the send window
+ * stay with the writer ("full"), so a peer that does not read causes backpressure. A cut link stalls one direction.
+ * When a process dies, its peer gets a reset. If the machine vanished, the peer notices nothing until the machine is
+ * back.
  *
- * Bytes are copied when the kernel takes them, and not before: who changes them too early sends nonsense, as with a real
- * kernel.
+ * Bytes are copied only when the kernel accepts them, so a writer that modifies its buffer too early sends corrupt
+ * data.
  */
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
@@ -15,7 +15,7 @@ import { type AcceptedTransport, type ByteSink, type Transport } from "#core/por
 import { type Place, type Process } from "../engine/process.ts"
 import { type Links } from "./links.ts"
 
-/** Bytes of one direction that are on their way or not read yet. */
+/** The most bytes that can be in flight or unread in one direction. */
 const WINDOW_BYTES = 256 * 1024
 const BYTES_PER_MS = 100_000
 
@@ -36,7 +36,7 @@ interface OnWire {
 export interface EndOptions {
   readonly process: Process
   readonly links: Links
-  /** Whether a machine of this name answers, with whatever process. */
+  /** Whether the machine with this name is up, regardless of which process runs on it. */
   readonly isMachineUp: (place: Place) => boolean
   readonly peerName: string
 }
@@ -46,7 +46,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
   readonly process: Process
   /** The other end. */
   other: ConnectionEnd | undefined
-  /** `vanished`: its machine is gone, and nobody says so. */
+  /** `vanished` means that the machine has disappeared without notifying the peer. */
   state: "open" | "closed" | "vanished" = "open"
   readonly #links: Links
   readonly #isMachineUp: (place: Place) => boolean
@@ -74,7 +74,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.#isMachineUp = options.isMachineUp
   }
 
-  // --- what the process calls -----------------------------------------------------------------------------------
+  // --- Calls from the process ---
 
   onData(listener: (chunk: Buffer) => void): void {
     this.#onData = listener
@@ -122,14 +122,14 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.#readSoon()
   }
 
-  /** What is under way arrives, then the end; what the kernel had not taken is lost. */
+  /** Closes the connection after the bytes in flight. Bytes that the kernel has not accepted are lost. */
   destroy(): void {
     if (this.state !== "open") return
     this.#close()
     this.#put("end")
   }
 
-  // --- what the outside world does -------------------------------------------------------------------------------
+  // --- Calls from the simulation ---
 
   /** Breaks the connection at both ends at once. */
   reset(): void {
@@ -137,7 +137,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.#close()
   }
 
-  /** The process is gone. `reset`: its kernel says so to the peer; `vanish`: nobody does. */
+  /** Handles the death of the process. With `reset`, the kernel notifies the peer. With `vanish`, nothing does. */
   die(manner: "reset" | "vanish"): void {
     if (this.state !== "open") return
     this.state = manner === "vanish" ? "vanished" : "closed"
@@ -161,7 +161,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.#arrived = []
   }
 
-  // --- sending ---------------------------------------------------------------------------------------------------
+  // --- Sending ---
 
   #send(): void {
     const { world } = this.process
@@ -205,11 +205,11 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     )
   }
 
-  // --- receiving -------------------------------------------------------------------------------------------------
+  // --- Receiving ---
 
   #receive(arrival: Arrival): void {
     if (this.state === "vanished") {
-      // The machine is back, with another process: it knows nothing of this connection.
+      // If the machine is back, its new process does not know this connection.
       if (this.#isMachineUp(this.process)) this.#refuse()
       return
     }
@@ -226,7 +226,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.#readSoon()
   }
 
-  /** Answers what came too late. */
+  /** Responds with a reset to data that arrives after the connection has closed. */
   #refuse(): void {
     const other = this.other
     if (other === undefined || other.state !== "open") return
@@ -240,7 +240,7 @@ export class ConnectionEnd implements Transport, AcceptedTransport {
     this.process.world.task(this.process, () => this.#read())
   }
 
-  /** One chunk a turn: what comes between may pause or end it. */
+  /** Reads one chunk per task, so that other tasks can pause or close the connection between chunks. */
   #read(): void {
     this.#isReading = false
     if (this.state !== "open" || this.#isPaused) return

@@ -1,9 +1,9 @@
 /**
- * Who reaches whom, and how fast: the network between all places (hosts, the database, buckets).
+ * Reachability and latency between all places: hosts, the database and buckets.
  *
- * Cuts and slowness are between groups of places (a place or a whole region), each way by itself. What is under way on a cut
- * link waits, as TCP's does, and goes on some time after the link has healed; nothing is lost in the middle of a
- * connection. Whether something else gives up meanwhile is not decided here.
+ * Cuts and slowdowns apply to one direction between two groups, where a group is a place or a whole region. As in TCP,
+ * data on a cut link waits, and is delivered some time after the link has healed. Nothing is lost in the middle of a
+ * connection. Timeouts are left to the callers.
  */
 import { type Place } from "../engine/process.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
@@ -24,10 +24,10 @@ const ROUND_TRIPS_MS: ReadonlyArray<readonly [string, string, number]> = [
   ["us-west-2", "eu-west-1", 140]
 ]
 const ROUND_TRIP_LOCAL_MS = 0.5
-/** One packet in so many is sent again after a while. */
+/** The probability that a packet is lost, and retransmitted after `RESENT_MS`. */
 const RESENT_CHANCE = 0.001
 const RESENT_MS = 200
-/** A sender whose packets were lost sends again after a pause that grows with the length of the cut. */
+/** After a cut has healed, a sender retransmits after a random delay in this range. */
 const RESUME_MS_MIN = 1
 const RESUME_MS_MAX = 1_000
 
@@ -60,7 +60,7 @@ export class Links {
     this.#random = streamOf(world.seed, "network")
   }
 
-  /** Until the answer is called. */
+  /** Cuts the link until the returned function is called. */
   cut(way: Way): () => void {
     this.#cuts.add(way)
     this.#changed()
@@ -71,7 +71,7 @@ export class Links {
     }
   }
 
-  /** Delays are so many times as long, until the answer is called. */
+  /** Multiplies the link's latency by `factor` until the returned function is called. */
   slow(way: Way, factor: number): () => void {
     this.#slow.set(way, factor)
     return () => void this.#slow.delete(way)
@@ -91,7 +91,7 @@ export class Links {
     this.#changed()
   }
 
-  /** Called whenever something was cut or has healed. */
+  /** Registers a listener that is called whenever a link is cut or has healed. */
   onChange(listener: () => void): void {
     this.#onChange.push(listener)
   }
@@ -101,7 +101,7 @@ export class Links {
     return false
   }
 
-  /** How long one packet takes, this time. */
+  /** Draws the latency of one packet. */
   oneWayMs(from: Place, to: Place): number {
     const baseMs = this.#baseMs(from.region, to.region)
     let factor = 1
@@ -110,12 +110,12 @@ export class Links {
     return baseMs * factor * (1 + 0.05 * this.#random.next()) + 0.05 * this.#random.next() + resentMs + this.#extraMs
   }
 
-  /** A message that takes its time, waits while the link is cut, and then arrives. */
+  /** Delivers a message after the link's latency. The message waits while the link is cut. */
   send(from: Place, to: Place, arrive: () => void): void {
     this.#world.after(this.oneWayMs(from, to), undefined, () => this.arrive(from, to, arrive))
   }
 
-  /** At the end of the link: now, or after it has healed. */
+  /** Delivers a message that has crossed the link, either now or after the link has healed. */
   arrive(from: Place, to: Place, arrive: () => void): void {
     if (!this.isCut(from, to)) arrive()
     else this.#stalled.push({ from, to, resume: arrive })
@@ -152,5 +152,5 @@ export class Links {
 const isIn = (place: Place, group: Group): boolean =>
   "place" in group ? place.name === group.place : place.region === group.region
 
-/** A region's cut from itself would be no cut: places of one group reach each other, unless they are named. */
+/** Whether traffic from `source` to `target` uses this direction of the link. */
 const concerns = ({ from, to }: Way, source: Place, target: Place): boolean => isIn(source, from) && isIn(target, to)

@@ -1,9 +1,10 @@
 /**
- * The ports Network and Connector on the simulated network: each host is a machine with a name, on which its present process
- * may listen.
+ * Implements the ports `Network` and `Connector` on the simulated network. Each host is a named machine, on which its
+ * current process may listen.
  *
- * Connecting costs a round trip. A machine without a listener refuses; a vanished one, or one behind a cut, says nothing, and
- * the attempt is repeated as kernels do until the connector's own time is over. A frozen process's kernel accepts for it.
+ * Connecting takes one round trip. A machine without a listener refuses the connection. A vanished or unreachable
+ * machine does not respond, and the attempt is repeated until the connector times out. The kernel of a frozen process
+ * still accepts connections.
  */
 import { Effect, Layer, type Scope } from "effect"
 import { networkLimits } from "#backends/network/limits.ts"
@@ -14,7 +15,7 @@ import { type World } from "../engine/world.ts"
 import { ConnectionEnd } from "./connection.ts"
 import { type Links } from "./links.ts"
 
-/** Pauses between attempts to reach a machine that does not answer, as Linux has them. */
+/** The pauses between attempts to reach an unresponsive machine, as in Linux. */
 const CONNECT_AGAIN_MS = [1_000, 2_000, 4_000, 8_000]
 
 interface Listener {
@@ -35,7 +36,7 @@ export class SimNetwork {
   readonly #world: World
   readonly links: Links
   readonly #machines = new Map<string, Machine>()
-  /** Of living processes. */
+  /** The open connection ends of each live process. */
   readonly #ends = new Map<Process, Set<ConnectionEnd>>()
 
   constructor(world: World, links: Links) {
@@ -43,7 +44,7 @@ export class SimNetwork {
     this.links = links
   }
 
-  /** Ports of a process. To be called once, when it starts. */
+  /** Returns the network ports of a process. Call this once, when the process starts. */
   layerOf(process: Process): Layer.Layer<Network | Connector> {
     this.#machineOf(process).isUp = true
     this.#ends.set(process, new Set())
@@ -53,7 +54,7 @@ export class SimNetwork {
     )
   }
 
-  /** The process has died. `vanish`: the machine with it. */
+  /** Handles the death of a process. With `vanish`, its machine disappears too. */
   died(process: Process, manner: "reset" | "vanish"): void {
     const machine = this.#machineOf(process)
     for (const [port, listener] of machine.listeners) {
@@ -65,7 +66,7 @@ export class SimNetwork {
     for (const end of ends ?? []) end.die(manner)
   }
 
-  /** Breaks those connections of the process to whose peers it answers yes. */
+  /** Resets the connections of the process whose peers satisfy `isBroken`, and returns their number. */
   resetConnections(process: Process, isBroken: (peer: Place) => boolean): number {
     let count = 0
     for (const end of this.#ends.get(process) ?? []) {
@@ -139,7 +140,7 @@ export class SimNetwork {
     )
   }
 
-  /** One attempt to reach the machine, repeated where nothing comes back. */
+  /** Sends one SYN, and repeats it if there is no response. */
   #knock(attempt: Attempt): void {
     const { process, host } = attempt
     const machine = this.#machines.get(host)
@@ -152,7 +153,7 @@ export class SimNetwork {
       attempt.count++
       this.#knock(attempt)
     })
-    // A packet of a handshake that is lost is not sent again by the link: `again` does that.
+    // The link does not retransmit a lost handshake packet. The timer `again` does that.
     this.#world.after(this.links.oneWayMs(process, machine), undefined, () => {
       if (!machine.isUp || this.links.isCut(process, machine)) return
       const listener = machine.listeners.get(attempt.port)
@@ -165,7 +166,7 @@ export class SimNetwork {
     })
   }
 
-  /** Answers with the client's end. */
+  /** Creates a connection, and returns the client's end. */
   #accept(listener: Listener, client: Process, port: number): ConnectionEnd | undefined {
     const ends = this.#ends.get(listener.process)
     const clientEnds = this.#ends.get(client)

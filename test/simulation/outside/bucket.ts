@@ -1,9 +1,11 @@
 /**
- * A simulated bucket: one truth (backends/object/memory.ts), and for each process a way to it that takes its time and fails.
+ * A simulated bucket. One in-memory store (backends/object/memory.ts) holds the objects, and each process accesses it
+ * through a client with latency and faults.
  *
- * A put reads its chunks only when the upload is complete: who changes them too early spoils the object. What was sent goes on
- * whatever becomes of the caller. An interrupted put may read its leased chunks later, and a failed or interrupted get may
- * write to its target later. Reads may come back damaged; the truth never is. Another bucket may come to answer under the name, for a while or for good.
+ * A PUT reads its chunks only when the upload completes, so a caller that modifies them too early corrupts the object.
+ * A request that was sent continues even if its caller dies. An interrupted PUT may read its leased chunks later, and a
+ * failed or interrupted GET may write to its target later. Faults may corrupt a response, but never the stored object.
+ * The bucket may be replaced by another one with the same name, temporarily or permanently.
  */
 import { Effect, Exit } from "effect"
 import { targetOf } from "#backends/object/bytes.ts"
@@ -28,16 +30,16 @@ import { type Links } from "../network/links.ts"
 import { RandomFaults } from "./random-faults.ts"
 
 export type BucketFault =
-  /** Nothing was done, and the caller knows. */
+  /** The request has no effect, and the caller gets a definite error. */
   | "refused"
-  /** 5xx: nothing was done, or all was, and the answer says neither. */
+  /** A 5xx response before or after the request takes effect. The caller cannot tell which. */
   | "failed-before"
   | "failed-after"
   | "hang-before"
   | "hang-after"
   /** Ten to a hundred times as slow. */
   | "slow"
-  /** Bytes of an answer are wrong, or missing at its end. */
+  /** A response has a flipped bit, or is cut short. */
   | "corrupt"
   | "truncated"
   | "full"
@@ -56,7 +58,7 @@ export const BUCKET_FAULTS: ReadonlyArray<BucketFault> = [
 
 type Operation = ObjectStoreError["operation"]
 
-/** Of a small object, in the store itself. */
+/** The service times for a small object, without the network latency. */
 const PUT_MS_MIN = 8
 const PUT_MS_MAX = 60
 const GET_MS_MIN = 4
@@ -67,19 +69,19 @@ const LINGER_MS = [1, 2_000] as const
 /** In this share of the gets, the store ignores the caller's target. */
 const OWN_BUFFER_SHARE = 0.1
 
-/** Sees what takes effect, at the moment when it does. */
+/** Observes each operation at the moment when it takes effect. */
 export interface BucketWatcher {
   /** A process starts a PUT, which may never take effect. */
   readonly putting?: (key: string, writer: Process) => void
   readonly put: (put: ObservedPut) => void
-  /** Right before it takes effect. */
+  /** Is called right before a deletion takes effect. */
   readonly deleting: (deletion: ObservedDeletion) => void
-  /** An object is gone from now on. */
+  /** Is called for each object that has been deleted. */
   readonly deleted: (deleted: ObservedDelete) => void
 }
 
 export interface ObservedDeletion {
-  /** Of the bucket, as the topology has it. */
+  /** The name of the bucket in the topology. */
   readonly name: string
   readonly keys: ReadonlyArray<string>
 }
@@ -91,12 +93,12 @@ export interface ObservedDelete {
 }
 
 export interface ObservedPut {
-  /** Of the bucket. */
+  /** The name of the bucket on the network, such as `bucket@us-east-1`. */
   readonly name: string
   readonly key: string
   readonly body: Buffer
   readonly outcome: "stored" | "existed"
-  /** What it took the place of. */
+  /** The previous content of the object, if the PUT replaced it. */
   readonly replaced: Buffer | undefined
   readonly writer: Process
   /** True if the PUT belongs to background work, such as repair. */
@@ -113,12 +115,12 @@ interface Call<A> {
 }
 
 export class SimBucket implements Place {
-  /** Of the place. */
+  /** The name on the network, such as `bucket@us-east-1`. */
   readonly name: string
   readonly region: string
   readonly zone: string
   readonly faults = new RandomFaults<BucketFault>()
-  /** What answers now; and all that ever did. */
+  /** The current store. `#all` also has the stores that an exchange has replaced. */
   #truth: ObjectStore
   readonly #all: Array<ObjectStore> = []
   watcher: BucketWatcher = { put: () => {}, deleting: () => {}, deleted: () => {} }
@@ -126,7 +128,7 @@ export class SimBucket implements Place {
   readonly #links: Links
   readonly #random: Prng
   readonly #interruptFrees: boolean
-  /** Outages that last, the latest decides. */
+  /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
 
   constructor(
@@ -148,7 +150,7 @@ export class SimBucket implements Place {
     return this.#truth
   }
 
-  /** There is something in it that agents complain of. */
+  /** Whether the bucket has been tampered with, so that agents may log errors about it. */
   isStrange = false
 
   #makeStore(bucket: string): ObjectStore {
@@ -157,7 +159,7 @@ export class SimBucket implements Place {
     return store
   }
 
-  /** An empty bucket takes its place, or another cluster's, which the answer takes away again. */
+  /** Replaces the bucket with an empty one or another cluster's. The returned function reverts only the latter. */
   exchange(by: "empty" | "foreign"): () => void {
     const before = this.#truth
     this.isStrange = true
@@ -170,7 +172,7 @@ export class SimBucket implements Place {
     }
   }
 
-  /** What was put under the name, whichever bucket answered then. */
+  /** Returns the object from the current store, or from any store that has had this bucket's name. */
   everStored(key: string): Buffer | undefined {
     for (const store of [this.#truth, ...this.#all]) {
       const exit = Effect.runSyncExit(store.get(key))
@@ -179,7 +181,7 @@ export class SimBucket implements Place {
     return undefined
   }
 
-  /** Until the answer is called. */
+  /** Makes the bucket unavailable until the returned function is called. */
   away(manner: "refuse" | "hang"): () => void {
     const outage = { manner }
     this.#outages = [...this.#outages, outage]
@@ -197,24 +199,24 @@ export class SimBucket implements Place {
     this.#outages = []
   }
 
-  /** The whole object as it is stored, at once; undefined where there is none. */
+  /** Returns the stored object without latency or faults, or undefined if it does not exist. */
   stored(key: string): Buffer | undefined {
     const exit = Effect.runSyncExit(this.truth.get(key))
     return Exit.isSuccess(exit) ? exit.value.bytes : undefined
   }
 
-  /** Behind everyone's back. */
+  /** Writes an object without notifying the watcher or any agent. */
   plant(key: string, body: Buffer): void {
     Effect.runSync(this.truth.replace(key, [body]))
   }
 
-  /** As above. */
+  /** Deletes an object without notifying the watcher or any agent. */
   lose(key: string): void {
     this.#world.trace.add("planted", () => `${this.name} loses ${key.slice(-12)}`)
     Effect.runSync(this.truth.deleteMany([key]))
   }
 
-  /** All that begin so, in order, at once. */
+  /** Returns all keys with the prefix in order, without latency or faults. */
   keys(prefix: string): ReadonlyArray<string> {
     const keys: Array<string> = []
     while (true) {
@@ -228,13 +230,13 @@ export class SimBucket implements Place {
     }
   }
 
-  /** The store as the process has it. */
+  /** Returns the client through which a process accesses the bucket. */
   storeOf(process: Process): ObjectStore {
     const { bucket } = this.truth
     const run = Effect.runSyncExit
     return {
       bucket,
-      // Some are of one kind, some of the other: the bytes of puts that hang are held for a minute, or not.
+      // The seed determines whether an interrupt frees the bytes of a hung PUT, or whether they are held for a minute.
       interruptFrees: this.#interruptFrees,
       put: (key, chunks) =>
         WorkPriority.use((priority) => this.#put(process, { key, chunks, priority, isReplacing: false })),
@@ -424,7 +426,7 @@ const holding = <A>(
 
 const AWAY = { refuse: "refused", hang: "hang-before" } as const
 
-/** A get's bytes belong to its caller, so they can be damaged here. */
+/** Corrupts or truncates the response to a GET. The caller owns those bytes, so the stored object is unaffected. */
 const damaged = <A>(
   outcome: Exit.Exit<A, ObjectStoreError>,
   fault: BucketFault | undefined,

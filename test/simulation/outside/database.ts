@@ -1,14 +1,14 @@
 /**
- * The simulated SQL database: one truth (backends/metadata/memory.ts), and for each process a way to it that takes its time,
- * fails and lies low as a real one does, within what the port allows.
+ * The simulated SQL database. One in-memory store (backends/metadata/memory.ts) holds the data, and each process
+ * accesses it through a client with latency and faults, within the port's contract.
  *
- * A call travels to the region of the leaseholder, waits for the quorum where it writes, takes effect there, at one moment,
- * and its answer travels back. A call of the port that is several statements in SQL is that here: each fares by itself. What
- * has left the caller goes on whatever becomes of the caller: it may take effect after a timeout, after the caller's death, or
- * twice. An error is `definite` only where the statement surely has no effect.
+ * A statement travels to the leaseholder's region, waits for a quorum if it writes, and takes effect atomically. Its
+ * response then travels back. If a port call needs several SQL statements, each of them succeeds or fails separately. A
+ * statement that was sent continues without its caller: it may take effect after a timeout, after the caller's death,
+ * or twice. An error is `definite` only if the statement certainly has no effect.
  *
- * The leaseholder needs a majority of the regions. Where it is cut off from the others, it does nothing, and after a while
- * another region has the lease; the same where its region is dark.
+ * The leaseholder needs a majority of the regions. If it is cut off or its region is down, it executes nothing, and the
+ * lease moves to another region after a delay.
  */
 import { Clock, Context, Effect, Exit } from "effect"
 import { decorated, makeStoreFromCalls, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
@@ -36,28 +36,30 @@ import { UnreplicatedRow } from "./unreplicated-row.ts"
 export type Store = MetadataStore["Service"]
 
 export type DatabaseFault =
-  /** The statement does not reach the database, and the caller knows (refused, 40001): definite. */
+  /** The statement has no effect, and the caller gets a definite error (a refused connection, or SQLSTATE 40001). */
   | "refused"
-  /** No server takes the caller's password or certificate: definite, and no attempt helps. */
+  /** The database rejects the caller's password or certificate. The error is definite, and retries do not help. */
   | "denied"
-  /** It never reaches the database, and the caller hears nothing. */
+  /** The statement never reaches the database, and the caller gets no response. */
   | "lost"
-  /** The connection breaks before, or after the statement took effect; 40003 says neither. */
+  /**
+   * The connection breaks before or after the statement takes effect. The caller cannot tell which (SQLSTATE 40003).
+   */
   | "reset-before"
   | "reset-after"
-  /** Nothing comes back, before or after. */
+  /** The call hangs before or after the statement takes effect. */
   | "hang-before"
   | "hang-after"
-  /** The statement waits somewhere, and takes effect later: perhaps long after its caller gave up. */
+  /** The statement is delayed, and may take effect long after its caller has timed out. */
   | "late"
-  /** The statement is delivered again later; the caller has the first answer. */
+  /** The statement is delivered again later, and the caller gets the first response. */
   | "twice"
-  /** The same, and the caller has the second answer. */
+  /** The statement is delivered again later, and the caller gets the second response. */
   | "resent"
   /** The connection of an append breaks, and its row is visible although no standby has it (unreplicated-row.ts). */
   | "unreplicated"
 
-/** Those that may strike any statement now and then. */
+/** The faults that a schedule may inject into any statement. */
 export const DATABASE_FAULTS: ReadonlyArray<DatabaseFault> = [
   "refused",
   "reset-before",
@@ -70,7 +72,7 @@ export const DATABASE_FAULTS: ReadonlyArray<DatabaseFault> = [
   "unreplicated"
 ]
 
-/** Statements that only read: their errors are definite. */
+/** The read-only statements, whose errors are always definite. */
 const READS: ReadonlySet<string> = new Set([...READ_OPERATIONS, "trimmable"])
 
 /** These calls change nothing, but wait for a standby as writes do. */
@@ -81,13 +83,13 @@ const UNREPLICATED_LOSS_CHANCE = 0.7
 const SERVICE_MS_MAX = 2
 const LATE_MS_MIN = 50
 const LATE_MS_MAX = 30_000
-/** A statement without quorum looks again so often. */
+/** How often a statement without a quorum checks again. */
 const QUORUM_POLL_MS = 100
-/** A lease moves to another region after so long without a majority. */
+/** The lease moves to another region after this long without a majority. */
 const LEASE_MS_MIN = 3_000
 const LEASE_MS_MAX = 12_000
 
-/** Sees what takes effect, at the moment when it does. */
+/** Observes each write at the moment when it takes effect. */
 export interface DatabaseWatcher {
   readonly appended: (row: LogRow, caller: Process) => void
   readonly missingRecorded: (copies: ReadonlyArray<MissingCopy>) => void
@@ -105,7 +107,7 @@ interface Call {
   readonly process: Process
   readonly operation: string
   readonly isRead: boolean
-  /** See `breakConnections`. */
+  /** The server to which the statement was sent (see `breakConnections`). */
   readonly server: number
   /** The row of an append. */
   readonly row: LogRow | undefined
@@ -122,21 +124,23 @@ export class SimDatabase {
   #home: Place
   #isLeaseMoving = false
   #server = 0
-  /** Outages that last, the latest decides. */
+  /** The active outages. The latest one determines the behaviour. */
   #outages: ReadonlyArray<{ readonly manner: "refuse" | "hang" }> = []
   readonly faults = new RandomFaults<DatabaseFault>()
   readonly unreplicated = new UnreplicatedRow()
   readonly truth: Store
-  /** Answers with what puts the truth back. */
+  /** Takes a snapshot of the data, and returns a function that restores it. */
   readonly snapshot: () => () => void
   readonly clock: ProcessClock
-  /** How far its clock was ahead of the right time, and since when; the latest last. */
+  /** The history of the clock's offset from the true time, oldest first. */
   readonly clockErrors: Array<ClockErrorSince> = [{ atMs: EPOCH_MS, aheadMs: 0 }]
-  /** Whether the log's first window is one of a program that knew of no lists: what is put of it is not there. */
+  /**
+   * Whether an older version without segment lists has flushed the log's first window. Writes of its lists are dropped.
+   */
   isFirstWindowUnlisted: boolean
   /** The number of times that an agent has read a page of aborted transactions. */
   abortPagesRead = 0
-  /** The region that agents are told for PostgreSQL's primary. CockroachDB has none. */
+  /** The region of PostgreSQL's primary, as reported to agents. CockroachDB has none. */
   primaryRegion: string | undefined = undefined
   watcher: DatabaseWatcher = { appended: () => {}, missingRecorded: () => {}, missingForgotten: () => {} }
 
@@ -168,7 +172,7 @@ export class SimDatabase {
     return this.#home.region
   }
 
-  /** For good, unless the answer is called. */
+  /** Shifts the clock by `byMs`, and returns a function that reverts the shift. */
   setClock(byMs: number): () => void {
     const beforeMs = this.clock.currentTimeMillisUnsafe()
     this.clock.jump(byMs)
@@ -177,13 +181,13 @@ export class SimDatabase {
     return () => void this.setClock(-leaptMs)
   }
 
-  /** By the clock as it was when it was furthest ahead: agents may go on by that one. */
+  /** The current time with the highest offset that the clock has ever had. Agents may still be using that offset. */
   get latestMs(): number {
     const mostMs = Math.max(...this.clockErrors.map(({ aheadMs }) => aheadMs))
     return this.clock.currentTimeMillisUnsafe() - this.clockErrors.at(-1)!.aheadMs + mostMs
   }
 
-  /** Away altogether, until the answer is called. */
+  /** Makes the database unavailable until the returned function is called. */
   away(manner: "refuse" | "hang"): () => void {
     const outage = { manner }
     this.#outages = [...this.#outages, outage]
@@ -196,7 +200,7 @@ export class SimDatabase {
     return this.#outages.at(-1)?.manner
   }
 
-  /** Loses the region's replica, until the answer is called. */
+  /** Takes the region's replica down until the returned function is called. */
   darken(region: string): () => void {
     this.#darkRegions.add(region)
     this.#watchLease()
@@ -206,7 +210,7 @@ export class SimDatabase {
     }
   }
 
-  /** Another server answers from now on: statements that are on their way never take effect there. */
+  /** Switches to another server, so that the statements in flight never take effect. */
   breakConnections(): void {
     this.#server++
     this.unreplicated.visible = undefined
@@ -218,14 +222,14 @@ export class SimDatabase {
     this.#outages = []
   }
 
-  /** Reads the truth itself, at once. */
+  /** Runs a call directly on the data, without latency or faults. */
   readTruth<A>(effect: Effect.Effect<A, MetadataError>): A {
     const exit = this.#runTruth(effect)
     if (Exit.isSuccess(exit)) return exit.value
     throw new Error(`the truth cannot be read: ${String(exit.cause)}`)
   }
 
-  /** The store as the process has it. */
+  /** Returns the client through which a process accesses the database. */
   storeOf(process: Process): Store {
     const store = this.#remoteStoreOf(process)
     const { onTransfer } = this.#links
@@ -301,7 +305,7 @@ export class SimDatabase {
     return Exit.void
   }
 
-  /** What may go is looked up, then deleted in two portions: anything may happen between, also to whoever asked for it. */
+  /** Looks up the trimmable rows, and deletes them in two statements. Any fault may occur between the statements. */
   #trimInParts(
     process: Process,
     { shard, through }: { readonly shard: number; readonly through: number }
@@ -320,7 +324,7 @@ export class SimDatabase {
     return inTime("trim", parts)
   }
 
-  /** Of the oldest rows that one call may delete. */
+  /** Returns the seqs of the oldest rows that one call may delete. */
   #trimmable(shard: number, through: number): ReadonlyArray<number> {
     const { seq: newest } = this.readTruth(this.truth.tail(shard))
     const seqs: Array<number> = []
@@ -335,7 +339,7 @@ export class SimDatabase {
     }
   }
 
-  /** As many statements as their bytes need: here two. */
+  /** A real adapter splits a large write into several statements. This one splits it into two at a random point. */
   #writePagesInParts(process: Process, pages: ReadonlyArray<IndexPage>): Effect.Effect<void, MetadataError> {
     const write = (some: ReadonlyArray<IndexPage>) =>
       this.#call(process, "writeIndexPages", () => this.#runTruth(this.truth.writeIndexPages(some)))
@@ -347,7 +351,7 @@ export class SimDatabase {
     })
   }
 
-  /** The same of lists. */
+  /** Splits a write of segment lists as `#writePagesInParts` does. */
   #writeListsInParts(process: Process, lists: ReadonlyArray<SegmentList>): Effect.Effect<void, MetadataError> {
     const write = (some: ReadonlyArray<SegmentList>) =>
       this.#call(process, "writeSegmentLists", () =>
@@ -363,7 +367,7 @@ export class SimDatabase {
     })
   }
 
-  /** One statement of the process, with its adapter's own deadline. */
+  /** Runs one statement of the process, with the timeout of the adapter. */
   #call<A>(
     process: Process,
     operation: string,
@@ -406,7 +410,7 @@ export class SimDatabase {
       return
     }
     if (fault === "hang-before" || this.#away === "hang") {
-      // Nobody knows whether it is lost for good: with luck it takes effect much later.
+      // Half of these statements are lost, and the others take effect much later.
       if (this.#random.chance(0.5)) return
       this.#world.after(this.#random.magnitude(LATE_MS_MIN, LATE_MS_MAX), undefined, () =>
         this.#execute(call, "silent")
@@ -451,7 +455,7 @@ export class SimDatabase {
     this.#world.after(delayMs, undefined, () => this.#execute(call, reply))
   }
 
-  /** Takes effect at the leaseholder, after the quorum's delay where it writes. */
+  /** Executes the statement at the leaseholder. A write first waits for the quorum. */
   #execute(call: Call, reply: Reply): void {
     const serviceMs = this.#random.next() * SERVICE_MS_MAX
     const quorumMs = commits(call) ? this.#quorumMs() * (1 + 0.1 * this.#random.next()) : 0
@@ -476,9 +480,9 @@ export class SimDatabase {
     this.#links.send(from, process, () => this.#world.after(0, process, () => call.end(outcome)))
   }
 
-  // --- the leaseholder -------------------------------------------------------------------------------------------
+  // --- The leaseholder ---
 
-  /** To the nearest other replica and back. */
+  /** Returns the round-trip time to the nearest other replica. */
   #quorumMs(): number {
     const others = this.#replicas.filter((replica) => replica !== this.#home)
     return Math.min(...others.map((replica) => roundTripMs(this.#home.region, replica.region)))
@@ -495,7 +499,7 @@ export class SimDatabase {
     return reached.length * 2 > this.#replicas.length
   }
 
-  /** Called on every change of the network: a leaseholder without a majority loses its lease some time later. */
+  /** Is called on every change of the network. A leaseholder without a majority loses its lease after a delay. */
   #watchLease(): void {
     if (this.#isLeaseMoving || this.#hasMajority(this.#home)) return
     this.#isLeaseMoving = true
@@ -514,11 +518,11 @@ export class SimDatabase {
 
 const commits = ({ isRead, operation }: Call): boolean => !isRead || CONFIRMATIONS.has(operation)
 
-/** A statement that did nothing fails a call whose earlier ones were through. */
+/** Makes an error indefinite, because earlier statements of the same call have taken effect. */
 const afterOthers = ({ reason, operation, cause }: MetadataError): MetadataError =>
   new MetadataError({ reason, outcome: "indefinite", operation, cause })
 
-/** A call of several statements has no more time than one of one. */
+/** Applies the timeout of a single statement to a call that consists of several. */
 const inTime = <A>(operation: string, parts: Effect.Effect<A, MetadataError>): Effect.Effect<A, MetadataError> =>
   Effect.timeoutOrElse(parts, {
     duration: limits.metadataTimeoutMs,

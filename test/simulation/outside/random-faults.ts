@@ -1,26 +1,26 @@
 /**
- * Faults of calls to something outside, in force for a while: which kind, of which calls, how often [pure].
+ * The active faults for calls to an external service, each with a filter and a probability [pure].
  *
- * A fault is drawn once for each call, when it is made. The first one in force that strikes decides.
+ * Faults are drawn once for each call, when it is made. The first active fault that hits applies.
  */
 import { type Prng } from "../engine/prng.ts"
 
 export interface ActiveFault<Kind extends string> {
   readonly kind: Kind
-  /** Of all calls that it concerns. */
+  /** The probability for each matching call. */
   readonly chance: number
-  /** Callers of this name only. */
+  /** Matches only the caller with this name. */
   readonly caller?: string
-  /** Calls of these operations only. */
+  /** Matches only these operations. */
   readonly operations?: ReadonlyArray<string>
-  /** Calls that carry more bytes only. */
+  /** Matches only calls with more than this many bytes. */
   readonly bytesAbove?: number
 }
 
 export class RandomFaults<Kind extends string> {
   readonly #active = new Set<ActiveFault<Kind>>()
 
-  /** Until the answer is called. */
+  /** Activates the fault until the returned function is called. */
   add(fault: ActiveFault<Kind>): () => void {
     this.#active.add(fault)
     return () => void this.#active.delete(fault)

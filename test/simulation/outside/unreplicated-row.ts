@@ -1,6 +1,6 @@
 /**
- * A log row that the primary shows although no standby has it, as PostgreSQL does after a restart. The row is not part of the
- * truth until it is replicated, and a failover may lose it instead. Meanwhile no commit completes.
+ * A log row that the primary shows although no standby has it, as PostgreSQL does after a restart. The row is not part
+ * of the truth until it is replicated, and a failover may lose it instead. Meanwhile no commit completes.
  */
 import { Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"

@@ -9,7 +9,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 
-/** A bucket that has failed is left alone for a minute, and a PUT that hangs ends after one. */
+/** Agents back off from a failed bucket for a minute, and a hung PUT times out after a minute. */
 const DRAIN_MS_MAX = 240_000
 
 export class AtRisk {

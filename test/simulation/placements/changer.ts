@@ -1,6 +1,7 @@
 /**
- * An administrator who changes `meridian.placement` and `meridian.inline` while the topics are in use. Two of them run at
- * once, and many requests change only one config, so a request is often validated against configs that have just changed.
+ * An administrator who changes `meridian.placement` and `meridian.inline` while the topics are in use. Two of them run
+ * at once, and many requests change only one config, so a request is often validated against configs that have just
+ * changed.
  */
 import { Effect, Result } from "effect"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"

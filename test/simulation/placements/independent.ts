@@ -1,6 +1,6 @@
 /**
- * Checks that the failure of one placement does not stop the others. One outage lasts until the workload ends (plan.ts),
- * and every topic whose placement survives it must keep getting new records.
+ * Checks that the failure of one placement does not stop the others. One outage lasts until the workload ends
+ * (plan.ts), and every topic whose placement survives it must keep getting new records.
  */
 import { type TopicTruth } from "../checkers/truth.ts"
 import { type Schedule } from "../faults/fault.ts"

@@ -20,7 +20,7 @@ import { OldCopies } from "./old-copies.ts"
 import { watchResidency } from "./residency.ts"
 
 const LOOK_MS = 250
-/** PUTs that hang, pauses after dropped plans, and the plans themselves, one after the other. */
+/** Long enough for hung PUTs, the backoff after dropped plans, and the plans themselves to elapse in sequence. */
 const MOVE_MS_MAX = 240_000
 
 export class Placed {
@@ -28,7 +28,10 @@ export class Placed {
   readonly counters: Record<string, number> = {}
   readonly #simulation: Simulation
   readonly #oldCopies: OldCopies
-  /** The seq of the log at the last look at which each host had no process. Its next process starts from there or later. */
+  /**
+   * For each host, the log's seq at the last poll that found it without a process. Its next process starts from there
+   * or later.
+   */
   readonly #startSeqs = new Map<string, number>()
   /** The number of each process's forwarded PUTs that have been counted. */
   readonly #forwardedPuts = new Map<Process, number>()

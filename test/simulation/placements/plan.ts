@@ -1,4 +1,7 @@
-/** What a seed decides about placements: the topics, the changes of their configs, and the failure of a region [pure]. */
+/**
+ * The parts of a plan that concern placements: the topics, the changes of their configs, and the failure of a region
+ * [pure].
+ */
 import { limits } from "#core/model/limits.ts"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type BucketPlan } from "../cluster/bucket-plan.ts"

@@ -159,7 +159,7 @@ export class RegionLoss {
     }
   }
 
-  /** A restore lists the parts of lost runs that it finds no old copy of. */
+  /** Records the offsets that a restore lists as lost, because it found no old copy of them. */
   #noteGaps(topics: ReadonlyArray<LostOffsets>): void {
     for (const { partition, place, run } of this.#lostRuns()) {
       const ranges = topics.find(({ topicId }) => topicId === place.topicId)?.ranges ?? []

@@ -11,7 +11,7 @@ export interface RunArguments {
   readonly trace: boolean
   readonly jobs: number
   readonly failuresMax: number
-  /** Names of mutations, all where it is empty; undefined: the product as it is. */
+  /** The mutations to run. An empty list selects all of them, and undefined runs the unmodified product. */
   readonly mutations: ReadonlyArray<string> | undefined
 }
 

@@ -1,4 +1,4 @@
-/** The commit that a failure is told with, so that it can be run again. */
+/** Identifies the Git commit for a failure report, so that the failure can be reproduced. */
 import { execFileSync } from "node:child_process"
 import { fileURLToPath } from "node:url"
 

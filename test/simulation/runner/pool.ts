@@ -1,25 +1,25 @@
 /**
- * Runs many seeds in several processes and tells of each result as it comes.
+ * Runs seeds in several processes, and reports each result as it arrives.
  *
- * A worker that dies (out of memory, a crash of Node) is no result: the run fails, and says on which seed it was.
+ * If a worker dies, for example because it is out of memory, the run fails and reports the worker's seed.
  */
 import { type ChildProcess, fork } from "node:child_process"
 import { fileURLToPath } from "node:url"
 import { NODE_FLAGS } from "./node-flags.ts"
 import { type SeedReport } from "./report.ts"
-// Its types only: loaded, it would answer the messages of whatever process this is.
+// Import only the types. Loading the module would make this process respond to IPC messages as a worker.
 import type { Job } from "./worker.ts"
 
 export interface PoolOptions {
   readonly runs: ReadonlyArray<Job>
   readonly jobs: number
-  /** False: nothing more is begun. */
+  /** Returns false to stop starting further seeds. */
   readonly onReport: (report: SeedReport) => boolean
 }
 
 const WORKER = fileURLToPath(new URL("worker.ts", import.meta.url))
 
-/** Ends when all that was begun has ended. */
+/** Resolves when all seeds that were started have finished. */
 export const runPool = async ({ runs, jobs, onReport }: PoolOptions): Promise<void> => {
   let next = 0
   let goesOn = true
@@ -34,7 +34,7 @@ const runWorker = (take: () => Job | undefined, report: (done: SeedReport) => vo
   new Promise((resolve, reject) => {
     let job = take()
     if (job === undefined) return resolve()
-    // Not this process's own flags: what is preloaded here may be about its own channel.
+    // Do not inherit this process's flags, because a module that they preload may depend on its IPC channel.
     const worker: ChildProcess = fork(WORKER, {
       execArgv: [...NODE_FLAGS],
       stdio: ["ignore", "inherit", "inherit", "ipc"]

@@ -1,4 +1,4 @@
-/** What is told of a run, between processes and to people [pure]. */
+/** The report of a run, as workers send it and as the runner prints it [pure]. */
 import { CHECKS, type CheckName } from "../engine/check-failed.ts"
 import { type ScenarioName } from "../faults/scenarios.ts"
 import { type Counts, type RunResult } from "../simulation.ts"
@@ -8,7 +8,6 @@ export interface SeedReport {
   readonly scenario: ScenarioName
   readonly failure: { readonly check: CheckName; readonly message: string; readonly facts: string } | undefined
   readonly simulatedMs: number
-  /** Of a processor. */
   readonly cpuMs: number
   readonly counts: Counts
   readonly swarm: RunResult["swarm"]
@@ -30,7 +29,7 @@ export const reportOf = (
   swarm
 })
 
-/** What failed, and how to see it again. */
+/** Describes the failure, and how to reproduce it. */
 export const failureText = ({ seed, scenario, failure, swarm }: SeedReport, commit: string): string =>
   failure === undefined
     ? ""
@@ -53,7 +52,7 @@ export class Totals {
   /** How often each path of transactions, placements and migrations has been exercised. */
   readonly paths = new Map<string, number>()
   simulatedMs = 0
-  /** Of processors, all workers together. */
+  /** The CPU time of all workers together. */
   cpuMs = 0
 
   add(report: SeedReport): void {

@@ -8,7 +8,7 @@ export interface Job {
   readonly scenario: ScenarioName
 }
 
-// Errors are everyday here, and their stacks cost more than they are; a run with --trace has them.
+// Errors are frequent in a simulation, and capturing their stacks is expensive. A run with --trace keeps them.
 Error.stackTraceLimit = 0
 
 process.on("message", ({ seed, scenario }: Job) => {

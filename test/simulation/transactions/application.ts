@@ -41,8 +41,8 @@ type Fate = (typeof FATES)[number]
 /**
  * - `continues`: the producer runs its next transaction.
  * - `restarts`: a new producer takes over the transactional id.
- * - `hands over`: a new producer with another transactional id takes over the input (KIP-447). It does not fence the old
- *   producer, so only `requireStable` keeps it from reading an offset that is about to change.
+ * - `hands over`: a new producer with another transactional id takes over the input (KIP-447). It does not fence the
+ *   old producer, so only `requireStable` keeps it from reading an offset that is about to change.
  */
 type Next = "continues" | "restarts" | "hands over"
 
@@ -158,7 +158,9 @@ export const TEMPORARY_PREFIX = "temporary-"
 
 const isPermanent = ({ topic }: PartitionTruth): boolean => !topic.originalName.startsWith(TEMPORARY_PREFIX)
 
-/** A late batch is most dangerous if the next transaction writes to the same partition, so that partition comes first. */
+/**
+ * A late batch is most dangerous if the next transaction writes to the same partition, so that partition comes first.
+ */
 const pickOutputs = (
   application: Application,
   { actor, doubtful, options }: Producer

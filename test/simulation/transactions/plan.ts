@@ -1,4 +1,4 @@
-/** What a seed decides about the transactional applications [pure]. */
+/** The parts of a plan that concern the transactional applications [pure]. */
 import { logLimits } from "#core/log/limits.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type Prng } from "../engine/prng.ts"
@@ -11,8 +11,8 @@ import { type NewTopic } from "../workload/topics.ts"
  * - `bumping` uses protocol 1, and bumps its epoch after a transaction in which a request had an unknown outcome.
  * - `same-epoch` uses protocol 1 and keeps its epoch, even after it has given up on a batch.
  *
- * The requests of all kinds are duplicated, and delayed in the client's network or inside the cluster. The first two kinds
- * even open the connection for a copy seconds later, which no real client does and which only an epoch can stop.
+ * The requests of all kinds are duplicated, and delayed in the client's network or inside the cluster. The first two
+ * kinds even open the connection for a copy seconds later, which no real client does and which only an epoch can stop.
  */
 export type ClientKind = "protocol-2" | "bumping" | "same-epoch"
 

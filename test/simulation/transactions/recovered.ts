@@ -2,8 +2,8 @@
  * Checks the transactions in a log that has been recovered after the database was rolled back.
  *
  * - Only transactions that had committed are visible. A transaction with an unknown outcome is aborted.
- * - A transaction is visible whole or not at all, and no batch is visible twice. The only exception is a pinned or async
- *   part that no available bucket had, if the recovery has listed its loss.
+ * - A transaction is visible whole or not at all, and no batch is visible twice. The only exception is a pinned or
+ *   async part that no available bucket had, if the recovery has listed its loss.
  * - A committed transaction survives if its markers had been packed and the buckets still have what proves it.
  * - A group's offset is not ahead of the visible output. It may be behind, and then input is processed again.
  */

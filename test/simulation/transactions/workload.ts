@@ -1,4 +1,6 @@
-/** Starts the transactional actors of a simulation, and checks that all transactions end once the faults have stopped. */
+/**
+ * Starts the transactional actors of a simulation, and checks that all transactions end once the faults have stopped.
+ */
 import { Effect } from "effect"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"

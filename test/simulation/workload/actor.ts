@@ -1,4 +1,4 @@
-/** What every actor of the workload has: its client, its own randomness, the checkers, and when it should stop making work. */
+/** What every actor of the workload has: a client, its own random numbers, the checkers, and a signal to stop. */
 import { Cause, Effect } from "effect"
 import { type Acknowledgements } from "../checkers/acknowledgements.ts"
 import { type Reads } from "../checkers/reads.ts"
@@ -22,15 +22,15 @@ export interface Actor extends User {
   readonly truth: Truth
   readonly acknowledgements: Acknowledgements
   readonly reads: Reads
-  /** Nothing new is begun from here on; what was begun is brought to its end. */
+  /** Once this is true, the actor starts no new operations, but completes those in progress. */
   readonly isOver: () => boolean
 }
 
-/** Pause before something that failed is tried again. */
+/** The range of the backoff before a retry. */
 export const RETRY_MS_MIN = 20
 export const RETRY_MS_MAX = 200
 
-/** Runs an actor; what it throws is a check that failed, or a mistake of the simulation's. */
+/** Fails the simulation if the actor throws. Anything other than `CheckFailed` counts as a bug in the simulation. */
 export const guarded = (actor: Pick<Actor, "name" | "world">, effect: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.onExit(effect, (exit) =>
     Effect.sync(() => {

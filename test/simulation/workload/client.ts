@@ -1,8 +1,9 @@
 /**
- * A Kafka client's connections, on core/client: one connection at a time, to the first agent of its list that answers, and to
- * the next one where it breaks. It retries nothing: that is its actor's business.
+ * The connection management of a simulated Kafka client, built on core/client. The client has one connection at a time,
+ * to the first agent in its list that responds, and moves to the next agent if that connection breaks. Retries are left
+ * to the actor.
  *
- * Every actor runs in a process of its own, on a host of its own, in a region.
+ * Every actor runs in its own process, on its own host in one of the regions.
  */
 import { Effect, Exit, type Layer, Scope, Semaphore } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
@@ -16,7 +17,7 @@ import { type Process } from "../engine/process.ts"
 export interface ClientOptions {
   readonly process: Process
   readonly network: Layer.Layer<Network | Connector>
-  /** Names of agents' hosts, the preferred first. */
+  /** The host names of the agents, in order of preference. */
   readonly agents: ReadonlyArray<string>
   readonly requestTimeoutMs: number
 }
@@ -52,7 +53,7 @@ export class SimClient {
     this.#options = options
   }
 
-  /** The connection that there is, or a new one: to the next agent where the last one failed. */
+  /** Returns the current connection, or opens one. After a failure, the new connection goes to the next agent. */
   readonly session: Effect.Effect<Session, ClientError> = Effect.suspend(() => {
     if (this.#session !== undefined) return Effect.succeed<Session>(this.#session)
     return this.#oneAtATime.withPermits(1)(
@@ -60,7 +61,7 @@ export class SimClient {
     )
   })
 
-  /** The connection is broken, or its agent does not do what it should: the next one goes to another agent. */
+  /** Closes the session. The next one goes to `leader` if that is given, and otherwise to the next agent. */
   leave(session: Session, leader?: Address): Effect.Effect<void> {
     return Effect.suspend(() => {
       const open = this.#session
@@ -86,7 +87,7 @@ export class SimClient {
     return Effect.tapError(session.connection.request(api, version, body), () => this.leave(session))
   }
 
-  /** What is never answered. */
+  /** Sends a request that has no response, such as a Produce request with acks=0. */
   send<A extends Api>(
     session: Session,
     api: A,
@@ -96,7 +97,7 @@ export class SimClient {
     return Effect.tapError(session.connection.send(api, version, body), () => this.leave(session))
   }
 
-  /** One request on whatever connection there is. */
+  /** Sends one request on the current connection, which it opens if necessary. */
   ask<A extends Api>(
     api: A,
     version: number,

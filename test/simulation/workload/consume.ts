@@ -1,6 +1,6 @@
 /**
- * A member of a consumer group at work, in the classic protocol or in that of KIP-848. Now and then it leaves, or falls silent and
- * comes back. Work ends when the group has committed all that there is.
+ * Runs a member of a consumer group, with the classic protocol or that of KIP-848. The member sometimes leaves, or
+ * stops sending heartbeats for a while. It finishes when the group has committed all records.
  */
 import { Effect } from "effect"
 import { type GroupsTruth } from "../checkers/groups.ts"
@@ -27,7 +27,7 @@ export const consume = Effect.fnUntraced(function* (actor: Actor, options: Membe
   while (!isDone(member)) {
     if (member.isOut && !(yield* isClassic ? join(member) : joinConsumers(member))) continue
     yield* isClassic ? work(member) : workAsConsumer(member)
-    // What is left is read without any detour.
+    // After the workload has ended, the member reads the remaining records without leaving or stalling.
     if (actor.isOver()) yield* Effect.sleep(random.between(0, PAUSE_MS))
     else if (random.chance(options.leaveChance)) yield* isClassic ? leave(member) : leaveConsumers(member)
     else if (random.chance(options.silenceChance)) {

@@ -1,6 +1,7 @@
 /**
- * A member of a group of the consumer protocol (KIP-848), as Kafka's clients behave: one heartbeat after another says what it has, and
- * tells it what it is to have. What it must give up it commits first, then it says so, and then it takes the rest.
+ * A group member that uses the consumer protocol (KIP-848), as Kafka's clients do. Each heartbeat reports the
+ * partitions that it owns, and the response has its assignment. The member commits revoked partitions before it
+ * releases them, and then starts to read its new ones.
  */
 import { Effect } from "effect"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
@@ -13,7 +14,7 @@ const AWAY_EPOCH = -2
 
 type Answer = ResponseOf<typeof ConsumerGroupHeartbeat>
 
-/** Whether it belongs to the group now. */
+/** Joins the group, and returns whether that has succeeded. */
 export const joinConsumers = Effect.fnUntraced(function* (member: Member) {
   const { actor } = member
   member.lives += 1
@@ -28,7 +29,7 @@ export const joinConsumers = Effect.fnUntraced(function* (member: Member) {
   return !member.isOut
 })
 
-/** Everything is said each time: so an answer that was lost is given again. */
+/** Every heartbeat has all fields, so the coordinator repeats a response that was lost. */
 const beat = Effect.fnUntraced(function* (member: Member, memberEpoch: number) {
   const { options, positions, memberId } = member
   const topicId = partitionsOf(member)[0]!.topic.topicId
@@ -43,7 +44,7 @@ const beat = Effect.fnUntraced(function* (member: Member, memberEpoch: number) {
     topicPartitions: positions.size === 0 ? [] : [{ topicId, partitions: [...positions.keys()] }]
   })
   if (answer === undefined || answer.errorCode === errorCodes.NONE) return answer
-  // Its place is taken until its former life has ended.
+  // The instance id is in use until the session of its previous member has ended.
   if (answer.errorCode === errorCodes.UNRELEASED_INSTANCE_ID) yield* pause(member.actor)
   else yield* heed(member, ConsumerGroupHeartbeat, answer.errorCode)
   return undefined
@@ -65,7 +66,7 @@ const follow = Effect.fnUntraced(function* (member: Member, { memberEpoch, assig
   if (gained.length > 0 && !(yield* find(member, gained))) member.isOut = true
 })
 
-/** Says that it is there, reads, and commits what it has read. */
+/** Sends a heartbeat, fetches records, and commits their offsets. */
 export const workAsConsumer = Effect.fnUntraced(function* (member: Member) {
   const sentAtMs = member.actor.world.nowMs
   const answer = yield* beat(member, member.generation)
@@ -79,7 +80,7 @@ export const workAsConsumer = Effect.fnUntraced(function* (member: Member) {
 
 export const leaveConsumers = Effect.fnUntraced(function* (member: Member) {
   const { instanceId } = member.options
-  // It was put out while it did its last work.
+  // The member was removed from the group during its last round.
   if (member.memberId === "") return
   yield* beat(member, instanceId === null || member.actor.random.chance(0.3) ? LEAVE_EPOCH : AWAY_EPOCH)
   member.isOut = true

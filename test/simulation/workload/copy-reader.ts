@@ -1,6 +1,6 @@
 /**
- * Consumers of mirrored topics: one reads all there is, one committed records only, as Java's consumer leaves out aborted ones. What
- * they get is what the source has.
+ * Consumers of mirror topics, which must get what the source has. One reads all records. The other reads only committed
+ * ones, and filters out aborted batches as Java's consumer does.
  */
 import { Effect } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -17,14 +17,14 @@ export type Isolation = "all" | "committed"
 const PARTITION_BYTES = [1, 5_000, 1_000_000]
 const AGAIN_MS = 200
 const NO_RECORDS = Buffer.alloc(0)
-/** Agents that are behind, or cannot read a bucket now. */
+/** The errors of an agent that lags, or that temporarily cannot read a bucket. */
 const TEMPORARY: ReadonlySet<number> = new Set([
   errorCodes.KAFKA_STORAGE_ERROR,
   errorCodes.NOT_LEADER_OR_FOLLOWER,
   errorCodes.OFFSET_OUT_OF_RANGE
 ])
 
-/** Ends at the end of what is copied by then. */
+/** Reads the partition up to the end offset that it has at the time of the call. */
 export const readCopy = Effect.fnUntraced(function* (actor: Actor, copy: CopiedPartition, isolation: Isolation) {
   const end = isolation === "all" ? copy.nextOffset : copy.committedEnd
   for (let offset = copy.startOffset; offset < end;) {
@@ -77,7 +77,7 @@ const readFrom = Effect.fnUntraced(function* (
 
 type FetchedPartition = ResponseOf<typeof Fetch>["responses"][number]["partitions"][number]
 
-/** Answers with the offset after the last batch. */
+/** Checks a fetch response, and returns the offset after its last batch. */
 const checked = (
   copy: CopiedPartition,
   { records, abortedTransactions }: FetchedPartition,
@@ -111,7 +111,10 @@ interface PassedOver {
   readonly unsure: Set<number>
 }
 
-/** A gap ends what was open before it. Where it has too few offsets for all markers, a reader cannot know how some went on. */
+/**
+ * A gap aborts the transactions that were open before it. If it has too few offsets for all of their markers, a
+ * consumer cannot judge the later batches of some producers.
+ */
 const passGap = ({ bytes }: CopiedBatch, { passedOver, unsure }: PassedOver): void => {
   if (batchHeader.isControl(bytes, 0)) passedOver.delete(batchHeader.producerId(bytes, 0))
   unsure.clear()
@@ -141,7 +144,7 @@ const checkCommitted = (
   })
 }
 
-/** But for the leader epoch, which is each cluster's own. */
+/** Compares two batches, except for the leader epoch, which differs between the clusters. */
 const isSame = (found: Buffer, copied: Buffer): boolean =>
   found.length === copied.length &&
   found.subarray(0, batchHeader.AT_LEADER_EPOCH).equals(copied.subarray(0, batchHeader.AT_LEADER_EPOCH)) &&

@@ -1,6 +1,6 @@
 /**
- * A producer of a mirrored topic. As long as the mirror runs it is refused, with a reason. After the promotion its records follow on what
- * was copied.
+ * A producer for a mirror topic. Its writes must be refused with `POLICY_VIOLATION` while the mirror runs. After the
+ * promotion, its records must follow the mirrored ones.
  */
 import { Effect } from "effect"
 import { Produce } from "#core/protocol/api/00-produce.ts"
@@ -11,10 +11,10 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type Actor, RETRY_MS_MAX, RETRY_MS_MIN } from "./actor.ts"
 import { encodePayload } from "./payload.ts"
 
-/** Beyond all other producers' numbers. */
+/** Above the indexes of all other producers. */
 const PRODUCER = 2_000
 
-/** Writes one record to each partition. Ends when each is refused for good, or is there. */
+/** Writes one record to each partition, and retries until it is acknowledged or gets a non-retriable error. */
 export const writeToCopies = Effect.fnUntraced(function* (
   actor: Actor,
   copies: ReadonlyArray<CopiedPartition>,

@@ -1,4 +1,4 @@
-/** Deletes old records now and then, of any partition, and checks what it is told of the log start. */
+/** Periodically deletes old records of a random partition, and checks the log start offset in the response. */
 import { Effect } from "effect"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
@@ -24,7 +24,7 @@ export const deleteRecords = Effect.fnUntraced(function* (
     const { name, partitions } = random.pick(topics)
     const partitionIndex = random.whole(0, partitions - 1)
     const partition = truth.partition(name, partitionIndex)!
-    // Mostly a part of what is there; sometimes all of it, or what is gone already.
+    // The offset is usually inside the log, but may be its end or below its start.
     const offset = random.chance(0.05) ? TO_THE_END : random.whole(0, partition.records.length)
     const asked = yield* Effect.result(
       client.ask(DeleteRecords, 2, {

@@ -1,6 +1,6 @@
 /**
- * Commits of offsets without clients: at whichever agent sequences, or believes that it does, as a coordinator of groups would;
- * and changes of one resource's configs at any agent.
+ * Submits commands without clients. Offsets are committed at any agent that believes it is the sequencer, as a group
+ * coordinator would. The configs of one resource are changed at any agent.
  */
 import { Effect } from "effect"
 import { type SubmittableCommand } from "#core/log/format/command.ts"
@@ -31,7 +31,7 @@ export const commitDirectly = (parts: DirectCommits): void => {
     if (running === undefined || process === undefined) continue
     const isCoordinator = running.sequencer.isActing()
     if (!isCoordinator && !random.chance(0.1)) continue
-    // What it says is drawn in the moment in which it is handed over: that is the order that counts.
+    // Build the command only when it is submitted, so that its counter values follow the order of submission.
     const submit = Effect.suspend(() =>
       running.log.submit(isCoordinator ? groupCommand(parts, running) : count(running))
     )
@@ -43,7 +43,7 @@ export const commitDirectly = (parts: DirectCommits): void => {
 const groupCommand = ({ truth, kept, random }: DirectCommits, { sequencer }: RunningAgent): SubmittableCommand => {
   const epoch = sequencer.epoch()
   const groupId = `direct-${random.whole(0, 2)}`
-  // A promotion commits the offsets in its topics a second time.
+  // Skip mirror topics, because a promotion commits their offsets a second time.
   const topics = [...truth.topics.values()].filter(({ isMirrored }) => !isMirrored)
   const topic = random.pick(topics)
   const offsets = topic.partitions.map(({ partition }) => ({

@@ -1,4 +1,4 @@
-/** A consumer that reads whole partitions from the beginning, again and again from wherever it gets an answer, and checks every byte. */
+/** A consumer that reads all partitions of a topic from the start, through changing agents, and checks every byte. */
 import { Effect } from "effect"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
@@ -11,9 +11,9 @@ export interface FetcherOptions {
   readonly partitions: number
   readonly maxWaitMs: number
   readonly partitionMaxBytes: number
-  /** Of Fetch; from 13 on topics are named by their ids. */
+  /** The version of Fetch. From version 13 on, requests identify topics by id. */
   readonly version: number
-  /** Waits so long before it begins. */
+  /** The delay before the first fetch. */
   readonly startMs: number
 }
 
@@ -86,12 +86,12 @@ export const fetch = Effect.fnUntraced(function* (actor: Actor, options: Fetcher
       yield* client.leave(session)
       yield* Effect.sleep(random.between(RETRY_MS_MIN, RETRY_MS_MAX))
     } else if (random.chance(0.02)) yield* client.leave(session)
-    // Who does not wait at the agent waits here.
+    // Without a long poll, the consumer must pause to avoid a busy loop.
     if (options.maxWaitMs === 0) yield* Effect.sleep(random.between(0, 200))
   }
 })
 
-/** A reader of what it has read elsewhere, of a topic that exists, may have to wait, but is never told that it is wrong. */
+/** The topic exists and the offset comes from an earlier response, so only retriable errors are allowed. */
 const refused = (
   actor: Actor,
   agent: string,

@@ -1,4 +1,4 @@
-/** An application on compacted topics: it changes and deletes keys, and reads its state back from the beginning. */
+/** An application on compacted topics. It updates and deletes keys, and reads its state back from the start. */
 import { Effect } from "effect"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -18,7 +18,7 @@ import { type NewTopic } from "./topics.ts"
 const KEYS = 30
 const PAUSE_MS_MAX = 500
 const SCAN_PAUSE_MS_MAX = 3_000
-/** When all has healed, nothing is left to clean after this time. */
+/** Compaction must complete within this time after all faults have healed. */
 const CLEAN_MS_MAX = 240_000
 const NO_RECORDS = Buffer.alloc(0)
 
@@ -38,7 +38,7 @@ export const keyedTopicsOf = (random: Prng): ReadonlyArray<NewTopic> =>
     }
   }))
 
-/** Whether a batch is answered does not matter: the log says whether it is there. */
+/** Writes keyed records and does not check the responses, because the log shows which batches were committed. */
 export const writeKeyed = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
   const { random, world, truth } = actor
   for (let number = 0; !actor.isOver();) {
@@ -77,7 +77,7 @@ export const scanKeyed = Effect.fnUntraced(function* (actor: Actor, topics: Read
   }
 })
 
-/** In the end the latest values are left, and nothing else. */
+/** Waits until compaction has left only the latest value of each key. */
 export const checkCompacted = (simulation: Simulation): void => {
   const { world, cluster, truth, plan } = simulation
   if (plan.keyedTopics.length === 0) return
@@ -100,7 +100,7 @@ export const checkCompacted = (simulation: Simulation): void => {
     world.fail("compacted", "more than the latest values are left in the end", facts)
 }
 
-/** The offsets of all its records. */
+/** Reads a partition, and returns the offsets of its records. */
 const scan = Effect.fnUntraced(function* (actor: Actor, partition: PartitionTruth) {
   const { client, random } = actor
   const found: Array<number> = []

@@ -11,7 +11,8 @@ import { type Session } from "./client.ts"
 
 /**
  * Ends the session, whose agent has refused a request for the partition. The next session goes to the leader that this
- * agent reports. If the topic has never been local, any agent can serve it, and the client tries the next one in its list.
+ * agent reports. If the topic has never been local, any agent can serve it, and the client tries the next one in its
+ * list.
  */
 export const followLeader = Effect.fnUntraced(function* (
   { name, world, client }: Actor,

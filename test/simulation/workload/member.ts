@@ -1,8 +1,8 @@
 /**
- * What members of a consumer group do, as Kafka's own clients behave: join, assign where they lead, read what they are given from the
- * committed offsets on, commit, and join anew where they are told to.
+ * A member of a consumer group that behaves like Kafka's clients. It joins, computes the assignment if it is the
+ * leader, reads its partitions from their committed offsets, commits, and rejoins when the coordinator requires that.
  *
- * They ask whichever agent answers: the coordinator is wherever it is.
+ * The member sends its requests to any agent that responds, without looking up the coordinator.
  */
 import { Effect, Result } from "effect"
 import { type ClientError } from "#core/client/client-error.ts"
@@ -24,15 +24,15 @@ import { strandRequest } from "./stranded-request.ts"
 
 export interface MemberOptions {
   readonly groupId: string
-  /** All members of a group speak the same. */
+  /** All members of a group use the same protocol. */
   readonly protocol: "classic" | "consumer"
   readonly topic: string
   readonly partitions: number
-  /** Null: a dynamic member. */
+  /** Null for a dynamic member. */
   readonly instanceId: string | null
   readonly sessionTimeoutMs: number
   readonly heartbeatMs: number
-  /** Of each round of work. */
+  /** The probability of leaving after each round of work. `silenceChance` is that of stalling instead. */
   readonly leaveChance: number
   readonly silenceChance: number
 }
@@ -42,15 +42,15 @@ export interface Member {
   readonly options: MemberOptions
   readonly groups: GroupsTruth
   memberId: string
-  /** How often it has joined with an id of its own. */
+  /** How often the member has joined with a member id that it generated itself. */
   lives: number
-  /** Or its epoch. */
+  /** The generation, or the member epoch in the consumer protocol. */
   generation: number
-  /** Next offsets, by partition, of those that it was given. */
+  /** The next offset to fetch in each assigned partition. */
   positions: Map<number, number>
-  /** It has read what it has not committed. */
+  /** Whether the member has read records that it has not committed. */
   isAhead: boolean
-  /** It must join before it goes on. */
+  /** Whether the member must join before it continues. */
   isOut: boolean
 }
 
@@ -60,7 +60,7 @@ const STRAND_CHANCE = 0.1
 const PROTOCOL = "range"
 const NO_RECORDS = Buffer.alloc(0)
 
-/** What any request about a group may be answered at any time: the client looks for the coordinator again. */
+/** Any group request may get these errors at any time. The client then looks for the coordinator again. */
 const LOOK_AGAIN: ReadonlyArray<number> = [
   errorCodes.COORDINATOR_LOAD_IN_PROGRESS,
   errorCodes.COORDINATOR_NOT_AVAILABLE,
@@ -70,7 +70,7 @@ const LOOK_AGAIN: ReadonlyArray<number> = [
 export const partitionsOf = ({ actor, options }: Member): ReadonlyArray<PartitionTruth> =>
   Array.from({ length: options.partitions }, (_, partition) => actor.truth.partition(options.topic, partition)!)
 
-/** One request; undefined where it had no answer. */
+/** Sends one request, and returns the response, or undefined if there was none. */
 export const ask = Effect.fnUntraced(function* <A extends Api>(
   { actor }: Member,
   api: A,
@@ -88,7 +88,7 @@ export const ask = Effect.fnUntraced(function* <A extends Api>(
 export const pause = ({ random }: Actor): Effect.Effect<void> =>
   Effect.sleep(random.between(RETRY_MS_MIN, RETRY_MS_MAX))
 
-/** What a member does about an error of its group. Anything that it should never see is a broken promise. */
+/** Handles the error of a group request. An error that a member should never get fails the simulation. */
 export const heed = Effect.fnUntraced(function* (member: Member, api: Api, errorCode: number) {
   const { actor, options } = member
   actor.world.trace.add(actor.name, () => `${api.name} of ${options.groupId}: ${errorName(errorCode)}`)
@@ -107,7 +107,7 @@ export const heed = Effect.fnUntraced(function* (member: Member, api: Api, error
     case errorCodes.FENCED_MEMBER_EPOCH:
       member.memberId = ""
       return
-    // Its next heartbeat tells it the epoch that it has missed.
+    // The response to the next heartbeat has the epoch that the member has missed.
     case errorCodes.STALE_MEMBER_EPOCH:
       member.isOut = false
       return
@@ -120,7 +120,7 @@ export const heed = Effect.fnUntraced(function* (member: Member, api: Api, error
   }
 })
 
-/** Whether it belongs to the group now. */
+/** Joins the group, and returns whether that has succeeded. */
 export const join = Effect.fnUntraced(function* (member: Member) {
   const { options, actor } = member
   const { groupId, instanceId, sessionTimeoutMs } = options
@@ -167,14 +167,14 @@ export const join = Effect.fnUntraced(function* (member: Member) {
   return !member.isOut
 })
 
-/** A byte for each partition. */
+/** An assignment is encoded as one byte for each partition. */
 const assignmentsOf = (members: ReadonlyArray<{ readonly memberId: string }>, partitions: number) =>
   members.map(({ memberId }, index) => {
     const all = Array.from({ length: partitions }, (_, partition) => partition)
     return { memberId, assignment: Buffer.from(all.filter((partition) => partition % members.length === index)) }
   })
 
-/** Begins where the group is. */
+/** Fetches the committed offsets of the given partitions. Returns false if the member has been removed. */
 export const find = Effect.fnUntraced(function* (member: Member, given: ReadonlyArray<number>) {
   const { options, groups } = member
   const { groupId, topic } = options
@@ -200,7 +200,7 @@ export const find = Effect.fnUntraced(function* (member: Member, given: Readonly
   return true
 })
 
-/** Says that it is there, reads, and commits what it has read. */
+/** Sends a heartbeat, fetches records, and commits their offsets. */
 export const work = Effect.fnUntraced(function* (member: Member) {
   const { options, generation, memberId } = member
   const { groupId, instanceId } = options
@@ -210,7 +210,7 @@ export const work = Effect.fnUntraced(function* (member: Member) {
   if (heard === undefined) return
   if (heard.errorCode !== errorCodes.NONE) yield* heed(member, Heartbeat, heard.errorCode)
   else member.groups.memberships.heartbeatAccepted(groupId, memberId, sentAtMs)
-  // Who is to rejoin commits first, if it still may.
+  // A member that must rejoin commits first, unless it has lost its member id.
   if (member.isOut && member.memberId === "") return
   yield* read(member)
   if (member.isAhead) yield* commit(member)
@@ -272,7 +272,7 @@ export const commit = Effect.fnUntraced(function* (member: Member) {
     member.isAhead = answer === undefined
     return
   }
-  // Retriable errors of a coordinator that was lost: it may yet come.
+  // After the loss of a coordinator, the commit may still take effect.
   attempt.isGivenUp = LOOK_AGAIN.includes(errorCode)
   yield* heed(member, OffsetCommit, errorCode)
 })

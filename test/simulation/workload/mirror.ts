@@ -1,6 +1,6 @@
 /**
- * A mirror at work: a source that applications go on to write to, the people who apply the mirror and pause it now and then, and
- * consumers of what it copies.
+ * The workload of a mirror: applications that keep writing to the source, an operator who applies the mirror and
+ * sometimes pauses it, and consumers of the mirror topics.
  */
 import { Effect, Exit } from "effect"
 import { type Promotion } from "#replication/mirror/promotion.ts"
@@ -21,9 +21,9 @@ const PAUSES_MS = [2_000, 30_000] as const
 const DEATH_PAUSES_MS = [50, 800] as const
 const READ_PAUSE_MS = 500
 const ISOLATIONS: ReadonlyArray<Isolation> = ["all", "committed"]
-/** All copies are read within this time. */
+/** All mirror topics must be read within this time. */
 const READ_MS_MAX = 120_000
-/** It is promoted, and written to, within this time. */
+/** The time limit for the promotion, and again for the first writes after it. */
 const PROMOTE_MS_MAX = 60_000
 
 export class Mirroring {
@@ -34,7 +34,7 @@ export class Mirroring {
   readonly #simulation: Simulation
   readonly #plan: SourcePlan
   readonly #random: Prng
-  /** What was asked last, and is not done yet. */
+  /** The operator's pending command, which is repeated until it succeeds. */
   #wanted: "apply" | "pause" | "resume" | "promote" | undefined = "apply"
   #isMoving = false
   #isStopped = false
@@ -73,7 +73,10 @@ export class Mirroring {
     this.#simulation.start(stranger, this.#writeOn(stranger, isOver))
   }
 
-  /** For the scenario `restore`: only the source and the mirror work. Applications leave the source when the promotion starts. */
+  /**
+   * For the scenario `restore`: only the source and the mirror work. Applications leave the source when the promotion
+   * starts.
+   */
   startQuietly(isOver: () => boolean): void {
     this.source.start()
     new SourceWriter(this.source, this.#plan).start(() => isOver() || this.#isMoving)
@@ -101,12 +104,12 @@ export class Mirroring {
     this.#isStopped = true
   }
 
-  /** Nobody pauses it any more. */
+  /** Resumes the mirror if it may be paused. */
   settle(): void {
     if (this.#wanted !== "apply") this.#wanted = "resume"
   }
 
-  /** In words, what is not copied yet. */
+  /** Describes what has not been copied yet. */
   missing(): ReadonlyArray<string> {
     const running = this.#simulation.cluster.agents.find((agent) => agent.running !== undefined)?.running
     if (running === undefined || this.#wanted !== undefined) return ["the mirror"]
@@ -115,7 +118,7 @@ export class Mirroring {
     return missing
   }
 
-  /** Sometimes it is promoted first. Then all that is copied is read through every agent. */
+  /** Promotes the mirror in half of the seeds, and then reads all mirror topics through every agent. */
   checkAtEnd(): void {
     const { world, cluster } = this.#simulation
     if (this.#random.chance(0.5)) this.#promote()
@@ -131,7 +134,10 @@ export class Mirroring {
     if (unread().length > 0) world.fail("copied", "not all that is copied can be read", { agents: unread() })
   }
 
-  /** Only one that has copied something and is at work again, so that the copy moves on between the deaths. */
+  /**
+   * Repeatedly kills an agent that has already copied records and has more to copy, so that the mirror progresses
+   * between the kills.
+   */
   #killOn(isOver: () => boolean): void {
     if (isOver()) return
     const { world, cluster } = this.#simulation
@@ -181,7 +187,7 @@ export class Mirroring {
       )
     )
 
-  /** Asks any agent, again and again until it is done. */
+  /** Keeps sending the pending command to random agents until it succeeds. */
   #askOn(): void {
     const { world, cluster } = this.#simulation
     const again = (): void => void world.after(RETRY_MS, undefined, () => this.#askOn())
@@ -197,12 +203,12 @@ export class Mirroring {
       asked.addObserver((exit) => {
         world.trace.add("operator", () => `${action}: ${answerText(exit)}`)
         if (action === "promote" && Exit.isSuccess(exit)) this.copied.told(exit.value as Promotion)
-        // It may say what is left.
+        // A successful promotion may have left some topics unpromoted.
         const isDone = Exit.isSuccess(exit) && (action !== "promote" || this.copied.isPromoted)
         if (isDone && this.#wanted === action) this.#wanted = undefined
       })
     })
-    // Whoever died does not answer.
+    // Retry on a timer, because a dead agent never responds.
     world.after(this.#isMoving ? 2 * RETRY_MS : COMMAND_MS / 5, undefined, () => this.#askOn())
   }
 }

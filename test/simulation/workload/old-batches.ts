@@ -1,8 +1,9 @@
 /**
- * What a producer sends although no client should: batches that were acknowledged, some of them long ago, as a network may
- * deliver them once more; and batches that lie before the first one that its partition accepted, or reach over it.
+ * Batches that a correct client never sends. Some were already acknowledged, possibly long ago, and a network may
+ * deliver those again. Others start before the first sequence that their partition accepted, and may overlap it.
  *
- * The former are duplicates for ever, the latter never: to claim one of them would be silent loss.
+ * The first kind must always be treated as a duplicate. The second kind must never be, because that would silently lose
+ * records.
  */
 import { type Prng } from "../engine/prng.ts"
 import { type Batch } from "./producer.ts"
@@ -13,7 +14,7 @@ const BEFORE_MAX = 4
 
 export type OldBatch =
   | { readonly kind: "again"; readonly batch: Batch }
-  /** `count` sequences, from `before` sequences before the first on. */
+  /** A batch with `count` sequences, which starts `before` sequences before `firstSequence`. */
   | {
       readonly kind: "before"
       readonly partition: number
@@ -24,30 +25,33 @@ export type OldBatch =
 
 export class OldBatches {
   readonly #acknowledged: Array<Batch> = []
-  /** Of the producer id that is used now, by partition. */
+  /** The first sequence of the current producer id in each partition. */
   readonly #firstSequences = new Map<number, number>()
-  /** Partitions that know the producer. */
+  /** The partitions that have accepted a batch with the current producer id. */
   readonly #knowing = new Set<number>()
 
-  /** A batch will be sent. */
+  /** Records a new batch before it is sent. */
   made({ partition, baseSequence }: Batch): void {
     if (!this.#firstSequences.has(partition)) this.#firstSequences.set(partition, baseSequence)
   }
 
-  /** A batch was acknowledged. */
+  /** Records an acknowledged batch. */
   add(batch: Batch): void {
     this.#knowing.add(batch.partition)
     this.#acknowledged.push(batch)
     if (this.#acknowledged.length > KEPT_MAX) this.#acknowledged.shift()
   }
 
-  /** With another producer id. Older ones are remembered by their partitions all the same. */
+  /**
+   * Is called when the producer gets a new id. Batches with older ids are kept, because their partitions still remember
+   * them.
+   */
   beginAnew(): void {
     this.#firstSequences.clear()
     this.#knowing.clear()
   }
 
-  /** Undefined where there is none yet. */
+  /** Picks a batch to send, or returns undefined if no suitable batch has been acknowledged yet. */
   pick(random: Prng): OldBatch | undefined {
     if (random.chance(BEFORE_CHANCE)) {
       const knowing = [...this.#knowing]

@@ -1,9 +1,9 @@
 /**
- * People who run the cluster: they take regions out and put them back, and give agents a topology with one more region,
- * or without one that is evacuated, while everything else goes on.
+ * The operators of the cluster. During the workload, they drain, evacuate and restore regions. They also roll out
+ * topologies that add a region or omit an evacuated one.
  *
- * They ask any agent that serves, as `meridian region` does, and take a refusal for an answer. Agents get a new topology
- * one after the other, each with a restart.
+ * Like `meridian region`, they send each command to any running agent, and accept a refusal. A new topology is applied
+ * by a rolling restart.
  */
 import { Exit, type Effect } from "effect"
 import { type BucketPlan, regionalPlan } from "../cluster/bucket-plan.ts"
@@ -12,11 +12,11 @@ import { REGIONS } from "../cluster/regions.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
 
-/** Without agents. */
+/** An additional region, which has a bucket but no agents. */
 export const FOURTH = "ap-south-1"
 
 const ACTIONS = ["evacuate", "evacuate", "drain", "restore"] as const
-/** Between two changes: an evacuation takes longer, and is overtaken by others now and then. */
+/** The pause between two changes. An evacuation often takes longer, so other changes sometimes overlap with it. */
 const PAUSES_MS = [500, 60_000] as const
 const RETRY_MS = 1_000
 
@@ -40,9 +40,10 @@ export class Operator {
       if (isOver()) return
       const [action, region] = [random.pick(ACTIONS), random.pick(this.#regions)]
       this.#ask(action, region)
-      // A colleague, at the same moment.
+      // A second operator acts at the same time.
       if (random.chance(0.3)) this.#ask("evacuate", random.pick(this.#regions))
-      // What nobody needs any more goes, sooner or later. Agents refuse a file without a region that is just put back.
+      // Sometimes remove an evacuated region from the topology. Skip the region of the current command, because agents
+      // refuse a topology that omits a region that has just been restored.
       const left = this.#simulation.evacuated.left().find((name) => this.#regions.includes(name) && name !== region)
       if (left !== undefined && random.chance(0.3)) this.#roll(this.#regions.filter((name) => name !== left))
       world.after(random.magnitude(...PAUSES_MS), undefined, next)
@@ -50,7 +51,7 @@ export class Operator {
     world.after(random.magnitude(...PAUSES_MS), undefined, next)
   }
 
-  /** All regions are in service again, but those that are evacuated. */
+  /** Restores all drained regions, except those that have been evacuated. */
   settle(): void {
     const { evacuated, world } = this.#simulation
     const waiting = evacuated.out().filter((region) => !evacuated.left().includes(region))
@@ -68,7 +69,7 @@ export class Operator {
     asked.addObserver((exit) => world.trace.add("operator", () => `${action} ${region}: ${answerText(exit)}`))
   }
 
-  /** Gives all agents the topology with these regions, one after the other. */
+  /** Applies the topology with these regions by a rolling restart. */
   #roll(regions: ReadonlyArray<string>): void {
     const { world, cluster } = this.#simulation
     this.#regions = regions

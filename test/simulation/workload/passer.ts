@@ -1,4 +1,4 @@
-/** Groups that commit an offset once, and are never heard of again. */
+/** Groups that commit one offset, and then stay inactive. */
 import { Effect } from "effect"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { PASSERS } from "../checkers/ages.ts"
@@ -7,7 +7,7 @@ import { type NewTopic } from "./topics.ts"
 
 const PAUSE_MS_MAX = 2_000
 
-/** Whether a commit is answered does not matter: the log says whether it is there. */
+/** Ignores the responses, because the log shows which commits took effect. */
 export const passBy = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
   const { client, random } = actor
   for (let n = 0; !actor.isOver(); n++) {

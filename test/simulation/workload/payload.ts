@@ -1,6 +1,6 @@
 /**
- * Records whose every byte can be checked [pure]: a value says who made it, which number it has and at which attempt it was
- * sent, and the rest follows from that.
+ * Record values in which every byte can be verified [pure]. A value has its producer, its number and the attempt that
+ * sent it. The remaining bytes are derived from those fields.
  *
  *   producer u16 · attempt u16 · number u32 · filler: (number * 31 + producer * 7 + index) mod 256
  */
@@ -9,7 +9,7 @@ import { assert } from "#core/model/assert.ts"
 export interface RecordName {
   readonly producer: number
   readonly number: number
-  /** A batch that is sent again says so: each attempt may be in the log once. */
+  /** Distinguishes the retries of a batch. Each attempt may be in the log at most once. */
   readonly attempt: number
 }
 
@@ -26,7 +26,7 @@ export const encodePayload = ({ producer, number, attempt }: RecordName, bytes: 
   return value
 }
 
-/** Undefined where one byte is wrong. */
+/** Returns undefined if the value is too short or its filler is corrupt. */
 export const decodePayload = (bytes: Buffer, start: number, end: number): RecordName | undefined => {
   if (end - start < HEAD_BYTES) return undefined
   const producer = bytes.readUInt16BE(start)

@@ -1,9 +1,9 @@
 /**
- * Looks through one agent at what was just done through another: it must be there at once.
+ * Checks that a change made through one agent is immediately visible through another.
  *
- * A round writes records, makes or grows or deletes a topic through one agent, and as soon as that is acknowledged asks
- * another agent, mostly of another region. Answers that say "not now" are fine; answers that deny what was acknowledged are
- * not.
+ * Each round creates a topic, writes records, adds partitions, and may delete the topic. As soon as a step is
+ * acknowledged, the prober queries another agent, usually in another region. A retriable error is allowed, but a
+ * response that contradicts the acknowledgement is not.
  */
 import { Effect } from "effect"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
@@ -23,9 +23,9 @@ import { encodePayload } from "./payload.ts"
 import { createTopicsRequest } from "./topics.ts"
 
 export interface ProberOptions {
-  /** In payloads and topic names. */
+  /** Identifies the prober in payloads and topic names. */
   readonly index: number
-  /** Asks where `actor.client` has written. */
+  /** The client that reads what `actor.client` has written. */
   readonly other: SimClient
   readonly pauseMs: number
 }
@@ -72,7 +72,7 @@ const createTopic = Effect.fnUntraced(function* (state: State) {
     const request = createTopicsRequest([{ name: topic, partitions: state.partitions }])
     const asked = yield* Effect.result(actor.client.ask(CreateTopics, 7, request))
     const errorCode = asked._tag === "Failure" ? -1 : asked.success.answer.topics[0]!.errorCode
-    // Only its own earlier attempt can have made it.
+    // If the topic already exists, an earlier attempt of this prober has created it.
     if (errorCode === errorCodes.NONE || errorCode === errorCodes.TOPIC_ALREADY_EXISTS) break
     yield* again(actor)
   }
@@ -82,7 +82,7 @@ const createTopic = Effect.fnUntraced(function* (state: State) {
   yield* look(state, (client) => seesTopic(state, client))
 })
 
-/** Asks the other client, a few times at most while it has no answer. */
+/** Runs the query with the other client, and retries a few times while the result is inconclusive. */
 const look = Effect.fnUntraced(function* (
   state: State,
   question: (client: SimClient) => Effect.Effect<"seen" | "not-now">
@@ -132,7 +132,7 @@ const growTopic = Effect.fnUntraced(function* (state: State) {
         "a topic that was created before"
       )
     }
-    // It has so many already: by an earlier attempt.
+    // INVALID_PARTITIONS means that an earlier attempt has already added the partition.
     if (errorCode === errorCodes.NONE || errorCode === errorCodes.INVALID_PARTITIONS) break
     yield* again(actor)
   }
@@ -196,7 +196,7 @@ const writeAndLook = Effect.fnUntraced(function* (state: State) {
   yield* look(state, (client) => readsRecord(state, client, { partition, offset: baseOffset }))
 })
 
-/** It may have to wait for the record, but is never told that there is none. */
+/** Fetches an acknowledged record. The fetch may have to wait, but must not get an error that denies the record. */
 const readsRecord = Effect.fnUntraced(function* (
   state: State,
   client: SimClient,

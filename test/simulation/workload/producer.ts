@@ -1,15 +1,16 @@
 /**
- * A producer as Kafka's Java client is one, in small.
+ * A small model of Kafka's Java producer.
  *
- * Idempotent: at most five requests in flight on one connection; a batch keeps its sequence however often it is sent; a batch
- * that must be sent again goes before all later ones of its partition, and only as the first that is not acknowledged;
- * OUT_OF_ORDER_SEQUENCE is fatal only for the batch whose turn it is. Never fatal here: a client that keeps the protocol
- * must not be told so. DUPLICATE_SEQUENCE_NUMBER says that the records are there, and not where.
+ * An idempotent producer has at most five requests in flight on one connection. A batch keeps its sequence across
+ * retries. A retry precedes all later batches of its partition, and is sent only when all earlier ones are
+ * acknowledged. OUT_OF_ORDER_SEQUENCE_NUMBER is fatal only for the first unacknowledged batch. A fatal error fails the
+ * simulation, because a client that follows the protocol must never get one. DUPLICATE_SEQUENCE_NUMBER acknowledges the
+ * records without an offset.
  *
- * Now and then it sends what no client should, which must do no harm (old-batches.ts): batches that were acknowledged long
- * ago, and some that lie before its first.
+ * The producer sometimes sends batches that a correct client would not, which must do no harm (old-batches.ts).
  *
- * Plain: the same without producer id: what was sent again may be there twice, each attempt once.
+ * A plain producer works the same way without a producer id. Its retries may duplicate records, but each attempt is in
+ * the log at most once.
  */
 import { Effect } from "effect"
 import { BASE_MIN } from "#core/log/state/producer-id-ranges.ts"
@@ -29,17 +30,23 @@ import { type OldBatch, OldBatches } from "./old-batches.ts"
 import { encodePayload, nameText, type RecordName } from "./payload.ts"
 
 export interface ProducerOptions {
-  /** In payloads. */
+  /** Identifies the producer in payloads. */
   readonly index: number
   readonly isIdempotent: boolean
   /**
-   * As librdkafka up to 2.0: a batch whose fate is not known counts as appended, so that "out of order" for the next one is
-   * fatal; and what failed is sent again only when nothing of the partition is under way.
+   * Behaves like librdkafka up to 2.0. A batch with an unknown outcome counts as appended, so an out-of-order error for
+   * the next batch is fatal. A failed batch is retried only when its partition has no request in flight.
    */
   readonly countsUnknown: boolean
-  /** Every attempt of a batch has the same records, as with real clients. Otherwise the records show the number of the attempt. */
+  /**
+   * Every attempt of a batch has the same records, as with real clients. Otherwise the records show the number of the
+   * attempt.
+   */
   readonly repeatsRecords?: boolean
-  /** A mirror's source may have issued the same producer id. Only a batch with the same timestamps then counts as a retry. */
+  /**
+   * A mirror's source may have issued the same producer id. Only a batch with the same timestamps then counts as a
+   * retry.
+   */
   readonly mayShareId?: boolean
   /** The topic's writes may be forwarded to Kafka, which recognizes only the last five batches of a producer. */
   readonly mayBeForwarded?: true
@@ -51,26 +58,28 @@ export interface ProducerOptions {
   readonly partitions: number
   readonly codec: number
   readonly payloadBytesMax: number
-  /** Between batches, on the average. */
+  /** The average pause between batches. */
   readonly pauseMs: number
   readonly requestTimeoutMs: number
   readonly acks: -1 | 0 | 1
-  /** Of Produce; from 13 on topics are named by their ids. */
+  /** The version of Produce. From version 13 on, requests identify topics by id. */
   readonly version: number
 }
 
-/** Kafka's bound for idempotent producers. */
+/** Kafka's limit for idempotent producers. */
 const IN_FLIGHT_MAX = 5
 const BATCHES_WAITING_MAX = 12
 const ANSWER_READ_LATE_MS = 100
-/** With nothing under way, a producer begins anew as often: what is first in its partitions is where most may go wrong. */
+/**
+ * The probability that an idle producer gets a new id. The first batches of an id are the most likely to expose bugs.
+ */
 const BEGIN_ANEW_CHANCE = 0.15
-/** A partition that does not know a producer lets it begin anywhere: as often it begins elsewhere than at 0. */
+/** The probability that a new producer id starts at a sequence other than 0, which a partition must accept. */
 const BEGIN_ELSEWHERE_CHANCE = 0.3
 const SEQUENCES = 2 ** 31
-/** Beside each new batch, as often. */
+/** The probability that an old batch is sent along with a new one. */
 const OLD_BATCH_CHANCE = 0.08
-/** Stands for an answer that was not asked for. */
+/** The placeholder for the response to a request with acks=0. */
 const NO_ANSWER = { responses: [] } as never as ResponseOf<typeof Produce>
 
 export interface Batch {
@@ -82,7 +91,7 @@ export interface Batch {
   readonly createdAtMs: number
   attempts: number
   state: "waiting" | "sent"
-  /** Its last attempt may have been appended. */
+  /** Whether the last attempt may have been appended. */
   isUnknown: boolean
   notBeforeMs: number
 }
@@ -92,15 +101,14 @@ interface State {
   readonly options: ProducerOptions
   producerId: number
   nextNumber: number
-  /** By partition: not acknowledged, in order. */
+  /** The unacknowledged batches of each partition, in order. */
   readonly queues: Array<Array<Batch>>
   readonly nextSequence: Array<number>
   readonly old: OldBatches
   inFlight: number
-  /** To which was sent last. */
+  /** The session that the last request was sent on. */
   session: Session | undefined
   readonly requestOrder: RequestOrder
-  /** Changes whenever something may be sent. */
   news: number
 }
 
@@ -134,7 +142,7 @@ export const produce = Effect.fnUntraced(function* (actor: Actor, planned: Produ
         yield* beginAnew(state)
       makeBatch(state)
       if (options.isIdempotent && actor.random.chance(OLD_BATCH_CHANCE)) yield* sendOld(state)
-      // Often some at once.
+      // Without a pause, batches come in bursts.
       if (actor.random.chance(0.6)) nextBatchMs = world.nowMs + actor.random.between(0, 2 * options.pauseMs)
       continue
     }
@@ -161,7 +169,7 @@ const initProducerId = Effect.fnUntraced(function* (actor: Actor) {
   }
 })
 
-/** As a client does that is restarted. */
+/** Gets a new producer id, as a restarted client does. */
 const beginAnew = Effect.fnUntraced(function* (state: State) {
   state.producerId = yield* initProducerId(state.actor)
   state.old.beginAnew()
@@ -201,7 +209,10 @@ const newBatch = (state: State, partition: number, baseSequence: number, count: 
   }
 }
 
-/** What stands first in its partition, or follows on what is under way for the first time. */
+/**
+ * A retry may be sent only at the head of its queue. A first attempt may be sent once all earlier batches are in
+ * flight.
+ */
 const maySend = (state: State, queue: ReadonlyArray<Batch>, index: number): boolean => {
   const batch = queue[index]!
   if (batch.state === "sent" || batch.notBeforeMs > state.actor.world.nowMs) return false
@@ -218,7 +229,7 @@ interface Sendable {
   readonly batch: Batch
 }
 
-/** Batches for one request, one of a partition: often one alone, also where several may go. */
+/** Picks the batches of the next request, at most one for each partition. Half of the requests get only one batch. */
 const nextRequest = (state: State): ReadonlyArray<Sendable> => {
   const sendable: Array<Sendable> = []
   for (const queue of state.queues) {
@@ -237,10 +248,10 @@ const sendWhatMay = Effect.fnUntraced(function* (state: State) {
       yield* Effect.sleep(random.between(RETRY_MS_MIN, RETRY_MS_MAX))
       return
     }
-    // Such a client ends what is under way before it goes to another agent.
+    // Such a client waits for its requests in flight before it moves to another agent.
     if (state.options.countsUnknown && state.inFlight > 0 && opened.success !== state.session) return
     state.session = opened.success
-    // What may be sent may have changed while the connection was opened.
+    // The sendable batches may have changed while the connection was being opened.
     const request = nextRequest(state)
     if (request.length === 0) return
     for (const { batch } of request) {
@@ -302,7 +313,7 @@ const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<S
   const sent = request.map((each) => ({ ...each, records: recordsOf(state, each.batch) }))
   const acknowledged = state.requestOrder.sending(session.connection)
   const outcome = yield* Effect.result(ask(state, sent, session))
-  // More is sent meanwhile, by one who does not know yet.
+  // The client reads the response late, and keeps sending in the meantime.
   if (state.options.countsUnknown) yield* Effect.sleep(ANSWER_READ_LATE_MS)
   state.inFlight--
   for (const { batch } of request) batch.state = "waiting"
@@ -314,7 +325,7 @@ const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<S
     return
   }
   if (outcome.success === NO_ANSWER) {
-    // Whoever asks for no answer does not care.
+    // With acks=0, a batch is never retried.
     for (const { queue, batch } of request) queue.splice(queue.indexOf(batch), 1)
     return
   }
@@ -327,14 +338,14 @@ const send = Effect.fnUntraced(function* (state: State, request: ReadonlyArray<S
       acknowledged(answer.index, answer.baseOffset)
     if (!take(state, each, { agent: session.agent, ...answer })) isAnyRefused = true
   }
-  // Metadata would be looked at again: another agent is named there, or perhaps does better.
+  // A real client would refresh its metadata now, and might then move to another agent.
   const sentAway = answers.find(({ errorCode }) => errorCode === errorCodes.NOT_LEADER_OR_FOLLOWER)
   if (sentAway !== undefined)
     yield* followLeader(actor, session, actor.truth.partition(state.options.topic, sentAway.index)!)
   else if (isAnyRefused && actor.random.chance(0.3)) yield* actor.client.leave(session)
 })
 
-/** Sends one old batch, or one before the first, outside of the order that the protocol asks for. */
+/** Sends an old batch or one before the first sequence, outside of the order that the protocol requires. */
 const sendOld = Effect.fnUntraced(function* (state: State) {
   const { actor, old } = state
   const picked = old.pick(actor.random)
@@ -352,11 +363,11 @@ const sendOld = Effect.fnUntraced(function* (state: State) {
   yield* Effect.forkChild(guarded(actor, sending), { startImmediately: true })
 })
 
-/** It was appended once or never will be: whatever the answer says must be true. */
+/** Sends an old batch, and checks the response. The batch was either appended once already, or must never be. */
 const takeOld = Effect.fnUntraced(function* (state: State, kind: OldBatch["kind"], sent: Sent, session: Session) {
   const { batch, records } = sent
   const outcome = yield* Effect.result(ask(state, [sent], session))
-  // More is sent meanwhile, by one who does not know yet.
+  // The client reads the response late, and keeps sending in the meantime.
   if (state.options.countsUnknown) yield* Effect.sleep(ANSWER_READ_LATE_MS)
   state.inFlight--
   if (outcome._tag === "Failure" || outcome.success === NO_ANSWER) return
@@ -375,7 +386,7 @@ interface Answered {
   readonly baseOffset: number
 }
 
-/** Acknowledges it to the checkers if it was. */
+/** Returns whether the response acknowledges the batch, and if so reports that to the checkers. */
 const isAcknowledged = (state: State, { batch, records }: Sent, { agent, errorCode, baseOffset }: Answered) => {
   const { actor, options } = state
   const { topic, isIdempotent } = options
@@ -395,7 +406,7 @@ const isAcknowledged = (state: State, { batch, records }: Sent, { agent, errorCo
   return true
 }
 
-/** Whether the batch was acknowledged. */
+/** Handles the response for a batch, and returns whether the batch was acknowledged. */
 const take = (state: State, sent: Sendable & Sent, answer: Answered): boolean => {
   const { queue, batch, records } = sent
   const { errorCode } = answer
@@ -443,7 +454,7 @@ const again = (state: State, batch: Batch): void => {
   batch.notBeforeMs = world.nowMs + random.between(RETRY_MS_MIN, RETRY_MS_MAX)
 }
 
-/** Answers that say that nothing was appended, and never will be, by this attempt. */
+/** The errors which guarantee that this attempt was not appended, and never will be. */
 const SURELY_REFUSED: ReadonlySet<number> = new Set([
   errorCodes.NOT_ENOUGH_REPLICAS,
   errorCodes.LEADER_NOT_AVAILABLE,
@@ -462,7 +473,7 @@ const RETRIABLE: ReadonlySet<number> = new Set([
   errorCodes.KAFKA_STORAGE_ERROR
 ])
 
-/** As the Java client decides: out of order is no wonder while an earlier batch is not acknowledged. */
+/** As in the Java client, an out-of-order error is not fatal while an earlier batch is unacknowledged. */
 const isFatal = ({ options }: State, { queue, batch }: Sendable, errorCode: number): boolean => {
   if (errorCode !== errorCodes.OUT_OF_ORDER_SEQUENCE_NUMBER) return !RETRIABLE.has(errorCode)
   const isBehind = (before: Batch): boolean =>

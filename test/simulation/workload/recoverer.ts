@@ -1,4 +1,7 @@
-/** An operator who runs `meridian metadata recover` by the handbook: first to look, then with the flags that it names. */
+/**
+ * An operator who runs `meridian metadata recover` as the runbook describes: first as a dry run, and then with the
+ * flags that it suggests.
+ */
 import { Effect, Exit, Result } from "effect"
 import { type RecoverFlags, recoverOpened } from "../../../bin/commands/metadata/recover.ts"
 import { openLog } from "../../../bin/commands/shared/offline-log.ts"
@@ -9,13 +12,13 @@ import { streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
 
 const COMMAND_MS_MAX = 1_800_000
-/** Statements of a command that was killed have ended by then. */
+/** The statements of a killed command have ended after this time. */
 const AGAIN_MS = 2_000
 
 interface Command extends Pick<RecoverFlags, "searchAgain" | "topicName"> {
   readonly accept: boolean
   readonly acceptGaps: boolean
-  /** A bucket that does not answer. */
+  /** A bucket that is unavailable to the command. */
   readonly away?: string | undefined
   readonly killAfterMs?: number
 }
@@ -33,7 +36,7 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
   const { world, cluster, plan } = simulation
   const random = streamOf(world.seed, "recoverer")
   const { database } = cluster
-  // Beside a recreated bucket, an unavailable one hides acknowledged segments from the first run.
+  // Together with a recreated bucket, an unavailable one hides acknowledged segments from the first run.
   const away = random.chance(plan.restore!.recreated === undefined ? 0.25 : 0.5)
     ? random.pick(cluster.bucketSet.buckets)
     : undefined
@@ -56,14 +59,15 @@ export const recoverByHandbook = (simulation: Simulation): Transcript => {
     run({ accept: true, acceptGaps, away, killAfterMs: random.magnitude(1_000, 60_000) })
     world.runUntil(world.nowMs + AGAIN_MS)
   }
-  // A bucket that was away may have restore guards and segments that the others have not.
+  // A bucket that was unavailable may have restore guards and segments that the others lack.
   for (const absent of new Set([away, undefined])) {
     const isFirst = tailSeq() === seq
     let { failure, printed } = run({ accept: true, acceptGaps, away: absent })
     if (failure?.includes("--accept-gaps") === true && !isFirst) {
       ;({ failure, printed } = run({ accept: true, acceptGaps: true, away: absent }))
     }
-    // With one bucket recreated and one unavailable, the only copy may be damaged. The recovery must wait for the bucket then.
+    // With one bucket recreated and one unavailable, the only copy may be damaged. The recovery must wait for the
+    // bucket then.
     if (absent !== undefined && failure?.includes("no available bucket has a valid copy of them") === true) continue
     if (failure !== undefined) world.fail("restored", "the recovery does not end well", { failure })
     const [promised, back] = [dryRun, printed].map((text) => /^(\d+) records (can come|are) back$/m.exec(text)?.[1])

@@ -1,6 +1,6 @@
 /**
- * What applications do at the source of a mirror, all the time: records in plain batches and in transactions, positions of groups.
- * And what the source does with them: compactions, deletions, more partitions, other settings, leaders that move.
+ * The continuous activity at a mirror's source. Applications write plain and transactional batches, and commit group
+ * offsets. The cluster compacts and deletes records, adds partitions, changes configs, and moves leaders.
  */
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
@@ -12,27 +12,27 @@ import { encodePayload } from "./payload.ts"
 export interface SourcePlan {
   readonly brokers: ReadonlyArray<string>
   readonly topics: number
-  /** Between two changes. */
+  /** The average pause between two changes. */
   readonly pauseMs: number
   readonly hasDeletions: boolean
 }
 
-/** Beyond the numbers of producers here. */
+/** Above the indexes of the producers that write to Meridian. */
 const FIRST_PRODUCER = 1_000
 const PRODUCERS = 4
-/** Where a partition begins whose first records are long gone. */
+/** The start offset of a partition whose first records were deleted long ago. */
 const FAR_OFFSET = 5_000_000_000
 const RECORDS_MAX = 5
 const PARTITIONS_MAX = 4
 const FIRST_CHANGES = 40
-/** One of so many commits may move a group backwards. */
+/** One commit in this many may move a group backwards. */
 const COMMITS_PER_RESET = 4
 const GROUPS = ["old-billing", "old-reports"]
 const CONFIGS: ReadonlyArray<readonly [string, string]> = [
   ["max.message.bytes", "300000"],
   ["max.message.bytes", "2000000"],
   ["retention.ms", "604800000"],
-  // Nobody but Kafka knows it.
+  // A config that Meridian does not support.
   ["unclean.leader.election.enable", "true"]
 ]
 
@@ -54,7 +54,7 @@ export class SourceWriter {
     this.#random = streamOf(source.world.seed, "source writer")
   }
 
-  /** Begins with some records that are there already. */
+  /** Creates the topics with some initial records, and then keeps changing the source until the workload ends. */
   start(isOver: () => boolean): void {
     const random = this.#random
     for (let index = 0; index < this.#plan.topics; index++) {
@@ -124,7 +124,7 @@ export class SourceWriter {
     this.#tell(`the transaction of ${producerId} is ${open.transaction.state}: ${ends.join(", ")}`)
   }
 
-  /** What is open now and then stays so for ever. */
+  /** Ends most of the open transactions. The others stay open forever. */
   #endAll(): void {
     for (const producerId of this.#open.keys()) if (this.#random.chance(0.7)) this.#endTransaction(producerId)
     this.#source.changed()
@@ -138,7 +138,7 @@ export class SourceWriter {
     }
   }
 
-  /** Mostly a part of what is there, sometimes all. */
+  /** Usually deletes a part of the log, and sometimes all of it. */
   #delete(log: SourceLog): void {
     const random = this.#random
     log.deleteBefore(random.chance(0.1) ? log.nextOffset : random.whole(log.startOffset, log.nextOffset))

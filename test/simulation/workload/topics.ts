@@ -21,7 +21,7 @@ export const createTopicsRequest = (topics: ReadonlyArray<NewTopic>) => ({
   }))
 })
 
-/** Ends when all exist. */
+/** Creates the topics, and retries until all of them exist. */
 export const ensureTopics = Effect.fnUntraced(function* (actor: Actor, topics: ReadonlyArray<NewTopic>) {
   const { client, random } = actor
   let missing = topics

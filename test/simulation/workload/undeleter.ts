@@ -1,4 +1,4 @@
-/** Sets a short grace for deleted topics, and brings some of them back, through whichever agent runs. */
+/** Sets a short grace period for deleted topics, and undeletes some of them through a random agent. */
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
@@ -10,7 +10,7 @@ import { guarded } from "./actor.ts"
 export const DELETE_GRACE_MS = 5_000
 const GRACE_CONFIG = "meridian.delete.grace.ms"
 
-/** Again and again until the work is over. Whether it is answered does not matter: the log says what happened. */
+/** Repeats until the workload ends. It ignores the results, because the log shows what has happened. */
 export const undeleteTopics = (simulation: Simulation, isOver: () => boolean): void => {
   const { world, cluster, truth } = simulation
   const random = streamOf(world.seed, "undeleter")

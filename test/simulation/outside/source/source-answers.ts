@@ -1,4 +1,4 @@
-/** What brokers of the simulated source answer, API by API. */
+/** The request handlers of the simulated source's brokers, one for each API. */
 import { Effect } from "effect"
 import { PRODUCE_BY_NAME } from "#core/client/producer.ts"
 import { FETCH_BY_NAME } from "#core/client/reader-loops.ts"
@@ -64,7 +64,7 @@ export const answerOf = (
   return Effect.map(answer(broker, decodeRequestBody(api, header, frame), caller), (body) => ({ api, body }))
 }
 
-/** Of a topic's own configs and of the defaults. */
+/** Kafka's `ConfigSource` codes for a topic's own configs and for defaults. */
 const CONFIG_SOURCES = { topic: 1, default: 5 } as const
 const EARLIEST = -2
 
@@ -165,7 +165,9 @@ const findCoordinator = (
   return coordinatorKeys.length === 0 ? find(key) : { coordinators: coordinatorKeys.map(find) }
 }
 
-/** The members of a group commit directly, so a request is accepted only without a member id, and for an empty group. */
+/**
+ * The members of a group commit directly, so a request is accepted only without a member id, and for an empty group.
+ */
 const offsetCommit = (
   { source, nodeId }: SourceBroker,
   { groupId, memberId, topics }: RequestOf<typeof OffsetCommit>

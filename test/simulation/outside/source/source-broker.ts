@@ -1,7 +1,7 @@
 /**
- * A broker of the simulated source: it serves the requests of a mirror, by Kafka's protocol, from a process of its own.
+ * A broker of the simulated source. It runs in its own process, and serves a mirror's requests over the Kafka protocol.
  *
- * Requests of a connection are answered in their order. Only the leader of a partition gives its records.
+ * It responds to the requests of a connection in order. Only the leader of a partition serves its records.
  */
 import { Effect, Latch } from "effect"
 import { ResponseReader } from "#core/client/response-reader.ts"
@@ -40,7 +40,7 @@ export class SourceBroker implements BrokerParts {
   readonly source: SourceCluster
   readonly process: Process
   readonly nodeId: number
-  /** Opened when there may be more to read. */
+  /** Opens when there may be new records to read. */
   readonly news = Latch.makeUnsafe()
   readonly sessions = new SourceSessions()
 
@@ -50,7 +50,7 @@ export class SourceBroker implements BrokerParts {
     this.nodeId = nodeId
   }
 
-  /** The partition, or why this broker does not answer for it. */
+  /** Returns the partition if this broker leads it, and otherwise an error code. */
   leads(topic: string, partition: number): SourceLog | number {
     const log = this.source.topics.get(topic)?.partitions[partition]
     if (log === undefined) return errorCodes.UNKNOWN_TOPIC_OR_PARTITION

@@ -1,8 +1,8 @@
 /**
- * The simulated source of a mirror: an older Kafka cluster with topics, groups and brokers that die, freeze and come back.
+ * The simulated source of a mirror: a Kafka cluster with topics, groups, and brokers that die, freeze and restart.
  *
- * What is replicated is on all brokers. Of each partition one broker is the leader; where that one is silent for a while,
- * another follows. All of this is the outside world's: only what brokers answer runs in processes (source-broker.ts).
+ * Replicated records are on all brokers. Each partition has one leader, which is replaced if it is unresponsive for a
+ * while. This state belongs to the environment. Only the request handlers run in processes (source-broker.ts).
  */
 import { type Uuid, uuidFromRandom } from "#core/model/uuid.ts"
 import { type Acl } from "#core/security/acl.ts"
@@ -16,13 +16,13 @@ import { SourceLog } from "./source-log.ts"
 import { SOURCE_PORT, SOURCE_REGION } from "./source-place.ts"
 import { type SourceFault } from "./source-faults.ts"
 
-/** A broker that is silent for so long leads nothing any more. */
+/** An unresponsive broker loses its leaderships after this time. */
 const ELECTION_MS = [200, 2_500] as const
 
 export interface SourceTopic {
   readonly name: string
   readonly topicId: Uuid
-  /** Those that are set for the topic itself. */
+  /** The configs that are set on the topic itself. */
   readonly configs: Map<string, string>
   readonly partitions: Array<SourceLog>
 }
@@ -33,7 +33,7 @@ export interface SourcePosition {
 }
 
 export class SourceGroup {
-  /** By topic and partition: all that were ever committed, in order. */
+  /** For each partition, all offsets that were ever committed, in order. */
   readonly committed = new Map<SourceLog, Array<SourcePosition>>()
   /** The partitions for which an open transaction has an offset. */
   readonly pending = new Set<SourceLog>()
@@ -60,7 +60,7 @@ export class SourceCluster {
   readonly groups = new Map<string, SourceGroup>()
   /** Settings that topics inherit. */
   readonly defaults = new Map([["segment.bytes", "1073741824"]])
-  /** Names of APIs that brokers do not offer. */
+  /** The names of the APIs that the brokers do not support. */
   readonly lacking = new Set<string>()
   /** The topics for which clients lack the Write permission. */
   readonly unwritable = new Set<string>()
@@ -75,7 +75,7 @@ export class SourceCluster {
   fetchesById = true
   /** Brokers only advertise this API, by which a mirror recognizes Kafka 2.5. */
   initProducerIdVersion = 3
-  /** Undefined: there is no authorizer. */
+  /** Undefined if the cluster has no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
   readonly faults = new RandomFaults<SourceFault>()
   /** How often each path has been exercised. */
@@ -108,7 +108,7 @@ export class SourceCluster {
     return [...this.topics.values()].flatMap(({ partitions }) => partitions)
   }
 
-  /** Those that others count on. */
+  /** The brokers that are running. */
   get brokers(): ReadonlyArray<{ readonly nodeId: number; readonly name: string }> {
     return this.#hosts.filter(isWell)
   }
@@ -131,14 +131,14 @@ export class SourceCluster {
     return log
   }
 
-  /** Another broker leads it from now on. */
+  /** Moves the partition's leadership to another running broker, if there is one. */
   moveLeader(log: SourceLog): void {
     const others = this.#hosts.filter((host) => isWell(host) && host.nodeId !== log.leader)
     if (others.length === 0) return
     this.#changeLeader(log, this.#random.pick(others).nodeId)
   }
 
-  /** Brokers that wait for records look again. */
+  /** Wakes the requests that wait for records or for replication. */
   changed(): void {
     this.watcher?.changed()
     for (const { broker } of this.#hosts) {
@@ -171,13 +171,13 @@ export class SourceCluster {
     return this.groups.get(groupId)!
   }
 
-  /** Undefined: all are gone. */
+  /** Returns the group's coordinator, or undefined if all brokers are down. */
   coordinatorOf(groupId: string): { readonly nodeId: number; readonly name: string } | undefined {
     const well = this.brokers
     return well[Buffer.from(groupId).reduce((sum, byte) => sum + byte, 0) % Math.max(1, well.length)]
   }
 
-  /** kill -9, until the answer is called. */
+  /** Kills a broker as `kill -9` does, and keeps it down until the returned function is called. */
   kill(name: string, manner: "reset" | "vanish"): () => void {
     const host = this.#hostNamed(name)
     host.holds++

@@ -1,6 +1,6 @@
 /**
- * Fetches at a broker of the simulated source, with sessions as Kafka has them (KIP-227): a client names only what has changed, and is
- * told only of partitions with news.
+ * Fetch requests at a broker of the simulated source, with incremental fetch sessions (KIP-227). A client sends only
+ * the partitions that have changed, and the response has only the partitions with updates.
  */
 import { Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -20,7 +20,7 @@ interface Asked {
   readonly partition: number
   readonly fetchOffset: number
   readonly partitionMaxBytes: number
-  /** What the client knows; undefined: nothing, so that it is answered in any case. */
+  /** The state that was last sent to the client. If it is undefined, the next response includes the partition. */
   told: string | undefined
 }
 
@@ -33,7 +33,7 @@ interface Session {
 const NO_SESSION = 0
 const FINAL_EPOCH = -1
 export const READ_COMMITTED = 1
-/** Some brokers have no room for more. */
+/** The limit is low, so that some clients get no session. */
 const SESSIONS_MAX = 3
 /** The delay exceeds the lease of forwarded writes. */
 const SLOW_FETCH_MS = [1_200, 2_400] as const
@@ -42,7 +42,7 @@ export class SourceSessions {
   readonly #sessions = new Map<number, Session>()
   #lastId = 0
 
-  /** Answers with an error code where the client must begin anew. */
+  /** Returns the request's session, or an error code if the client must start a new one. */
   open({ sessionId, sessionEpoch, topics, forgottenTopicsData }: Request): Session | number {
     const asked = topics.flatMap(({ topic, topicId, partitions }) =>
       partitions.map((each): [string, Asked] => [
@@ -69,7 +69,7 @@ export class SourceSessions {
   }
 }
 
-/** Waits for records, as long as it may. */
+/** Handles a fetch, and waits up to `maxWaitMs` for records. */
 export const fetch = Effect.fnUntraced(function* (
   broker: SourceBroker,
   request: Request,
@@ -131,7 +131,7 @@ const responseOf = (
     asked.told = told
     return isNews
   })
-  // The next request is filled from the others first.
+  // Move the partitions that returned records to the end, so that the next fetch serves the others first.
   for (const [asked, { records }] of news) {
     const key = `${asked.topic || asked.topicId}/${asked.partition}`
     if ((records?.length ?? 0) > 0 && partitions.delete(key)) partitions.set(key, asked)

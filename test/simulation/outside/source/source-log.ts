@@ -1,8 +1,8 @@
 /**
- * One partition of the simulated source of a mirror [pure]: what it has, and what it ever had.
+ * One partition of a mirror's simulated source, with its current and former contents [pure].
  *
- * It is as Kafka's: batches keep their offsets, a compaction takes batches or records out of them and moves nothing, and a deletion
- * moves the start on, perhaps into the middle of a batch.
+ * As in Kafka, batches keep their offsets. Compaction removes whole batches or their records. A deletion advances the
+ * log start offset, possibly into the middle of a batch.
  */
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
@@ -17,15 +17,15 @@ export interface SourceBatch {
   readonly baseOffset: number
   readonly nextOffset: number
   readonly isControl: boolean
-  /** Of its marker too. */
+  /** The transaction to which the batch or marker belongs. */
   readonly transaction: SourceTransaction | undefined
   /** The client whose Produce request had the batch. Applications that the simulation runs at the source have none. */
   readonly clientId?: string
-  /** Its bytes now. */
+  /** The current bytes of the batch. */
   bytes: Buffer
-  /** All that they ever were. */
+  /** Every version of the bytes, before and after compaction. */
   readonly forms: Array<Buffer>
-  /** A compaction has taken all of it. */
+  /** Whether compaction has removed the whole batch. */
   isCompacted: boolean
 }
 
@@ -34,7 +34,7 @@ export interface SourcePlace {
   readonly partition: number
 }
 
-/** Markers: a key of version and type, a value of version and epoch of the coordinator. */
+/** The key of a marker has a version and a type. Its value has a version and the coordinator's epoch. */
 const MARKER_TYPES = { aborted: 0, committed: 1 } as const
 const MARKER_VALUE_BYTES = 6
 
@@ -43,10 +43,10 @@ export class SourceLog implements SourcePlace {
   readonly partition: number
   startOffset: number
   nextOffset: number
-  /** Node id; -1: nobody leads it. */
+  /** The leader's node id, or -1 if there is no leader. */
   leader = -1
   leaderEpoch = 0
-  /** Ascending by offset: also those that are gone. */
+  /** All batches in offset order, including compacted and deleted ones. */
   readonly batches: Array<SourceBatch> = []
   readonly producers = new SourceProducers()
   /** The offset of the first batch that only the leader has. */
@@ -67,14 +67,14 @@ export class SourceLog implements SourcePlace {
     return Math.min(this.nextOffset, this.#unreplicatedOffset)
   }
 
-  /** Those that a reader may still get. */
+  /** The batches that a consumer can still fetch. */
   get present(): ReadonlyArray<SourceBatch> {
     return this.batches.filter(
       ({ isCompacted, nextOffset }) => !isCompacted && nextOffset > this.startOffset && nextOffset <= this.highWatermark
     )
   }
 
-  /** Where what is decided ends. */
+  /** The offset of the first open transaction, or else the high watermark. */
   get lastStableOffset(): number {
     const open = this.batches.find(({ transaction }) => transaction?.state === "open")
     return open === undefined ? this.highWatermark : Math.max(open.baseOffset, this.startOffset)
@@ -122,7 +122,7 @@ export class SourceLog implements SourcePlace {
     this.#unreplicatedOffset = endOffset >= this.nextOffset ? Infinity : Math.max(endOffset, this.highWatermark)
   }
 
-  /** The marker by which the transaction ends here. */
+  /** Appends the transaction's marker. */
   end(transaction: SourceTransaction, timestampMs: number): void {
     const key = Buffer.alloc(4)
     key.writeInt16BE(MARKER_TYPES[transaction.state as "aborted" | "committed"], 2)
@@ -132,7 +132,7 @@ export class SourceLog implements SourcePlace {
     )
   }
 
-  /** Takes all of a batch, or its records only: never of an open transaction, nor the last one. */
+  /** Removes a whole batch or only its records. Markers, open transactions and the last batch are never compacted. */
   compact(batch: SourceBatch, manner: "whole" | "records"): void {
     if (batch.isControl || batch.transaction?.state === "open" || batch === this.batches.at(-1)) return
     if (manner === "whole") {
@@ -143,7 +143,7 @@ export class SourceLog implements SourcePlace {
     batch.forms.push(batch.bytes)
   }
 
-  /** As after the election of a leader that was behind. The offset is where a batch begins. */
+  /** Truncates the log, as after the election of a lagging leader. The offset must be the start of a batch. */
   truncate(offset: number): void {
     this.batches.splice(this.batches.findIndex(({ baseOffset }) => baseOffset === offset))
     this.nextOffset = offset
@@ -166,7 +166,9 @@ export class SourceLog implements SourcePlace {
       }))
   }
 
-  /** Whole batches from the one that holds the offset on: the first, and others within the bytes. */
+  /**
+   * Returns whole batches, starting with the one that contains the offset. Only the first batch may exceed `bytesMax`.
+   */
   read(offset: number, bytesMax: number, endOffset: number): ReadonlyArray<Buffer> {
     const found: Array<Buffer> = []
     let bytes = 0
@@ -180,7 +182,7 @@ export class SourceLog implements SourcePlace {
   }
 }
 
-/** As a compaction leaves a batch whose producer must stay known. */
+/** Returns the empty batch that compaction leaves in order to retain a producer's state. */
 const withoutRecords = (bytes: Buffer): Buffer => {
   const left = Buffer.from(bytes.subarray(0, batchHeader.BATCH_HEADER_BYTES))
   left.writeInt32BE(left.length - batchHeader.BATCH_LENGTH_OVERHEAD_BYTES, batchHeader.AT_BATCH_LENGTH)

@@ -1,8 +1,8 @@
 /**
  * Produce requests at a broker of the simulated source.
  *
- * The leader appends a batch at once, and responds when the batch is replicated. Until then readers do not see the batch,
- * and it can be lost with its leader. A request takes effect even if its client has closed the connection.
+ * The leader appends a batch at once, and responds when the batch is replicated. Until then readers do not see the
+ * batch, and it can be lost with its leader. A request takes effect even if its client has closed the connection.
  */
 import { Effect } from "effect"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
