@@ -1,8 +1,8 @@
 /**
- * Runs scenarios against a cluster, several at a time, and counts by client.
+ * Runs scenarios against a cluster, several at a time, and counts the results by client.
  *
- * Invariant: every chosen scenario is told once, as passed, failed, known to fail or skipped with a reason. A scenario
- * of the known failures that passes is a failure.
+ * Invariant: every selected scenario is reported once, as passed, failed, known to fail, or skipped with a reason. A
+ * scenario that is listed as a known failure but passes counts as a failure.
  */
 import { randomBytes } from "node:crypto"
 import { mkdirSync, rmSync, writeFileSync } from "node:fs"
@@ -19,7 +19,7 @@ export interface BenchOptions {
   readonly bootstrap: readonly string[]
   readonly dir: string
   readonly scenarios: readonly Scenario[]
-  /** How many run at the same time. */
+  /** The number of scenarios that run at the same time. */
   readonly jobs: number
   readonly deadlineMs: number
   readonly say: (line: string) => void
@@ -33,7 +33,7 @@ export interface Count {
 }
 export type Counts = ReadonlyMap<Client, Count>
 
-/** Moves replicas between a broker's disks: every Apache Kafka offers it, and Meridian has none. */
+/** This API moves replicas between a broker's disks. Only Apache Kafka offers it, so it identifies the broker. */
 const ALTER_REPLICA_LOG_DIRS = 34
 const linesShown = 3
 const textShown = 600
@@ -77,7 +77,7 @@ export async function runBench(options: BenchOptions): Promise<Counts> {
   return counts
 }
 
-/** One line per client that had something to do. */
+/** Returns one line for each client that has at least one selected scenario. */
 export function countLines(counts: Counts): readonly string[] {
   return [...counts]
     .filter(([, { passed, failed, known, skipped }]) => passed + failed + known + skipped > 0)
@@ -96,7 +96,7 @@ export function totalOf(counts: Counts): Count {
   return total
 }
 
-/** The seconds that it took, or what was wrong. */
+/** Runs a scenario. Returns its duration in seconds if it passes, and the error text if it fails. */
 async function decide(scenario: Scenario, place: Place, deadlineMs: number): Promise<number | string> {
   mkdirSync(place.dir, { recursive: true })
   const startedAtMs = performance.now()
@@ -111,7 +111,7 @@ async function decide(scenario: Scenario, place: Place, deadlineMs: number): Pro
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error)
     writeFileSync(join(place.dir, "failure.txt"), `${text}\n${error instanceof Error ? error.stack : ""}\n`)
-    // A program's last lines say what was wrong; its command comes first.
+    // A program's error message starts with the command. The cause is in the last lines.
     return text.trim().split("\n").slice(-linesShown).join(" | ").slice(-textShown)
   } finally {
     clearTimeout(timer)

@@ -1,4 +1,7 @@
-/** franz-go and its admin client kadm, which speak the newest versions (test/peers/franz-go/scenarios.go). */
+/**
+ * Scenarios for franz-go and its admin client kadm, which use the newest API versions
+ * (test/peers/franz-go/scenarios.go).
+ */
 import { franzGoScenario } from "../peers/franz-go/franz-go.ts"
 import { type Scenario } from "./scenario.ts"
 

@@ -1,4 +1,7 @@
-/** Kafka's own tools and its verifiable clients: what an operator types, and the group protocols of the Java client. */
+/**
+ * Scenarios for Kafka's own tools and verifiable clients. They cover an operator's commands and the group protocols of
+ * the Java client.
+ */
 import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,7 +15,7 @@ import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 const needs: readonly Need[] = ["kafka"]
 const heapMiB = 128
 
-/** What an administration tool prints; fails with what it says where it does not end well. */
+/** Runs an admin tool and returns its stdout. If the exit code is not 0, fails with the tool's output. */
 async function tool(place: Place, client: number, name: string, args: readonly string[]): Promise<string> {
   const all = ["--bootstrap-server", place.bootstrap(client), ...args]
   const { code, stdout, stderr } = await place.tools.call(name, all, stepDeadlineMs)
@@ -35,7 +38,7 @@ async function consoleProduce(place: Place, topic: string, records: readonly str
   assert(!stderr.includes("ERROR"), stderr)
 }
 
-/** Columns of the tools' tables by their titles. */
+/** Parses a table that a tool has printed into rows, keyed by column title. */
 function table(text: string): ReadonlyArray<Readonly<Record<string, string>>> {
   const rows = text
     .split("\n")
@@ -52,7 +55,7 @@ interface Event {
   readonly partitions?: ReadonlyArray<{ readonly topic: string; readonly partition: number }>
 }
 
-/** A verifiable consumer, by what it says. */
+/** A verifiable consumer, with the state that its printed events report. */
 interface Member {
   readonly running: Running
   owned: Set<number>
@@ -86,14 +89,16 @@ function hear(member: Member, { name, count = 0, partitions = [] }: Event): void
   }
 }
 
-/** Two members share a topic, one leaves, the other goes on; the tools tell the same of the group. */
+/**
+ * Two members share a topic. One leaves, and the other takes over. kafka-consumer-groups must report the same state.
+ */
 async function verifiable(place: Place, protocol: readonly string[]): Promise<void> {
   const [topic, group] = [place.named("verified"), place.named("group")]
   const partitions = 4
   await createTopic(place, topic, partitions)
   const produce = async (count: number): Promise<void> => {
     const args = ["--bootstrap-server", place.bootstrap(2), "--topic", topic, "--max-messages", String(count)]
-    // Without keys a partition may get nothing, and then no group commits an offset there.
+    // Without keys, a partition may get no records, and the group would commit no offset for it.
     args.push("--repeating-keys", "100")
     const { stdout } = await kafkaTool("verifiable-producer", args, { deadlineMs: stepDeadlineMs, heapMiB })
     assert.match(stdout.toString(), new RegExp(`"acked":${count}\\b`))

@@ -1,11 +1,14 @@
-/** kafkajs: its consumer knows groups only, and its admin client the old AlterConfigs and OffsetFetch. */
+/**
+ * Scenarios for kafkajs. Its consumer works only in groups, and its admin client uses the old AlterConfigs and
+ * OffsetFetch.
+ */
 import { strict as assert } from "node:assert"
 import { type Consumer, Kafka, logLevel } from "kafkajs"
 import { until } from "../until.ts"
 import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 
 const partitions = 6
-/** The client's own enumeration is not among what Node sees of its exports. */
+/** kafkajs has an enum for this value, but Node does not detect it as a named export. */
 const TOPIC_RESOURCE = 2
 
 function kafkaOf(place: Place, client: number): Kafka {

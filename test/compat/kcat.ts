@@ -1,4 +1,4 @@
-/** Debian's kcat, whose librdkafka 2.0 is the oldest client here: it wants the old versions of each API too. */
+/** Scenarios for Debian's kcat. Its librdkafka 2.0 is the oldest client here, and needs old versions of each API. */
 import { strict as assert } from "node:assert"
 import { type Finished, run } from "../peers/child-process.ts"
 import { createTopic } from "../system/harness.ts"
@@ -75,7 +75,7 @@ export const kcatScenarios: readonly Scenario[] = [
       }
       await produce(0)
       const [last = ""] = (await kcat(place, 1, ["-C", "-q", "-e", "-t", topic, "-f", "%T\\n"])).slice(-1)
-      // Its clock decides: the second ten must be younger than the first.
+      // kcat timestamps records with this machine's clock. The next ten must be newer than the first ten.
       while (Date.now() <= Number(last)) await new Promise((resolve) => setImmediate(resolve))
       const betweenMs = Date.now()
       await produce(10)

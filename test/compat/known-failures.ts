@@ -1,13 +1,14 @@
 /**
- * Scenarios that fail against Meridian, each with its reason. One that passes fails the run: the list can only shrink.
+ * Scenarios that are known to fail against Meridian, each with its reason. If one of them passes, the run fails, so
+ * that its entry gets removed.
  *
- * Against a real Kafka nothing is excused.
+ * The list does not apply to runs against Apache Kafka.
  */
 import { type Client } from "./scenario.ts"
 
 export interface KnownFailure {
   readonly client: Client
-  /** The scenario's whole name. */
+  /** The scenario's full name. */
   readonly name: string
   readonly reason: string
 }

@@ -1,7 +1,9 @@
 /**
- * librdkafka through confluent-kafka (librdkafka.py): the newest of PyPI, and Debian's 2.0, which speaks old versions.
+ * Scenarios for librdkafka, through confluent-kafka: the newest release on PyPI, and Debian's 2.0, which uses old API
+ * versions.
  *
- * The scenarios are Python functions; a name here is that of its function there, with blanks for underscores.
+ * The scenarios are Python functions in librdkafka.py. A function's name is its scenario's name, with underscores for
+ * spaces and punctuation.
  */
 import { fileURLToPath } from "node:url"
 import { run } from "../peers/child-process.ts"
@@ -26,7 +28,7 @@ const newest = [
   "classic and new members in one group",
   "the admin client sees and changes topics, configs, groups and offsets"
 ]
-/** The others say little that these do not. */
+/** The scenarios that `npm run test:system` also runs. The others add little coverage. */
 const brief = new Set([classic[0], classic[1], classic[2], classic[3], newest[0], newest[3]])
 
 function scenario(client: "librdkafka" | "librdkafka-2.0", name: string): Scenario {

@@ -1,14 +1,14 @@
 /**
- * The compatibility bench: real clients against any cluster, `npm run test:compat -- [OPTIONS]`.
+ * The compatibility suite runs real clients against any cluster: `npm run test:compat -- [OPTIONS]`.
  *
- *   --bootstrap HOST:PORT[,…]  the cluster; several times for several regions. Without it three regions are started
- *   --against kafka            starts a real Apache Kafka of three nodes instead
- *   --only PATTERN             scenarios whose "client: name" matches this regular expression
- *   --jobs N                   so many at the same time (3)
- *   --list                     says what there is, and what cannot run here
+ *   --bootstrap HOST:PORT[,…]  the cluster to test, once per region; by default, a three-region cluster is started
+ *   --against kafka            start a three-node Apache Kafka cluster instead
+ *   --only PATTERN             run the scenarios whose "client: name" matches this regular expression
+ *   --jobs N                   the number of scenarios that run at the same time (3)
+ *   --list                     list the scenarios, and report which cannot run on this machine
  *
- * Prints a line per scenario, a count per client, and at last `N passed, N failed, N skipped`. Exit code 1 when one
- * failed, or passed although known-failures.ts names it; 2 for wrong options.
+ * Prints one line per scenario, the counts per client, and finally `N passed, N failed, N skipped`. The exit code is 1
+ * if a scenario failed, or passed although known-failures.ts lists it. It is 2 for invalid options.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -58,7 +58,7 @@ async function main(): Promise<number> {
   return total.failed === 0 ? 0 : 1
 }
 
-/** Against the clusters that were named, or one of its own for as long as it takes. */
+/** Runs the scenarios against the given cluster, or starts a cluster for the duration of the run. */
 async function runIn(dir: string, chosen: readonly Scenario[], { against, bootstrap, jobs }: Options): Promise<Count> {
   const own = bootstrap.length > 0 ? undefined : await startCluster(against, join(dir, "cluster"))
   try {

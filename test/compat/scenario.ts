@@ -1,9 +1,9 @@
 /**
- * What a compatibility scenario is: one thing that a client does against a cluster that it did not start.
+ * A compatibility scenario tests one client behavior against a cluster that is already running.
  *
- * It works with topics and groups of its own, by names that no other run has, so that scenarios run beside each other
- * and against clusters that hold other data. It must pass against a real Apache Kafka: what only Meridian does is none
- * of its business.
+ * Each scenario uses its own topics and groups, with unique names. Scenarios can therefore run concurrently, and
+ * against clusters that hold other data. A scenario must pass against Apache Kafka, so it cannot test features that
+ * only Meridian has.
  */
 import { type ToolShell } from "../peers/apache-kafka/tool-shell.ts"
 import { type Need } from "../system/requirements.ts"
@@ -22,18 +22,18 @@ export type Client = (typeof CLIENTS)[number]
 
 export interface Scenario {
   readonly client: Client
-  /** What it shows, in words that say what broke when it fails. */
+  /** The behavior under test, worded so that a failure shows what broke. */
   readonly name: string
   readonly needs: readonly Need[]
-  /** Whether `npm run test:system` runs it too, within its few minutes. */
+  /** Whether `npm run test:system`, which must finish in a few minutes, also runs the scenario. */
   readonly isBrief?: true
   readonly run: (place: Place) => Promise<void>
 }
 
 export interface Place {
-  /** Addresses for the n-th client of a scenario: another region's for each, where the cluster has several. */
+  /** Returns the addresses for a scenario's n-th client. The clients are spread over the cluster's regions. */
   readonly bootstrap: (client?: number) => string
-  /** A name that only this scenario of this run has. */
+  /** Returns a name that is unique to this scenario and this run. */
   readonly named: (word: string) => string
   /** An empty folder. */
   readonly dir: string
@@ -41,5 +41,5 @@ export interface Place {
   readonly tools: ToolShell
 }
 
-/** Every step that waits for a client gives up after so long: a group of the new protocol takes some heartbeats. */
+/** The deadline of every step that waits for a client. A KIP-848 group needs several heartbeats to rebalance. */
 export const stepDeadlineMs = 90_000

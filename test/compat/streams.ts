@@ -1,4 +1,7 @@
-/** Kafka Streams (StreamsApp.java): repartition and changelog topics, state that comes back from them after a restart. */
+/**
+ * Scenarios for Kafka Streams (StreamsApp.java). They cover repartition and changelog topics, and restoring state after
+ * a restart.
+ */
 import { join } from "node:path"
 import { installProgram, javaArguments } from "../peers/apache-kafka/installation.ts"
 import { type Running, start, stop } from "../peers/child-process.ts"
@@ -14,7 +17,7 @@ const partitions = 3
 const instances = 2
 
 async function startApp(place: Place, app: "words" | "sales", instance: number): Promise<Running> {
-  // A folder that no other has: all state must come from the cluster.
+  // Each instance gets a new state directory, so it must restore all state from the cluster.
   const state = join(place.dir, `state-${instance}`)
   const args = [app, place.bootstrap(instance), place.named("app"), state, place.named("s")]
   return start("java", [...javaArguments(await installProgram("StreamsApp"), heapMiB), "StreamsApp", ...args], {
@@ -23,7 +26,7 @@ async function startApp(place: Place, app: "words" | "sales", instance: number):
   })
 }
 
-/** Ends an application as its user does, so that it commits what it has done. */
+/** Shuts an application down cleanly, so that it commits its progress. */
 async function end(running: Running): Promise<void> {
   running.child.stdin?.end()
   await until("the application has ended", stepDeadlineMs, () => !running.isRunning())
@@ -36,7 +39,7 @@ async function produce(place: Place, topic: string, records: ReadonlyArray<reado
   await platformaticProduce({ bootstrap: place.bootstrap(2), topic: place.named(topic), records: pairs })
 }
 
-/** Waits until the last value of each key is what is due. */
+/** Waits until the latest value of each key is the expected one. */
 async function expect(place: Place, topic: string, due: Readonly<Record<string, number>>): Promise<void> {
   let last = new Map<string, string>()
   const isDue = async (): Promise<boolean> => {
@@ -90,7 +93,7 @@ export const streamsScenarios: readonly Scenario[] = [
       ] as const) {
         const running = await startApp(place, "sales", instance)
         try {
-          // The table is read first where both have records.
+          // Streams reads the table's older records before the stream's, so the join finds every shop.
           await produce(place, "s-sales", sales(amount))
           await expect(place, "s-sums", { oslo: sum, rome: sum })
           await end(running)

@@ -1,6 +1,6 @@
 /**
- * Put-if-absent between writers that know nothing of each other: several stores on one bucket, each with connections of its
- * own. For real servers, whose own locking decides.
+ * Tests put-if-absent with independent writers: several stores on one bucket, each with its own connections. The test
+ * is for real servers, where the server's locking picks the winner.
  */
 import { assert, it } from "@effect/vitest"
 import { Effect, Result, type Scope } from "effect"
@@ -11,7 +11,7 @@ const STORES = 4
 const PUTS_OF_EACH = 4
 const ROUNDS = 20
 
-/** `openAll` opens so many stores on one empty place. */
+/** `openAll` opens `count` stores on the same empty location. */
 export const manyWritersContract = (contract: {
   readonly openAll: (count: number) => Effect.Effect<ReadonlyArray<ObjectStore>, ObjectStoreError, Scope.Scope>
   readonly conflictsWhenRacing?: ObjectStoreContract["conflictsWhenRacing"]

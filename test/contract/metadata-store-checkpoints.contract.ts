@@ -1,7 +1,6 @@
 /**
- * The part of the metadata store's contract that is about checkpoints: what is complete, what is deleted.
- *
- * Method: as metadata-store.contract.ts, which runs this.
+ * The part of the metadata store's contract that covers checkpoints: when one is complete, and how they are deleted.
+ * metadata-store.contract.ts runs these tests against each adapter.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -144,7 +143,8 @@ export const checkpoints = (make: Make): void => {
           store.writeCheckpointChunk({ shard, seq, chunk, chunkCount: 200, body: Buffer.from("a") })
         for (const seq of [10, 20, 30, 40])
           yield* writeCheckpoint(store, { shard: 0, seq, chunks: textChunks("a", "b") })
-        // Without its first chunk; with its first only; one of many; one that is written; one further on; another shard's.
+        // The incomplete checkpoints: 5 lacks its first chunk, 15 has only its first, 25 has many chunks, and 28 is
+        // still being written. 45 is not below `before`, and the second 15 belongs to another shard.
         yield* put(5, 7)
         yield* put(15, 0)
         for (const chunk of upTo(0, 99)) yield* put(25, chunk)

@@ -1,9 +1,9 @@
 /**
- * A process of its own for metadata-store-sqlite.slow.test.ts: node metadata-store-child.ts open|race|write FILE ARGUMENT.
+ * A child process of metadata-store-sqlite.slow.test.ts: `node metadata-store-child.ts open|race|write FILE ARGUMENT`.
  *
- * open: opens the database, registers the agent ARGUMENT, prints its node id, and ends.
- * race: appends ARGUMENT rows by compare-and-set, printing "seq nonce" of each that it won.
- * write: appends rows without end (ARGUMENT `fsync` or not), printing "seq nonce" after each; it waits to be killed.
+ * - open: opens the database, registers an agent named ARGUMENT, prints its node id, and exits.
+ * - race: appends ARGUMENT rows by compare-and-set, and prints "seq nonce" for each append that it wins.
+ * - write: appends rows until it is killed, and prints "seq nonce" after each. It syncs if ARGUMENT is `fsync`.
  */
 import { randomBytes } from "node:crypto"
 import { writeSync } from "node:fs"

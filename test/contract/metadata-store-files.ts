@@ -1,4 +1,4 @@
-/** Temporary database files, and processes of their own, for the tests of metadata stores. */
+/** Temporary database files and child processes for the metadata store tests. */
 import { type ChildProcess, spawn } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -12,22 +12,22 @@ export const temporaryDirectory = Effect.acquireRelease(
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
 )
 
-/** Of a file that is not there yet. */
+/** The path of a database file that does not exist yet. */
 export const temporaryFile = Effect.map(temporaryDirectory, (directory) => join(directory, "meridian.db"))
 
 export interface Child {
   readonly process: ChildProcess
-  /** Grows as it prints. */
+  /** The lines that the process has printed so far. */
   readonly lines: Array<string>
-  /** Ends with the exit code, or the signal's name. */
+  /** Resolves with the exit code or the signal's name. */
   readonly ended: Promise<number | string>
 }
 
-/** metadata-store-child.ts with the arguments, in a process of its own; killed at the end of the scope at the latest. */
+/** Runs metadata-store-child.ts as a child process, which is killed when the scope closes. */
 export const child = (args: ReadonlyArray<string>, onLine?: (child: Child) => void) =>
   childOf(new URL("./metadata-store-child.ts", import.meta.url), args, onLine)
 
-/** Any program; it may be told to end by the end of its standard input. */
+/** Runs any program in the same way. Its stdin is a pipe, so a test can close it as a request to exit. */
 export const childOf = (program: URL, args: ReadonlyArray<string>, onLine: (child: Child) => void = () => undefined) =>
   Effect.acquireRelease(
     Effect.sync((): Child => {

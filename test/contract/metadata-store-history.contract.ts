@@ -1,9 +1,9 @@
 /**
- * The part of the metadata store's contract that is about the log's past: trimming, index pages, notes. Checkpoints are in
- * metadata-store-checkpoints.contract.ts.
+ * The part of the metadata store's contract that covers the log's history: trimming, index pages and shard notes.
+ * Checkpoints are in metadata-store-checkpoints.contract.ts.
  *
- * Method: as metadata-store.contract.ts, which runs this. What only a database can hold, such as an incomplete checkpoint, is
- * tested beside its adapter.
+ * metadata-store.contract.ts runs these tests against each adapter. States that can be set up only directly in a
+ * database are tested with that database's adapter.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -196,7 +196,7 @@ const findingPages = (make: Make): void => {
       Effect.gen(function* () {
         const store = yield* make
         assert.equal(yield* found(store, since(0)), undefined)
-        // Timestamps of producers are not in order.
+        // Producers' timestamps can be out of order.
         yield* store.writeIndexPages([
           pageOf(0, 10, 100),
           pageOf(10, 20, 300),

@@ -1,7 +1,8 @@
 /**
- * The part of the metadata store's contract that is about segment lists and notes of progress.
+ * The part of the metadata store's contract that covers segment lists and progress notes.
  *
- * Method: as metadata-store.contract.ts, which runs this. A store knows nothing of a list's bytes, so they are any.
+ * metadata-store.contract.ts runs these tests against each adapter. A list is opaque to the store, so the tests use
+ * arbitrary bytes.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -38,7 +39,7 @@ const listsOf = (store: Store, change: Partial<SegmentListQuery> = {}) =>
     lists.map((list) => ({ ...list, list: Buffer.from(list.list) }))
   )
 
-/** Period and through seq of each. */
+/** Returns the period number and the `throughSeq` of each list. */
 const placesOf = (store: Store, change: Partial<SegmentListQuery> = {}) =>
   Effect.map(listsOf(store, change), (lists) => lists.map((list) => [list.periodMs / PERIOD_MS, list.throughSeq]))
 

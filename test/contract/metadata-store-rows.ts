@@ -1,4 +1,4 @@
-/** What the parts of the metadata store contract share: rows of a log, and how a store is asked for them. */
+/** Helpers that all parts of the metadata store contract share, to build, write and read log rows. */
 import { assert } from "@effect/vitest"
 import { Cause, Effect, Exit, type Scope } from "effect"
 import { portLimits } from "#core/ports/limits.ts"
@@ -6,7 +6,7 @@ import { type LogRow, type MetadataError, type MetadataStore } from "#core/ports
 
 export type Store = MetadataStore["Service"]
 
-/** An empty store of its own for each test. */
+/** Creates a separate, empty store for each test. */
 export type Make = Effect.Effect<Store, MetadataError, Scope.Scope>
 
 export const nonceOf = (n: number): string => n.toString(16).padStart(32, "0")
@@ -22,7 +22,7 @@ export const rowOf = (seq: number, change: Partial<LogRow> = {}): LogRow => ({
   ...change
 })
 
-/** Rows 1 to `count`. */
+/** Appends rows 1 to `count`. */
 export const fill = (store: Store, count: number, shard = 0): Effect.Effect<void, MetadataError> =>
   Effect.forEach(
     Array.from({ length: count }, (_, index) => rowOf(index + 1, { shard })),
@@ -33,11 +33,11 @@ export const fill = (store: Store, count: number, shard = 0): Effect.Effect<void
 export const readAll = (store: Store, after = 0, limit: number = portLimits.logRowsPerRead) =>
   store.read({ shard: 0, after, limit })
 
-/** A programmer's error, not one of the port's. */
+/** Asserts that the call dies with a defect (a programming error), instead of failing with a `MetadataError`. */
 export const assertDies = (call: Effect.Effect<unknown, MetadataError>): Effect.Effect<void> =>
   Effect.map(Effect.exit(call), (exit) => assert.isTrue(Exit.isFailure(exit) && Cause.hasDies(exit.cause)))
 
-/** A whole checkpoint, chunk by chunk. */
+/** Writes a complete checkpoint, one chunk at a time. */
 export const writeCheckpoint = (
   store: Store,
   checkpoint: { readonly shard: number; readonly seq: number; readonly chunks: ReadonlyArray<Uint8Array> }
@@ -50,7 +50,7 @@ export const writeCheckpoint = (
   )
 }
 
-/** All that is meant, portion by portion. */
+/** Repeats the deletion until no matching chunk is left. Returns the number of deleted chunks. */
 export const deleteCheckpoints = Effect.fnUntraced(function* (
   store: Store,
   options: { readonly shard: number; readonly before: number; readonly which?: "incomplete"; readonly except?: number }

@@ -1,8 +1,8 @@
 /**
- * What every metadata store must do (core/ports/metadata-store.ts), as one suite.
+ * The test suite that every metadata store adapter must pass (core/ports/metadata-store.ts).
  *
- * Method: the suite is a function of a factory; each test has an empty store of its own and sees it through the port only.
- * Real time: a store's clock is its own. Waiting is for a state, with the test's time as its bound.
+ * The suite takes a factory. Each test gets its own empty store, and uses it only through the port. The tests run in
+ * real time, because each store has its own clock. They wait for a condition, bounded by the test's timeout.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -24,7 +24,7 @@ import { assertDies, fill, type Make, nonceOf, readAll, rowOf, type Store } from
 
 export interface MetadataStoreContract {
   readonly name: string
-  /** An empty store of its own for each test. */
+  /** Creates a separate, empty store for each test. */
   readonly make: Make
 }
 
@@ -252,7 +252,7 @@ const reading = (make: Make): void => {
   })
 }
 
-/** Renews under the node id that the name has, as its agent would. */
+/** Renews a membership with the node id that is registered for the name, as the agent would. */
 const renew = (store: Store, agent: AgentRegistration, ttlMs: number) =>
   Effect.flatMap(store.agentNamed(agent.name), (known) =>
     store.renew({ ...agent, nodeId: known?.nodeId ?? 1_000 }, ttlMs)
@@ -271,7 +271,7 @@ const agentOf = (name: string, session: number): AgentRegistration => ({
 
 const LONG_MS = 300_000
 
-/** Its node id. */
+/** Registers an agent and returns its node id. */
 const enter = (store: Store, agent: AgentRegistration, ttlMs = LONG_MS) =>
   Effect.map(store.register(agent, ttlMs), (nodeId) => {
     assert.isNumber(nodeId)
@@ -464,7 +464,8 @@ const missingCopies = (make: Make): void => {
         yield* store.recordMissingCopies([one, damaged(two)])
         yield* store.recordMissingCopies([damaged(one), one, two, three, damaged(three), damaged(three)])
         assert.deepEqual(yield* store.missingCopies({ limit: 10 }), [one, two, three].map(damaged))
-        // Who saw it before that speaks of another trouble.
+        // A caller that read the entry before it was marked as damaged has fixed a different problem, so the entry
+        // stays.
         yield* store.forgetMissingCopies([one])
         assert.deepEqual(yield* store.missingCopies({ limit: 1 }), [damaged(one)])
         yield* store.forgetMissingCopies([damaged(one)])

@@ -1,9 +1,9 @@
 /**
- * A process of its own for object-store-directory.slow.test.ts: node object-store-child.ts race|crash DIRECTORY ARGUMENT.
+ * A child process of object-store-directory.slow.test.ts: `node object-store-child.ts race|crash DIRECTORY ARGUMENT`.
  *
- * race: for each key race/0…ARGUMENT-1 puts a body of its own, all processes at about the same time, and prints the
- *   numbers that it won.
- * crash: puts objects without end, large ones in many chunks, printing a line before each put; it waits to be killed.
+ * - race: puts its own body under the keys race/0 to race/ARGUMENT-1, while other processes do the same. It prints the
+ *   numbers of the keys that it won.
+ * - crash: puts large objects of many chunks until it is killed, and prints a line before each put.
  */
 import { Effect, Result } from "effect"
 import * as fs from "#backends/object/directory/store.ts"
@@ -30,7 +30,7 @@ const race = Effect.gen(function* () {
 const crash = Effect.gen(function* () {
   const store = yield* fs.make({ bucket: "test", directory, fsync: argument === "fsync" })
   for (let number = 0; ; number++) {
-    // The key says what the body is: so many bytes of that value, in chunks of a thousand.
+    // The key includes the byte value that fills the body, so that the test can verify the object.
     const value = (number % 255) + 1
     const chunks = Array.from({ length: 2_000 }, () => Buffer.alloc(1_000, value))
     process.stdout.write(`${number}\n`)

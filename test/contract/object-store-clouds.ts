@@ -1,6 +1,4 @@
-/**
- * Both clouds' adapters on their fakes, for tests of what goes wrong: how to open them, and what differs between them.
- */
+/** Opens the GCS and Azure adapters against their fakes, for failure tests, and describes how the two clouds differ. */
 import { Effect, type Scope } from "effect"
 import * as azure from "#backends/object/azure/store.ts"
 import * as gcs from "#backends/object/gcs/store.ts"
@@ -29,9 +27,9 @@ interface Opened {
 interface Cloud {
   readonly name: "gcs" | "azure"
   readonly open: (requestMs?: number) => Effect.Effect<Opened, ObjectStoreError, Scope.Scope>
-  /** At any address; the path of Azure's account is added. */
+  /** Opens the adapter at an arbitrary endpoint, without starting a fake. */
   readonly openAt: (endpoint: string, requestMs?: number) => Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope>
-  /** How a taken key is told. */
+  /** The cloud's response to a put of an existing key. */
   readonly taken: { readonly status: number; readonly code: string }
   readonly permission: RegExp
   readonly missing: RegExp
@@ -109,7 +107,7 @@ export const CLOUDS: ReadonlyArray<Cloud> = [
 
 export const textOf = (error: unknown): string => (error as { readonly cause: Error }).cause.message
 
-/** Requests for objects: not those of opening. */
+/** Returns the requests of one operation that the fake has received. */
 export const asked = (http: HttpFake, operation: string) =>
   http.seen.filter((request) => request.operation === operation)
 

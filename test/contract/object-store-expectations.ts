@@ -1,23 +1,29 @@
-/** What the suites of the object store contract share: how a store is given to them, and what they ask of its errors. */
+/** What the suites of the object store contract share: the description of a store, and assertions about its errors. */
 import { assert } from "@effect/vitest"
 import { type Effect, type Scope } from "effect"
 import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 
 export interface ObjectStoreContract {
   readonly name: string
-  /** An empty store of its own for each test. */
+  /** Creates a separate, empty store for each test. */
   readonly make: Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope>
   /**
-   * Whether a key may be a "directory" of others; `refused` where it is left out. The port lets stores do both, and callers
-   * never ask. `failing` stores answer some error, also to a read or a delete of a key below an object, and to a put while a
-   * delete empties its directory. `unspecified`: only puts are not asked.
+   * Whether a key may also be the "directory" of other keys, such as `a` and `a/b`. The default is `refused`. The port
+   * permits either behavior, and callers never use such keys.
+   *
+   * A `failing` store returns an arbitrary error for such a put. It may also fail a read or delete of a key below an
+   * object, and a put that races with a delete that empties its directory. With `unspecified`, the suite skips only the
+   * puts of nested keys.
    */
   readonly nestedKeys?: "refused" | "allowed" | "failing" | "unspecified"
-  /** Whether a put that races with another of its key may be told Unavailable (definite) instead of AlreadyExists. */
+  /**
+   * Whether a put that races with another put of its key may fail with Unavailable (definite) instead of AlreadyExists.
+   */
   readonly conflictsWhenRacing?: boolean
   /**
-   * Whether a read beside a `replace` may be told Corrupt, because the server gives one body with the other's checksum: it
-   * reads them one after the other. Wrong bytes, fewer, or none are never right.
+   * Whether a read during a `replace` may fail with Corrupt. This happens if the server reads the body and the checksum
+   * separately, and returns one version's body with the other's checksum. Returning wrong, partial or no bytes is never
+   * allowed.
    */
   readonly mismatchesWhileReplaced?: boolean
 }

@@ -1,6 +1,6 @@
 /**
- * A directory bucket's thread that holds every write, so that a test can act while a put is in progress. The write continues when a
- * call is abandoned, or when the test has created the object `k`.
+ * A directory bucket's thread that blocks every write, so that a test can act while a put is in progress. The write
+ * continues when a call is abandoned, or when the test has created the object `k`.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"

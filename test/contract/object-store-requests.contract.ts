@@ -1,4 +1,7 @@
-/** Requests that every object store must refuse before it does anything; keys and prefixes at the edge of what is allowed. */
+/**
+ * Tests the invalid requests that every object store must reject without side effects, and edge cases of keys and
+ * prefixes.
+ */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"

@@ -1,8 +1,8 @@
 /**
- * What every object store adapter must do (core/ports/object-store.ts), as one suite.
+ * The test suite that every object store adapter must pass (core/ports/object-store.ts).
  *
- * Method: the suite is a function of a factory; each test makes a store of its own and sees it through the port only.
- * Error paths come first. Randomness is seeded, the seed is in the test's name or message.
+ * The suite takes a factory. Each test creates its own store, and uses it only through the port. Error paths come
+ * first. Randomness is seeded, and the seed is in the test's name or message.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Result } from "effect"
@@ -283,7 +283,7 @@ const reading = (make: Make): void => {
   )
 }
 
-/** Neighbours of "/" in ASCII are "." and "0", so order by parts and order by bytes differ here. */
+/** In ASCII, "/" lies between "." and "0". Sorting these keys by path segment and by byte gives different orders. */
 const ORDER_KEYS = [
   "A",
   "B/x",
@@ -429,7 +429,7 @@ const deleting = (make: Make, directoriesFail: boolean): void => {
   )
 }
 
-/** Again where the store failed, as writers do: the key is taken where an attempt that failed had been stored. */
+/** Retries a call after Unavailable, as writers do. AlreadyExists means that a failed attempt had stored the object. */
 const confirmed = (call: Effect.Effect<void, ObjectStoreError>): Effect.Effect<void, ObjectStoreError> =>
   Effect.retry(call, { while: (error) => error.reason === "Unavailable", times: 10 }).pipe(
     Effect.catch((error) => (error.reason === "AlreadyExists" ? Effect.void : Effect.fail(error)))

@@ -1,6 +1,6 @@
-/** Randomness for tests that can be had again: the same seed gives the same numbers. */
+/** Reproducible randomness for tests: the same seed gives the same numbers. */
 
-/** Numbers in [0, 1) that the seed decides. */
+/** Returns a generator of numbers in [0, 1). */
 export const seededRandom = (seed: number): (() => number) => {
   let state = seed >>> 0
   return () => {

@@ -1,13 +1,13 @@
 /**
- * Requests of administrators that mean something to a fuzzed agent. What would change how it serves everybody (configs, quotas)
- * is only validated.
+ * Valid admin requests for the fuzzed agent. Requests that would change how the agent serves all clients (configs and
+ * quotas) set `validateOnly`.
  */
 const TOPIC = "plain"
 const PARTITIONS = [0, 1]
 const CONFIG = { name: "retention.ms", value: "1000000" }
 const RESOURCE = { resourceType: 2, resourceName: TOPIC }
 
-/** Any, and none of its kind. */
+/** A null filter matches any name. */
 const NO_NAMES = { resourceNameFilter: null, principalFilter: null, hostFilter: null }
 const ACL_FILTER = { ...NO_NAMES, resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 }
 const ACL = { resourceType: 2, resourceName: TOPIC, principal: "User:fuzz", host: "*", operation: 3, permissionType: 3 }
@@ -20,7 +20,7 @@ const CREDENTIAL = {
   saltedPassword: Buffer.alloc(32)
 }
 
-/** undefined: the API is no administrator's, or is about the topics that the corpus knows. */
+/** Returns undefined if the API is not an admin API, or if corpus.ts builds its requests. */
 export const adminRequestsOf = (key: number): ReadonlyArray<unknown> | undefined => {
   switch (key) {
     case 17:

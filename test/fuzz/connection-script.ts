@@ -1,10 +1,12 @@
 /**
- * What a fuzzed connection sends, and what may come of it.
+ * An oracle that predicts and checks the outcome of a fuzzed connection.
  *
- * The result is made from the bytes alone: they are cut into frames and decoded a second time here, so that the
- * agent can be held to it. Kafka's rule: whatever can be decoded is answered, in order, with the request's
- * correlation id; whatever cannot ends the connection; a Produce with acks=0 has no answer, and ends the connection
- * where it fails.
+ * The prediction depends only on the bytes sent, which this module splits into frames and decodes separately from the
+ * agent. It follows Kafka's rules:
+ *
+ * - Each request that can be decoded gets a response, in order, with the request's correlation id.
+ * - A request that cannot be decoded closes the connection.
+ * - A Produce request with acks=0 gets no response, and closes the connection if it fails.
  */
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
@@ -18,7 +20,7 @@ import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 export type Expected =
   | { readonly kind: "answer"; readonly api: Api; readonly version: number; readonly correlationId: number }
-  /** acks=0. */
+  /** A Produce request with acks=0. */
   | { readonly kind: "silence-or-close" }
   | { readonly kind: "close" }
 
@@ -26,14 +28,14 @@ export interface Expectation {
   readonly items: ReadonlyArray<Expected>
   readonly answers: number
   readonly mustClose: boolean
-  /** A length that cannot be is seen while earlier requests are under way: it ends the connection without their answers. */
+  /** The agent detects an invalid frame length at once, so it may close without responding to earlier requests. */
   readonly mayCloseAtOnce: boolean
 }
 
 /** Smallest frame that can be a request. */
 const FRAME_BYTES_MIN = 8
 
-/** Of the whole stream of a connection. */
+/** Predicts the outcome for the whole byte stream of a connection. */
 export const expectationOf = (stream: Buffer, frameBytesMax: number): Expectation => {
   const items: Array<Expected> = []
   let answers = 0
@@ -43,7 +45,7 @@ export const expectationOf = (stream: Buffer, frameBytesMax: number): Expectatio
     const bytes = stream.readInt32BE(at)
     mayCloseAtOnce = bytes < FRAME_BYTES_MIN || bytes > frameBytesMax
     if (!mayCloseAtOnce && at + 4 + bytes > stream.length) break
-    // What follows the first frame that ends the connection is read, but never looked at.
+    // After the first frame that closes the connection, only the length prefixes of later frames matter.
     if (!mustClose) {
       const item = mayCloseAtOnce ? CLOSE : expectedOf(stream.subarray(at + 4, at + 4 + bytes))
       items.push(item)
@@ -55,7 +57,7 @@ export const expectationOf = (stream: Buffer, frameBytesMax: number): Expectatio
   return { items, answers, mustClose, mayCloseAtOnce }
 }
 
-/** An API that has a table and no handler is one that the agent does not know. */
+/** The agent treats an API that has a schema but no handler as unknown. */
 const SERVED = makeRegistry(servedApis)
 const CLOSE: Expected = { kind: "close" }
 
@@ -75,20 +77,20 @@ const expectedOf = (frame: Buffer): Expected => {
   }
 }
 
-/** Whether nothing more can come of what was sent. */
+/** Whether the connection has closed, or has received all expected responses. */
 export const isDecided = (peer: FuzzPeer, expected: Expectation): boolean =>
   peer.endedBy !== undefined || (!expected.mustClose && peer.isAllSent && peer.answers.length >= expected.answers)
 
-/** JoinGroup, SyncGroup: answered when other members have come, or have been waited for. */
+/** JoinGroup and SyncGroup. Their responses wait until the other members have joined or timed out. */
 const WAITING_KEYS: ReadonlySet<number> = new Set([11, 14])
 
-/** Whether the next answer may wait for other clients, for as long as a rebalance may take. */
+/** Whether the next response may wait for other clients, for up to the length of a rebalance. */
 export const mayWait = (peer: FuzzPeer, expected: Expectation): boolean => {
   const next = expected.items.filter(({ kind }) => kind === "answer")[peer.answers.length]
   return next?.kind === "answer" && WAITING_KEYS.has(next.api.key)
 }
 
-/** What is wrong with the connection after it ended, or undefined. */
+/** Checks a closed connection against the prediction. Returns the problem, or undefined if there is none. */
 export const problemOf = (
   peer: FuzzPeer,
   expected: Expectation,
@@ -126,7 +128,7 @@ const answerProblem = (frame: Buffer, item: Extract<Expected, { kind: "answer" }
   }
 }
 
-/** How many frames of the stream were decided: answered, passed over in silence, or what ended the connection. */
+/** Counts the frames that the agent has processed, whether it responded, stayed silent or closed the connection. */
 export const framesDecided = (peer: FuzzPeer, expected: Expectation): number => {
   let left = peer.answers.length
   let decided = 0

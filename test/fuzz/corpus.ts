@@ -1,6 +1,7 @@
 /**
- * The requests that are mutated: Kafka's own goldens of every served API and version, and requests that mean something to the
- * agent of this run (its topics, its ids, batches that it accepts), so that mutations get past the look-up of a topic.
+ * The fuzzer's corpus. It has the goldens from Kafka for every served API and version. It also has requests that are
+ * valid for this run's agent (its topics, its ids, and batches that it accepts), so that mutated requests get past the
+ * topic lookup.
  */
 import { buildBatch } from "../build-batch.ts"
 import { encodeRequest } from "#core/protocol/frame.ts"
@@ -20,7 +21,7 @@ export const FUZZ_TOPICS: ReadonlyArray<FuzzTopic> = [
   { name: "recompressed", partitions: 1, configs: { "compression.type": "lz4" } }
 ]
 
-/** Topics that requests of the corpus create and delete. Few, so that a run does not fill the agent with topics. */
+/** The topics that the corpus creates and deletes. There are few, so that a run does not fill the agent with topics. */
 const CREATED = ["made-a", "made-b", "made.c"]
 
 const CLIENT_IDS = ["fuzz", null, ""] as const
@@ -53,7 +54,7 @@ const GOOD_BATCHES: ReadonlyArray<Buffer> = [
   ...javaBatches.map(({ batch }) => batch).filter((batch) => batch.length < 600)
 ]
 
-/** For each API and version a few requests about the agent's topics. Those that change topics are to be drawn rarely. */
+/** Builds a few requests about the agent's topics for each API and version. The `rare` ones change topics. */
 export const liveFrames = (agent: FuzzAgent): { readonly frequent: Array<Buffer>; readonly rare: Array<Buffer> } => {
   const frequent: Array<Buffer> = []
   const rare: Array<Buffer> = []
@@ -78,7 +79,7 @@ const RARE_KEYS: ReadonlySet<number> = new Set([19, 20, 37])
 export const bodiesOf = (api: Api, version: number, agent: FuzzAgent): ReadonlyArray<unknown> =>
   requestsOf(api.key, version, agent).map((body) => onlyKnown(api.request.fields, version, body))
 
-/** A field that the version lacks must not be set. */
+/** Removes the fields that the version lacks, because they must not be set. */
 const onlyKnown = (fields: Api["request"]["fields"], version: number, value: unknown): unknown => {
   const known: Record<string, unknown> = {}
   for (const [name, field] of Object.entries(fields)) {

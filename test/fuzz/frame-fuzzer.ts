@@ -1,9 +1,10 @@
 /**
- * Fuzzing of an agent by frames: connections that each send a stream of good and mutated requests, many at a time.
+ * Fuzzes an agent at the frame level. Many concurrent connections each send a stream of valid and mutated requests.
  *
- * One episode is one agent. It ends with an agent that holds nothing (budgets, connections) and serves a good client.
- * A connection hangs if it is not decided within a bounded number of turns of the event loop. Those turns also drive the
- * agent's clock, so its timers take the same number of turns on every machine.
+ * Each episode starts one agent. At the end, the agent must hold no memory budget and no connection, and must still
+ * serve a well-behaved client.
+ * A connection counts as hung if it has no outcome within a bounded number of event loop turns. Those turns also drive
+ * the agent's clock, so its timers take the same number of turns on every machine.
  */
 import { Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
@@ -17,7 +18,7 @@ import { FuzzPeer } from "./fuzz-peer.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { mutate } from "./mutation.ts"
 
-/** What one thread is given. */
+/** The work of one thread. */
 export interface FrameFuzzWork {
   readonly seeds: ReadonlyArray<number>
   readonly framesPerEpisode: number
@@ -27,20 +28,20 @@ export interface EpisodeResult {
   readonly frames: number
   readonly connections: number
   readonly answers: number
-  /** Largest memory seen, of JavaScript objects and buffers. */
+  /** The peak memory of JavaScript objects and buffers. */
   readonly memoryBytes: number
 }
 
 const FRAME_BYTES_MAX = 262_144
 const CONNECTIONS_AT_ONCE = 48
 const FRAMES_PER_CONNECTION_MAX = 24
-/** This is about 5 s of the agent's time. The close wait of an overtaken offset commit takes about 500 turns. */
+/** This is about 5 s of agent time. An overtaken offset commit waits about 500 turns for its connection to close. */
 const IDLE_TURNS_MAX = 10_000
 /** After a pause, the agent admits several connections at once, so that their requests can overtake each other. */
 const PAUSE_TURNS = 100
-/** So long without news of any connection, and who waits for other members of a group hangs up. */
+/** After this many turns in which no connection finishes, clients that wait for other group members disconnect. */
 const PATIENCE_TURNS = 200
-/** Fetches wait at most so long: nothing that a connection may do takes longer than one pass of timers. */
+/** The cap on a fetch's wait time, so that no request takes longer than one pass of the timers. */
 const FETCH_WAIT_MS = 2
 
 interface Script {
@@ -111,7 +112,7 @@ class FrameFuzzer {
     }
   }
 
-  /** Every request of the corpus that changes no topic, unmutated, on one connection: all are answered. */
+  /** Sends every corpus request that changes no topic, unmutated, on one connection. The agent must serve them all. */
   async #serveGoodClient(): Promise<void> {
     const frames = this.#frequent.map((frame, index) => numbered(Buffer.from(frame), index))
     const stream = Buffer.concat(frames.map(framed))
@@ -126,10 +127,10 @@ class FrameFuzzer {
     const count = 1 + random.below(random.oneIn(3) ? FRAMES_PER_CONNECTION_MAX : 4)
     const parts: Array<Buffer> = []
     for (let index = 0; index < count; index++) parts.push(this.#frame(index))
-    // A lie about the length, or bytes that are no frame at all.
+    // Sometimes corrupt a length prefix, or append bytes that are not a frame.
     if (random.oneIn(40)) parts[random.below(parts.length)]!.writeInt32BE(random.pick(LENGTH_LIES), 0)
     if (random.oneIn(60)) parts.push(random.bytes(random.below(64)))
-    // Answered last, so that what was silent before it was gone through.
+    // The response to this last request proves that the agent has processed the earlier requests that have no response.
     parts.push(framed(numbered(Buffer.from(APIVERSIONS), count)))
     const stream = Buffer.concat(parts)
     const peer = new FuzzPeer(`fuzz:${this.#connections++}`)
@@ -139,7 +140,7 @@ class FrameFuzzer {
     return { peer, stream: sent, expected: expectationOf(sent, FRAME_BYTES_MAX), hangsUpEarly }
   }
 
-  /** With its length prefix. */
+  /** Returns a random, usually mutated frame with its length prefix. */
   #frame(index: number): Buffer {
     const random = this.#random
     const choice = random.below(100)
@@ -196,7 +197,9 @@ class FrameFuzzer {
     }
   }
 
-  /** What was interrupted gives its memory back; log events are written. */
+  /**
+   * Waits until interrupted requests have released their memory, and the agent has logged each connection it closed.
+   */
   async #untilIdle(scripts: ReadonlyArray<Script>): Promise<void> {
     const agent = this.#agent
     const closed = scripts.filter(({ peer }) => peer.endedBy === "agent")
@@ -244,7 +247,7 @@ const APIVERSIONS = Buffer.from("0012000000000000ffff", "hex")
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Distinct correlation ids show answers out of order. */
+/** Sets the correlation id. Distinct ids reveal responses that are out of order. */
 const numbered = (frame: Buffer, correlationId: number): Buffer => {
   if (frame.length >= 8) frame.writeInt32BE(correlationId, 4)
   return frame
@@ -257,7 +260,7 @@ const framed = (frame: Buffer): Buffer => {
   return bytes
 }
 
-/** Long polls are no hangs: the wait of whatever may be a Fetch is cut. */
+/** Caps `maxWaitMs` in any frame that may be a Fetch, so that a long poll is not mistaken for a hang. */
 const withShortWait = (frame: Buffer): Buffer => {
   if (frame.length < 10 || frame.readInt16BE(0) !== 1) return frame
   const version = frame.readInt16BE(2)

@@ -1,9 +1,8 @@
 /**
- * A real agent in this process for hostile clients: every layer of the product but for the stores, which are in
- * memory, and the network, which the caller brings. What fuzz tests must see is in reach: log events, counters,
- * budgets, the log state.
+ * Starts a real agent in this process for fuzz tests. It has every layer of the product, except that the stores are in
+ * memory and the caller provides the network. Tests can inspect its log events, counters, budgets and log state.
  *
- * Ids are drawn from a seed, so that a run can be had again.
+ * Ids are generated from a seed, so that a run can be reproduced.
  */
 import { Context, Effect, Layer, References, type Scope } from "effect"
 import { make as makeMemoryMetadata } from "#backends/metadata/memory.ts"
@@ -44,9 +43,9 @@ export interface FuzzAgent {
   readonly connectionCount: () => number
   readonly requestBytesHeld: () => number
   readonly fetchBytesHeld: () => number
-  /** Why connections were closed by the agent, by peer. The reader deletes what it has seen. */
+  /** The reasons for which the agent closed connections, by peer. The test deletes the entries that it has checked. */
   readonly closings: Map<string, Array<string>>
-  /** Everything else that was logged above debug level, errors first of all. */
+  /** All unexpected log events above debug level, such as errors. */
   readonly events: Array<string>
 }
 
@@ -56,7 +55,7 @@ const OF_VALID_CHANGE = /^(config\.security_ignored|user\.other_credential_uncha
 const PLACE = { region: "here", zone: "here-a" }
 const BUCKET = "bucket"
 
-/** Small bounds, so that they are met: every one of them is hit by some connection of a run. */
+/** The limits are small, so that every run reaches each of them. */
 const SETTINGS = {
   "flush.interval.ms": 0,
   "cache.bytes": 4 * 1_048_576,
@@ -80,7 +79,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
   const parsed = parseSettings({ ...SETTINGS, ...options.settings })
   assert(parsed.ok, "the test's settings are valid")
   const { settings } = parsed
-  // Apart from the caller's draws: how often the agent draws depends on time.
+  // The agent gets a separate generator, because the number of ids that it draws depends on timing.
   const ids = new FuzzRandom(options.random.next())
   const closings = new Map<string, Array<string>>()
   const events: Array<string> = []
@@ -113,7 +112,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
   }).pipe(
     Layer.provideMerge(outside),
     Layer.provideMerge(capturingLogger(closings, events)),
-    // Only the first closed connection of a host is a warning.
+    // Only a host's first closed connection is logged as a warning. The others are logged at debug level.
     Layer.provideMerge(Layer.succeed(References.MinimumLogLevel, "Debug"))
   )
   const context = yield* Layer.build(whole)
@@ -138,7 +137,7 @@ export const startFuzzAgent = Effect.fnUntraced(function* (options: {
 
 /** The events that the first agent of a new cluster logs. */
 const STARTUP = new Set(["sequencer.elected", "log.format_raised"])
-/** Random requests may be those of transactional producers, or readers of internal topics: who is refused is told why. */
+/** The agent logs these events when it refuses a random transactional request or a fetch from an internal topic. */
 const REFUSED = /^(produce\.transactions_unsupported|transaction\.\w+|fetch\.internal_topic_refused)$/
 
 const capturingLogger = (closings: Map<string, Array<string>>, events: Array<string>) =>

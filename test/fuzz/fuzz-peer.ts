@@ -1,16 +1,16 @@
 /**
- * A hostile client's end of a connection, without a network: it sends a stream of bytes in pieces of any size, honours
- * that the agent pauses it (as a kernel would), and takes answers at once, late, or never.
+ * A hostile client's side of a connection, without a network. It sends a byte stream in pieces of any size, and stops
+ * when the agent pauses it, as a kernel would. It accepts responses at once, late or never.
  */
 import { type AcceptedTransport, type ByteSink } from "#core/ports/network.ts"
 
 export class FuzzPeer implements AcceptedTransport {
   readonly peer: string
-  /** Whole answers, without their length prefix. */
+  /** The complete responses, without their length prefixes. */
   readonly answers: Array<Buffer> = []
-  /** Who ended the connection. */
+  /** The side that closed the connection. */
   endedBy: "agent" | "peer" | undefined
-  /** Takes no answer while it is set: writes are "full". */
+  /** While this is set, the peer applies backpressure: `write` returns "full". */
   isStalled = false
   #paused = false
   #pieces: Array<Buffer> = []
@@ -25,12 +25,12 @@ export class FuzzPeer implements AcceptedTransport {
     this.peer = peer
   }
 
-  /** Whether everything given to `send` was taken by the agent. */
+  /** Whether the agent has read everything that was passed to `send`. */
   get isAllSent(): boolean {
     return this.#pieces.length === 0
   }
 
-  /** Bytes of an answer that is not whole. */
+  /** The number of received bytes that belong to an incomplete response. */
   get strayBytes(): number {
     return this.#rest.length
   }
@@ -63,7 +63,7 @@ export class FuzzPeer implements AcceptedTransport {
   resume(): void {
     if (!this.#paused) return
     this.#paused = false
-    // As from the kernel: never from within the call.
+    // Like a real socket, the peer never delivers data synchronously from `resume`.
     setImmediate(() => this.#deliver())
   }
   destroy(): void {

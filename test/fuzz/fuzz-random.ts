@@ -16,12 +16,12 @@ export class FuzzRandom {
     return (mixed ^ (mixed >>> 15)) >>> 0
   }
 
-  /** 0 <= answer < end. */
+  /** Returns an integer in [0, end). */
   below(end: number): number {
     return Math.floor((this.next() / 2 ** 32) * end)
   }
 
-  /** True once in `times`. */
+  /** Returns true with probability 1 / `times`. */
   oneIn(times: number): boolean {
     return this.below(times) === 0
   }

@@ -1,16 +1,16 @@
 /**
- * Requests about groups that mean something to a fuzzed agent: members that are there and that are not, its topics, offsets that
- * it takes.
+ * Group requests for the fuzzed agent. They use known and unknown members, the agent's topics, and offsets that it
+ * accepts.
  */
 import { type FuzzAgent } from "./fuzz-agent.ts"
 
-/** Few, so that requests of one connection meet those of others. */
+/** There are few groups, so that the requests of different connections interact. */
 const GROUPS = ["group", "other"]
 const TOPIC = "plain"
 const PROTOCOL = { protocolType: "consumer", protocolName: "range" }
 const MEMBER = { groupId: "group", generationId: 1, memberId: "member", groupInstanceId: null }
 
-/** undefined: the API is not about groups. */
+/** Returns undefined if the API is not about groups. */
 export const groupRequestsOf = (key: number, version: number, agent: FuzzAgent): ReadonlyArray<unknown> | undefined => {
   const { topicId } = agent.log.state.topicByName(TOPIC)!
   switch (key) {
@@ -42,7 +42,7 @@ export const groupRequestsOf = (key: number, version: number, agent: FuzzAgent):
         sessionTimeoutMs: 6_000,
         rebalanceTimeoutMs: 6_000,
         memberId: "",
-        // Members with a name of their own are let in at once.
+        // A static member is admitted on its first join.
         groupInstanceId: version >= 5 ? "instance" : undefined,
         protocolType: "consumer",
         protocols: [{ name: "range", metadata: Buffer.from("0001000000010005706c61696e00000000", "hex") }]

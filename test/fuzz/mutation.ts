@@ -1,13 +1,13 @@
 /**
- * Mutations of request frames (without length prefix): what a broken, old, foreign or hostile client would send. Each
- * answers a new buffer; the frame given stays as it is.
+ * Mutations of request frames (without the length prefix). They imitate broken, old, non-Kafka and hostile clients.
+ * Each mutation returns a new buffer, and leaves its input unchanged.
  */
 import { type FuzzRandom } from "./fuzz-random.ts"
 
 const BYTES = [0x00, 0x01, 0x7f, 0x80, 0xfe, 0xff]
 const INT16S = [0, -1, -2, 1, 0x7fff, -0x8000, 255, 256]
 const INT32S = [0, -1, -2, 1, 0x7fffffff, -0x80000000, 1_000_000, 1_000_001, 65_536, 0x10000000]
-/** As high and low half: 2^53 and its neighbours, the ends of int64, -1, and the special timestamps. */
+/** As high and low halves: 2^53 and its neighbours, the int64 limits, -1, and the special timestamps. */
 const INT64S: ReadonlyArray<readonly [number, number]> = [
   [0, 0],
   [-1, -1],
@@ -42,7 +42,7 @@ const setByte: Mutate = (frame, random) => {
   return changed
 }
 
-/** The varint lengths of flexible versions, and the low bytes of all others. */
+/** Changes one byte by 1. This makes a varint length, or the low byte of a fixed-size length, off by one. */
 const stepByte: Mutate = (frame, random) => {
   const changed = copyOf(frame)
   if (changed.length === 0) return changed
@@ -66,7 +66,7 @@ const setInt: Mutate = (frame, random) => {
   return changed
 }
 
-/** A varint of 2^7 to 2^31 and beyond, over what stood there. */
+/** Overwrites a random position with a varint of 1 to 6 bytes, which can exceed 32 bits. */
 const setVarint: Mutate = (frame, random) => {
   const changed = copyOf(frame)
   const bytes = 1 + random.below(6)
@@ -101,7 +101,7 @@ const splice: Mutate = (frame, random, other) => {
   ])
 }
 
-/** The header of one request before the body of another. */
+/** Replaces the API key and version with those of another request. */
 const swapHeader: Mutate = (frame, _random, other) => {
   const changed = copyOf(frame)
   other().copy(changed, 0, 0, Math.min(4, changed.length))
@@ -120,7 +120,7 @@ const setKey: Mutate = (frame, random) => {
   return changed
 }
 
-/** Bytes that are no UTF-8 and become three each where they are replaced. */
+/** Writes invalid UTF-8. Each of these bytes grows to three bytes when it is decoded as a replacement character. */
 const notUtf8: Mutate = (frame, random) => {
   const changed = copyOf(frame)
   const at = random.below(changed.length + 1)
@@ -157,7 +157,7 @@ const MUTATIONS: ReadonlyArray<Mutate> = [
   randomFrame
 ]
 
-/** One to three mutations, mostly one: the fewer, the deeper a frame gets. */
+/** Applies one to three mutations, usually one. With fewer mutations, a frame gets further into the agent. */
 export const mutate = (frame: Buffer, random: FuzzRandom, other: () => Buffer): Buffer => {
   let changed = frame
   for (let left = random.oneIn(4) ? 1 + random.below(3) : 1; left > 0; left--) {

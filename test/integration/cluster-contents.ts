@@ -1,8 +1,9 @@
 /**
- * Everything that clients can read of a cluster, as plain data: to be compared with what another program answered.
+ * Reads everything that clients can see of a cluster as plain data, for comparison between versions of Meridian.
  *
- * Only what may not change with a program is in it: records with offsets and timestamps, offsets, configs that somebody set,
- * quotas, groups with their members, assignments and committed offsets, producers. Text is latin1, so that bytes stay bytes.
+ * The data includes only what must not change between versions: records with their offsets and timestamps, partition
+ * offsets, explicitly set configs, quotas, producers, and groups with their members, assignments and committed offsets.
+ * Bytes are decoded as latin1, which loses nothing.
  */
 import { strict as assert } from "node:assert"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -25,7 +26,7 @@ export interface Contents {
   readonly clusterId: string | null
   readonly brokers: ReadonlyArray<number>
   readonly topics: Readonly<Record<string, TopicContents>>
-  /** Of all brokers under "", of one under its id. */
+  /** Cluster-wide configs have the key "", and a broker's own configs have its id. */
   readonly brokerConfigs: Readonly<Record<string, Configs>>
   readonly quotas: ReadonlyArray<unknown>
   readonly groups: Readonly<Record<string, GroupContents>>
@@ -42,7 +43,7 @@ export interface TopicContents {
 export interface PartitionContents {
   readonly logStartOffset: number
   readonly highWatermark: number
-  /** Offset and timestamp of the record with the highest one. */
+  /** The offset and timestamp of the record with the highest timestamp. */
   readonly newest: readonly [offset: number, timestampMs: number]
   readonly producers: ReadonlyArray<unknown>
   readonly records: ReadonlyArray<RecordContents>
@@ -66,7 +67,10 @@ export interface GroupContents {
 
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
-/** DYNAMIC_*_CONFIG of topic, broker, all brokers and group: what was set, and neither default nor setting. */
+/**
+ * The DYNAMIC_*_CONFIG sources for a topic, a broker, all brokers and a group. Defaults and static settings are
+ * omitted.
+ */
 const SET_SOURCES: ReadonlySet<number> = new Set([1, 2, 3, 8])
 
 export async function readContents(
@@ -83,7 +87,7 @@ export async function readContents(
     ])
     topics[name!] = { topicId, configs, partitions: contents }
   }
-  // The one of this region, which clients are led to. Agents of other regions are named too.
+  // Only the local region's agent, to which clients are directed. The response also lists agents of other regions.
   const brokers = [metadata.controllerId]
   const brokerConfigs: Record<string, Configs> = {}
   for (const name of ["", ...brokers.map(String)]) {
@@ -199,7 +203,7 @@ async function offsetsOf(client: KafkaClient, groupId: string): Promise<GroupCon
   return Object.fromEntries(offsets.toSorted(([a], [b]) => compare(a, b)))
 }
 
-/** With bytes as text. */
+/** Converts a value to plain JSON data, with buffers as latin1 strings. */
 const plain = (value: object): unknown =>
   JSON.parse(
     JSON.stringify(value, (_, part: unknown) => {

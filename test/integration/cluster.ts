@@ -1,6 +1,6 @@
 /**
- * A cluster in one process: agents of three regions over real sockets on loopback, buckets and metadata in memory, each
- * bucket and the database behind a plan of faults. For integration and fuzz tests.
+ * A cluster in one process, for integration and fuzz tests. Agents of three regions use real sockets on loopback. The
+ * buckets and the metadata store are in memory, and each bucket has a fault plan.
  */
 import { Context, Deferred, Effect, Fiber, Layer, type Scope } from "effect"
 import * as entropy from "#backends/entropy.ts"
@@ -43,7 +43,7 @@ export const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 export interface TestAgent {
   readonly region: string
   readonly port: number
-  /** For clients of its own region. */
+  /** The ports for clients of the agent's own region. */
   readonly ports: Readonly<Partial<Record<SecurityProtocol, number>>>
   readonly listeners: ReadonlyArray<ClientListener>
   readonly log: CommitLog["Service"]
@@ -53,9 +53,9 @@ export interface TestAgent {
   readonly repair: RepairStatus["Service"]
   readonly metrics: Metrics["Service"]
   readonly connectionCount: () => number
-  /** Agents of its region that it knows, itself included. */
+  /** The number of agents that this agent knows in its own region, including itself. */
   readonly neighbourCount: () => number
-  /** Agents of all regions that it knows of, itself among them. */
+  /** The number of agents that this agent knows in all regions, including itself. */
   readonly memberCount: () => number
 }
 
@@ -65,7 +65,7 @@ export interface TestCluster {
   readonly faults: ReadonlyMap<string, FaultPlan>
   readonly stores: ReadonlyArray<Bucket>
   readonly metadata: MetadataStore["Service"]
-  /** What the agents of a region asked of a region's bucket; both by region. */
+  /** Returns the counters of requests from the agents in region `from` to the bucket in region `bucket`. */
   readonly asked: (from: string, bucket: string) => ObjectStoreCounters
 }
 
@@ -89,9 +89,9 @@ export const startCluster = Effect.fnUntraced(function* (
     readonly hasGuests?: boolean
     readonly startsAtOldestFormat?: boolean
     readonly cachesWrites?: boolean
-    /** Of listeners beside the plaintext one. */
+    /** The protocols of listeners in addition to the plaintext one. */
     readonly protocols?: ReadonlyArray<SecurityProtocol>
-    /** By region; in memory where nothing is said. */
+    /** Creates a region's bucket. The default is a bucket in memory. */
     readonly makeBucket?: (region: string) => Effect.Effect<ObjectStore, unknown, Scope.Scope>
   } = {}
 ): Effect.fn.Return<TestCluster, unknown, Scope.Scope> {
@@ -158,7 +158,7 @@ const listenersOf = Effect.fnUntraced(function* ({
   return listeners as [ClientListener, ...Array<ClientListener>]
 })
 
-/** One agent, over the caller's buckets. */
+/** Starts one agent that uses the caller's buckets. */
 export const startAgent = Effect.fnUntraced(function* (options: {
   readonly databaseDurability?: (() => DatabaseDurability) | undefined
   readonly name: string
@@ -166,9 +166,9 @@ export const startAgent = Effect.fnUntraced(function* (options: {
   readonly settings: Settings
   readonly metadata: MetadataStore["Service"]
   readonly stores: ReadonlyArray<Bucket>
-  /** One bucket per region, two of which must have a segment, where nothing is said. */
+  /** The default is one bucket per region, with a write quorum of two. */
   readonly bucketSet?: Omit<TopologyBucketSet, "name">
-  /** Copies that are missing or damaged. Without it nobody but clients asks anything of buckets. */
+  /** Whether the agent repairs missing and damaged copies. Without repair, only clients cause bucket requests. */
   readonly isRepairing?: boolean
   /**
    * Whether the agent serves its own segments from memory, as real agents do. By default it does not, so that a test
@@ -181,23 +181,23 @@ export const startAgent = Effect.fnUntraced(function* (options: {
   readonly isRewriting?: boolean
   /** The region that the rewriter regards as having `agents: false`. */
   readonly bucketsOnlyRegion?: string
-  /** For clients; any that is free where nothing is said. */
+  /** The port for clients. The default is any free port. */
   readonly port?: number
-  /** For other agents; any that is free where nothing is said. */
+  /** The port for other agents. The default is any free port. */
   readonly peerPort?: number
-  /** Whether it serves clients of other regions too, when theirs is lost. */
+  /** Whether the agent also serves clients of other regions when their region is down. */
   readonly hasGuests?: boolean
-  /** Of the listener at `port`. Default: PLAINTEXT. */
+  /** The protocol of the listener at `port`. The default is PLAINTEXT. */
   readonly protocol?: SecurityProtocol
-  /** Of further listeners. */
+  /** The protocols of additional listeners. */
   readonly protocols?: ReadonlyArray<SecurityProtocol>
-  /** Default: one of TEST_AUTHORITY. */
+  /** The default is a certificate from TEST_AUTHORITY. */
   readonly tlsIdentity?: ServerTls["identity"]
   /** The default is all roles. */
   readonly roles?: ReadonlyArray<Role>
   /** The default is a production agent. */
   readonly agentGroup?: AgentGroup
-  /** To other agents. */
+  /** Opens the connections to other agents. */
   readonly connector?: Layer.Layer<Connector>
 }) {
   const { name, region, settings, agentGroup } = options
@@ -262,7 +262,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
   return agent
 })
 
-/** One agent that can be stopped as by a signal. */
+/** Starts an agent that the test can shut down gracefully, as a signal would. */
 export const startStoppable = Effect.fnUntraced(function* (options: Parameters<typeof startAgent>[0]) {
   const started = yield* Deferred.make<TestAgent, unknown>()
   const life = Effect.gen(function* () {

@@ -1,8 +1,9 @@
 /**
- * The consumer of working-client.ts. It tells its parent what it reads, and leaves the group when it is told to stop.
+ * The consumer of working-client.ts. It reports each record to its parent, and leaves the group on the parent's
+ * request.
  *
- * It has a process of its own: a consumer of kafkajs that is ended while its list of brokers changes may go on asking nobody for ever,
- * and leaves its process no time for anything else.
+ * It runs in a separate process because of a kafkajs problem. A consumer that is stopped while its broker list changes
+ * can retry forever, and starve everything else in its process.
  */
 import { Kafka, logLevel } from "kafkajs"
 

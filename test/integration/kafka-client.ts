@@ -1,4 +1,4 @@
-/** A Kafka connection for tests: promises, one request after another or pipelined, decoded by the product's own codecs. */
+/** A promise-based Kafka connection for tests. It supports pipelining, and uses the product's own codecs. */
 import * as net from "node:net"
 import * as tls from "node:tls"
 import { decodeCorrelationId, decodeResponse, encodeRequest } from "#core/protocol/frame.ts"
@@ -14,7 +14,7 @@ interface Expected {
 export class KafkaClient {
   readonly socket: net.Socket
   readonly #expected = new Map<number, Expected>()
-  /** Correlation ids in the order of their answers. */
+  /** Correlation ids, in the order in which their responses arrived. */
   readonly answered: Array<number> = []
   #correlationId = 0
   #rest = Buffer.alloc(0)
@@ -58,7 +58,7 @@ export class KafkaClient {
     })
   }
 
-  /** For requests that have no answer. */
+  /** Sends a request that gets no response. */
   send<A extends Api>(api: A, version: number, body: RequestInput<A>): void {
     const { chunks } = encodeRequest({ api, version, correlationId: ++this.#correlationId, clientId: "test", body })
     for (const chunk of chunks) this.socket.write(chunk)
@@ -71,7 +71,7 @@ export class KafkaClient {
   #read(chunk: Buffer): void {
     this.#chunks.push(chunk)
     this.#bytes += chunk.length
-    // Joined once per answer: a large one comes in very many pieces.
+    // Concatenate only when a response is complete, because a large response arrives in many chunks.
     if (this.#bytes < this.#bytesWanted) return
     this.#rest = Buffer.concat(this.#chunks)
     while (this.#rest.length >= 4 && this.#rest.length >= 4 + this.#rest.readInt32BE(0)) {

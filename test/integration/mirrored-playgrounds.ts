@@ -1,4 +1,4 @@
-/** Two playgrounds for tests of mirrors: one is the source of the other. */
+/** Two playgrounds for mirror tests. One is the source cluster of the other. */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert } from "vitest"
@@ -8,7 +8,7 @@ import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { until } from "../until.ts"
 import { HOST, type Playground, start } from "./started-playground.ts"
 
-/** One region is enough: how copies are kept is no matter of mirrors. */
+/** One region is enough, because mirroring does not depend on how segments are replicated. */
 const topologyOf = (cluster: string): string => `cluster: ${cluster}
 regions: [{ name: here }]
 buckets: [{ name: a, region: here, url: "file:a?fsync=false" }]
@@ -29,7 +29,7 @@ export const startWith = (cluster: string, ...flags: ReadonlyArray<string>): Pro
   return startIn(dir, ...flags)
 }
 
-/** Also again, with what it had. */
+/** Starts a playground in a directory, or restarts it with the data that is already there. */
 export const startIn = async (dir: string, ...flags: ReadonlyArray<string>): Promise<Started> => {
   const playground = await start(dir, ...flags)
   const port = playground.kafka
@@ -39,13 +39,13 @@ export const startIn = async (dir: string, ...flags: ReadonlyArray<string>): Pro
 
 export type Mirror = (action: string, ...rest: ReadonlyArray<string>) => Promise<Ended>
 
-/** `meridian mirror …` of the cluster. */
+/** Returns a function that runs `meridian mirror …` against the cluster. */
 export const mirrorOf =
   ({ port }: Pick<Started, "port">): Mirror =>
   (action, ...rest) =>
     runMeridian("mirror", action, ...rest, "--bootstrap-server", `${HOST}:${port}`)
 
-/** Writes the document of mirror `old`. `more`: further fields. */
+/** Writes the document of a mirror named `old`. `more` is YAML with additional fields. */
 export const writeDocument = (
   copy: Pick<Started, "dir">,
   source: Pick<Started, "port">,
@@ -64,7 +64,7 @@ export const apply = (mirror: Mirror, document: string): Promise<unknown> =>
     return exitCode === 0
   })
 
-/** Where partitions end: `0: 17`, in their order. */
+/** Returns the end offset of each partition as sorted strings such as `0: 17`, or an empty list on an error. */
 export const endsOf = async ({ client }: Pick<Started, "client">, topic: string): Promise<ReadonlyArray<string>> => {
   const admin = client.admin()
   await admin.connect()

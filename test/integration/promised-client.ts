@@ -1,7 +1,6 @@
 /**
- * Kafka requests as promises, for integration tests that read like a client's story: topics, batches, offsets.
- * Versions are the newest with topic names where a test does not say otherwise. It decides nothing but what a test
- * cannot go on without.
+ * Promise-based Kafka requests, so that integration tests read like client code. Each method uses the newest version
+ * that still has topic names. The helpers assert only what a test needs in order to continue.
  */
 import { Effect, type Scope } from "effect"
 import { assert } from "@effect/vitest"
@@ -42,7 +41,7 @@ export class PromisedClient {
     return this.client.request(api, version, body)
   }
 
-  /** Its id. */
+  /** Returns the topic's id. */
   async createTopic(
     name: string,
     options: { readonly partitions?: number; readonly configs?: Readonly<Record<string, string>> } = {}
@@ -104,7 +103,7 @@ export class PromisedClient {
   }
 }
 
-/** The batches of an answer, each with a right CRC. */
+/** Splits the records of a response into batches, and asserts that each CRC is valid. */
 export const batchesOf = (records: Buffer | null): ReadonlyArray<Buffer> => {
   const batches: Array<Buffer> = []
   if (records === null) return batches
@@ -115,7 +114,7 @@ export const batchesOf = (records: Buffer | null): ReadonlyArray<Buffer> => {
   return batches
 }
 
-/** What a consumer would see. */
+/** Decodes the records as a consumer would see them. */
 export const recordsOf = (records: Buffer | null): ReadonlyArray<SeenRecord> => {
   const cursor = new RecordCursor()
   const seen: Array<SeenRecord> = []
@@ -129,7 +128,7 @@ export const recordsOf = (records: Buffer | null): ReadonlyArray<SeenRecord> => 
   return seen
 }
 
-/** A cluster of three regions, and a client in each. */
+/** Runs a test with a cluster of three regions and a client in each region. */
 export const withRegions = (
   story: (clients: readonly [PromisedClient, PromisedClient, PromisedClient], cluster: TestCluster) => Promise<void>
 ): Effect.Effect<void, unknown, Scope.Scope> =>
@@ -139,7 +138,7 @@ export const withRegions = (
     yield* Effect.promise(() => story([clients[0]!, clients[1]!, clients[2]!], cluster))
   })
 
-/** One more connection, for what must not wait behind another request. */
+/** Opens an additional connection, for a request that must not wait behind another one. */
 export const connected = (port: number): Effect.Effect<PromisedClient, never, Scope.Scope> =>
   Effect.map(
     Effect.acquireRelease(

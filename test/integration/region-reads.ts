@@ -1,4 +1,6 @@
-/** Clients of a whole cluster (cluster.ts) that write one partition and read it at its tail, for tests and benchmarks. */
+/**
+ * Clients of an in-process cluster (cluster.ts) that write one partition and read its tail, for tests and benchmarks.
+ */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -9,7 +11,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type TestAgent } from "./cluster.ts"
 import { KafkaClient } from "./kafka-client.ts"
 
-/** Until every agent knows it, and all agents of its region. */
+/** Creates a topic, and waits until every agent knows the topic and all agents of its own region. */
 export const createTopic = async (agents: ReadonlyArray<TestAgent>, name: string): Promise<void> => {
   const client = await KafkaClient.connect(agents[0]!.port)
   await client.request(Metadata, 12, { topics: [{ name, topicId: UUID_ZERO }], allowAutoTopicCreation: true })
@@ -23,7 +25,7 @@ export const createTopic = async (agents: ReadonlyArray<TestAgent>, name: string
   }
 }
 
-/** One request after the other. */
+/** Produces the batches, one request at a time. */
 export const produceAll = async (agent: TestAgent, topic: string, batches: Iterable<Buffer>): Promise<void> => {
   const client = await KafkaClient.connect(agent.port)
   for (const records of batches) {
@@ -39,7 +41,7 @@ export const produceAll = async (agent: TestAgent, topic: string, batches: Itera
   client.close()
 }
 
-/** Reads from the beginning until it has everything up to that offset; the bytes of records that it got. */
+/** Reads from the start of the partition up to `nextOffset`. Returns the number of record bytes received. */
 export const consumeAll = async (agent: TestAgent, topic: string, nextOffset: number): Promise<number> => {
   const client = await KafkaClient.connect(agent.port)
   let offset = 0
@@ -61,7 +63,7 @@ export const consumeAll = async (agent: TestAgent, topic: string, nextOffset: nu
   return bytes
 }
 
-/** Of one partition. */
+/** Builds a Fetch request for partition 0. */
 export const fetchOf = (topic: string, fetchOffset: number, partitionMaxBytes = 1_048_576) => {
   const from = { currentLeaderEpoch: -1, fetchOffset, lastFetchedEpoch: -1, logStartOffset: -1 }
   return {

@@ -1,8 +1,8 @@
 /**
- * Today's program on data that the program of 61978b4 left behind (test/goldens/format-1): everything is there, members are
- * still in their groups, and it goes on from there.
+ * Runs the current version on data that commit 61978b4 wrote (test/goldens/format-1). All data must be present, members
+ * must still be in their groups, and the cluster must accept new writes.
  *
- * Invariant: nothing of the golden files is changed; a copy is opened, by three regions as a user starts them.
+ * Invariant: the golden files are never changed. A playground of three regions opens a copy of them.
  */
 import { strict as assert } from "node:assert"
 import { readdirSync, readFileSync } from "node:fs"
@@ -28,7 +28,7 @@ export async function unpackReleasedData(kind: "sqlite" | "postgres", dir: strin
   return JSON.parse(readFileSync(join(goldens, `${kind}.json`), "utf8")) as Expected
 }
 
-/** `dir` holds the unpacked data. Fails with the first thing that is not as it was. */
+/** Starts a playground on the unpacked data in `dir`, and fails on the first difference from the recorded contents. */
 export async function goOnWith(dir: string, { contents, members }: Expected): Promise<void> {
   const cluster = await startPlayground(dir)
   try {
@@ -39,7 +39,7 @@ export async function goOnWith(dir: string, { contents, members }: Expected): Pr
       assert.deepEqual(found.groups, contents.groups)
       assert.deepEqual(found.quotas, contents.quotas)
       assert.equal(found.clusterId, contents.clusterId)
-      // An agent has its configs, also where clients know it by another id since its address has changed.
+      // An agent keeps its configs, even if a new address has changed the broker id that clients see.
       if (region > 0) continue
       const [own, recorded] = [found.brokers[0]!, contents.brokers[0]!]
       assert.deepEqual(found.brokerConfigs[""], contents.brokerConfigs[""])
@@ -60,14 +60,17 @@ export async function goOnWith(dir: string, { contents, members }: Expected): Pr
 const connect = async (bootstrap: string): Promise<KafkaClient> =>
   await KafkaClient.connect(Number(bootstrap.split(":")[1]))
 
-/** Topics that a later program makes by itself are not looked at; ones that were deleted must not be back. */
+/**
+ * Selects the topics to compare. Topics that a newer version creates itself are ignored. Deleted topics are included,
+ * so that the comparison fails if one reappears.
+ */
 function recordedOf({ topics }: Contents, recorded: Contents): Contents["topics"] {
   return Object.fromEntries(
     Object.entries(topics).filter(([name]) => recorded.topics[name] !== undefined || name.startsWith("deleted-"))
   )
 }
 
-/** With the id and the generation that the member was given then. */
+/** Sends a heartbeat with the member's recorded id and generation. Returns the error code. */
 export async function beat(client: KafkaClient, { protocol, groupId, memberId, generation }: Member): Promise<number> {
   const beaten =
     protocol === "classic"
@@ -76,7 +79,9 @@ export async function beat(client: KafkaClient, { protocol, groupId, memberId, g
   return (await beaten).errorCode
 }
 
-/** Each region appends to every partition, where the last record left off; and each reads what all have written. */
+/**
+ * Appends to every partition from each region, and checks that the offsets continue and all regions read all records.
+ */
 async function writeOn(clients: ReadonlyArray<KafkaClient>, { topics }: Contents): Promise<void> {
   const places = Object.entries(topics).flatMap(([name, { partitions }]) =>
     partitions.map(({ highWatermark }, index) => ({ name, index, highWatermark }))

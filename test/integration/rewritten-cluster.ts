@@ -1,4 +1,4 @@
-/** Takes a cluster in one process (cluster.ts) through index pages and rewrites, for tests and benchmarks. */
+/** Drives an in-process cluster (cluster.ts) through index flushes and rewrites, for tests and benchmarks. */
 import { Effect } from "effect"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -8,13 +8,13 @@ import { REGIONS, type TestCluster } from "./cluster.ts"
 
 type Agents = Pick<TestCluster, "agents" | "metadata">
 
-/** Until the log allows rewrites, and every agent knows all others. */
+/** Waits until the log's format level allows rewrites, and every agent knows all others. */
 export const readyToRewrite = ({ agents }: TestCluster): Effect.Effect<void> =>
   untilEffect("the log allows rewrites and the agents know each other", () =>
     agents.every(({ log, memberCount }) => log.state.formatLevel >= LEVEL_OF_STORAGE && memberCount() === agents.length)
   )
 
-/** Moves all runs to index pages; all agents have applied it. */
+/** Moves all runs to index pages, and waits until every agent has applied the change. */
 export const flushAll = Effect.fnUntraced(function* ({ agents, metadata }: Agents, pageRuns?: number) {
   const { log } = agents[0]!
   const state = log.state as MutableLogState
@@ -25,7 +25,7 @@ export const flushAll = Effect.fnUntraced(function* ({ agents, metadata }: Agent
   yield* Effect.forEach(agents, (agent) => agent.log.barrier)
 })
 
-/** Until on all agents this generation holds all of the topic that is in index pages. */
+/** Waits until, on every agent, this rewrite generation covers all of the topic's offsets that are in index pages. */
 export const merged = ({ agents }: Agents, topic: string, generation = 1, deadlineMs = 120_000): Effect.Effect<void> =>
   untilEffect("the segments are merged", deadlineMs, () =>
     agents.every(({ log }) =>

@@ -1,4 +1,4 @@
-/** A playground for integration tests: the real command on free ports, ended when the test is over, whatever it found. */
+/** A playground for integration tests. It runs the real command on free ports, and is killed when the test finishes. */
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert } from "@effect/vitest"
@@ -12,7 +12,7 @@ import { until } from "../until.ts"
 
 export const HOST = "127.0.0.1"
 
-/** Of the first agent of each region. */
+/** Returns the port of each region's first agent. */
 export const portsOf = (base: number): ReadonlyArray<number> => PLAYGROUND_REGIONS.map((_, index) => base + index * 100)
 const PEER_PORT_OFFSET = 50
 
@@ -21,7 +21,7 @@ export const areFree = async (ports: ReadonlyArray<number>): Promise<boolean> =>
   return true
 }
 
-/** Of Kafka, of clients of two other regions, of HTTP (see `startBy`), and of other agents, above a region's first port. */
+/** Offsets from a region's first port: Kafka (0), clients of the two other regions (16, 32), HTTP (25), and peers. */
 const PORT_OFFSETS = [0, 16, 25, 32, PEER_PORT_OFFSET]
 const ownRanges: Array<number> = []
 
@@ -40,9 +40,8 @@ export interface Playground {
   readonly http: number
   readonly meridian: MeridianProcess
   readonly stop: (signal?: NodeJS.Signals) => Promise<number | null>
-  /** undefined while it is not running. */
+  /** Returns the pid of a region's first agent, or undefined while that agent is not running. */
   readonly pidOf: (region: number) => number | undefined
-  /** Of the process that supervises the agents. */
   readonly supervisorPid: () => number
 }
 
@@ -57,10 +56,11 @@ export const startBy = async (
   const kafka = await freeBase()
   const http = kafka + 25
   const meridian = starter("--dir", dir, "--port-base", String(kafka), "--http-port-base", String(http), ...flags)
-  // Agents end by themselves when their supervisor is gone, and the supervisor with this child.
+  // Killing this child makes the supervisor exit, and agents exit when their supervisor does.
   onTestFinished(async () => {
     meridian.child.kill("SIGKILL")
-    // The supervisor holds the pipes until all agents have ended. They write into the folder after their ports are closed.
+    // The supervisor keeps the pipes open until all agents have exited. Agents still write to the directory after they
+    // close their ports.
     await meridian.ended
     await until("all ports free", () => areFree([kafka, kafka + PEER_PORT_OFFSET, http].flatMap(portsOf)))
   })

@@ -1,6 +1,6 @@
 /**
- * A producer and a consumer group of kafkajs at work, and what they saw. What was read is held against what was acknowledged, by
- * offset, because a consumer may read again after a rebalance.
+ * Runs a kafkajs producer and consumer group, and records what they see. Consumed records are compared with
+ * acknowledged ones by offset, because a consumer may read a record again after a rebalance.
  */
 import { fork } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -10,7 +10,7 @@ import type { ConsumerEvent } from "./consumer-process.ts"
 
 const TOPIC = "orders"
 
-/** Produces and consumes until it is ended. */
+/** Produces and consumes until `endProducer` and `endConsumer` are called. */
 export const work = async (bootstrap: ReadonlyArray<string>) => {
   const kafka = new Kafka({ clientId: "test", brokers: [...bootstrap], logLevel: logLevel.NOTHING })
   const producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 })
@@ -53,7 +53,7 @@ export const work = async (bootstrap: ReadonlyArray<string>) => {
   }
 }
 
-/** In a process of its own: see there. Ends when it reads; answers with what ends it. */
+/** Starts consumer-process.ts and waits until the consumer is running. Returns a function that stops it. */
 const startConsumer = async (
   brokers: ReadonlyArray<string>,
   onEvent: (event: ConsumerEvent) => void
@@ -76,7 +76,10 @@ const startConsumer = async (
 
 const LEAVE_MS = 5_000
 
-/** Each acknowledged record is there once, and each partition's are in their order. Ask when all have been read. */
+/**
+ * Asserts that each acknowledged record is in the log once, in order within its partition. Call it after the consumer
+ * has read all records.
+ */
 export const assertReadOnce = ({
   acknowledged,
   read

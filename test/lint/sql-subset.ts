@@ -1,10 +1,10 @@
 /**
- * Lint of SQL: every statement of the PostgreSQL adapter keeps to what PostgreSQL and CockroachDB both know and mean alike, and
- * none is missing from the list of all (backends/metadata/postgres/catalog.ts). Part of `npm run check`.
+ * Lints the SQL of the PostgreSQL adapter, as part of `npm run check`. Statements may use only features that have the
+ * same meaning in PostgreSQL and CockroachDB. Every statement must be listed in backends/metadata/postgres/catalog.ts.
  *
- * Statements for one kind of server alone are told apart by the list itself; only those that both get are held to the rules.
- * A rule is a pattern over the statement with its strings blanked out. What CockroachDB's own grammar says is another test
- * (test/system/sql-grammar.ts): it needs Go, and knows nothing of what means something else there.
+ * The catalog separates the statements of each dialect, and the rules apply only to the shared ones. A rule is a
+ * pattern that is matched against the statement with its strings blanked out. test/system/sql-grammar.ts also checks
+ * the statements with CockroachDB's own parser, but that needs Go and cannot detect differences in meaning.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
@@ -54,13 +54,13 @@ export const RULES: ReadonlyArray<Rule> = [
   { pattern: /COLLATE/i, why: "a collation: names differ" }
 ]
 
-/** A DELETE or UPDATE whose own LIMIT it is, not a query's within it. */
+/** Matches a DELETE or UPDATE with its own LIMIT. Subqueries are removed before matching. */
 const limitedChange: Rule = {
   pattern: /^(?:DELETE|UPDATE)\b.*\bLIMIT\b/is,
   why: "a change with LIMIT: only CockroachDB has it"
 }
 
-/** Why a statement is not for both; empty: it is. */
+/** Returns the reasons why a statement is not portable. The list is empty if the statement is portable. */
 export const complaintsOf = (sql: string): ReadonlyArray<string> => {
   const bare = sql.replaceAll(/'(?:[^']|'')*'/g, "''").replaceAll(/"(?:[^"]|"")*"/g, '""')
   const complaints = RULES.filter(({ pattern }) => pattern.test(bare)).map(({ why }) => why)
@@ -93,7 +93,7 @@ const sharedSql = (): ReadonlySet<string> => {
 
 const folder = new URL("../../backends/metadata/postgres/", import.meta.url)
 
-/** Statements in the adapter's sources that the list does not have, and statements that are sent past it. */
+/** Finds statements in the adapter's source that the catalog lacks, and files that call the driver directly. */
 export const unlisted = (): ReadonlyArray<string> => {
   const listed = new Set([...statementsFor("postgres"), ...statementsFor("cockroachdb")].map(({ name }) => name))
   return readdirSync(folder).flatMap((name) => {

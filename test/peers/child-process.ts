@@ -1,8 +1,8 @@
 /**
- * Foreign programs as children: started in a process group of their own, each with a deadline, ended by pid.
+ * Runs external programs as child processes. Each child gets its own process group, and is signalled only by pid.
  *
- * Invariant: when the process that imported this file ends, for whatever reason it can still see, nothing that it
- * started lives on. It must not look for processes by name, and must never signal a pid that it did not start.
+ * Invariant: when the importing process exits, for any reason that it can observe, every process that it started is
+ * killed. This module must not find processes by name, and must never signal a pid that it did not start.
  */
 import { spawn, spawnSync, type ChildProcess, type StdioOptions } from "node:child_process"
 import { closeSync, openSync, writeFileSync } from "node:fs"
@@ -12,28 +12,28 @@ export interface User {
   readonly gid: number
 }
 
-/** Where a server runs and is reached, when that is not this process's own loopback. */
+/** The location of a server that does not run on this process's loopback. */
 export interface Host {
   readonly address: string
   /** Name of a network namespace. */
   readonly network: string
 }
 
-/** What a child finds around it. */
+/** The environment in which a child runs. */
 interface Surroundings {
   readonly cwd?: string
   readonly env?: Readonly<Record<string, string>>
-  /** As whom; root only. */
+  /** The user that runs the child. Requires root. */
   readonly user?: User
-  /** Name of a network namespace, in place of this process's own; root only. */
+  /** The name of the network namespace in which the child runs. Requires root. */
   readonly network?: string
 }
 
 export interface RunOptions extends Surroundings {
-  /** The child is killed, and the call fails, after so long. */
+  /** After this time, the child is killed and the call fails. */
   readonly deadlineMs: number
   readonly input?: Buffer | string
-  /** Exit codes that are no failure; 0 when left out. */
+  /** The exit codes that count as success. The default is only 0. */
   readonly exitCodes?: readonly number[]
 }
 
@@ -47,32 +47,34 @@ export interface Finished {
 export interface Running {
   readonly pid: number
   readonly child: ChildProcess
-  /** Settles, never rejects, with the exit code or the name of the signal. All that it said is heard and logged by then. */
+  /** Resolves with the exit code or the signal's name, after the child's output has been read and logged. */
   readonly exited: Promise<number | string>
   /** True until `exited` settles. */
   readonly isRunning: () => boolean
-  /** Signals the whole group of the child. */
+  /** Signals the child's whole process group. */
   readonly kill: (signal: NodeJS.Signals) => void
 }
 
 export interface StartOptions extends Surroundings {
   readonly logFile: string
-  /** Gets every piece of standard output, as text. */
+  /** Receives each chunk of standard output as text. */
   readonly onStdout?: (text: string) => void
   /** "pipe" gives `child.stdin`; by default standard input is empty. */
   readonly stdin?: "pipe" | "ignore"
 }
 
-/** More than the largest expected answer of a consumer; a runaway child fails here and not by memory. */
+/** Larger than any consumer's expected output. A runaway child hits this limit before it exhausts memory. */
 const outputBytesMax = 512 * 1024 * 1024
 const stopGraceMs = 15_000
 const killGraceMs = 500
-/** For one that has children of its own, and gives them `killGraceMs`. */
+/** The time between SIGTERM and SIGKILL after a deadline. It lets the child give its own children `killGraceMs`. */
 const deadlineGraceMs = 2_000
 
 const groups = new Set<number>()
 
-/** Runs a program to its end. Fails on a deadline or an unexpected exit code, with what the program said last. */
+/**
+ * Runs a program until it exits. Fails with its last output if it misses the deadline or has an unexpected exit code.
+ */
 export function run(command: string, args: readonly string[], options: RunOptions): Promise<Finished> {
   const startedAtMs = performance.now()
   const shown = `${command} ${args.join(" ")}`.slice(0, 400)
@@ -88,7 +90,7 @@ export function run(command: string, args: readonly string[], options: RunOption
     const end = (reason: string): void => {
       if (endReason !== "" || pid === undefined) return
       endReason = reason
-      // Asked first, as in killAll: it may have started groups that only it knows.
+      // Send SIGTERM first, as killAll does. The child may have started process groups that only it can stop.
       signalGroup(pid, "SIGTERM")
       insisting = setTimeout(() => signalGroup(pid, "SIGKILL"), deadlineGraceMs)
     }
@@ -102,7 +104,7 @@ export function run(command: string, args: readonly string[], options: RunOption
       err.push(piece)
       if (err.length > 2_000) err.splice(0, 1_000)
     })
-    // A child that ends early closes its input: its exit code says more than our EPIPE.
+    // A child that exits early closes its stdin. Its exit code is more informative than the resulting EPIPE.
     child.stdin.on("error", () => undefined)
     child.stdin.end(options.input)
     child.on("error", (error) => {
@@ -113,7 +115,7 @@ export function run(command: string, args: readonly string[], options: RunOption
       clearTimeout(timer)
       clearTimeout(insisting)
       if (pid !== undefined) {
-        // Others of its group may not have listened.
+        // Other processes in the group may have ignored the SIGTERM.
         if (endReason !== "") signalGroup(pid, "SIGKILL")
         forgetOnceEmpty(pid)
       }
@@ -129,7 +131,7 @@ export function run(command: string, args: readonly string[], options: RunOption
   })
 }
 
-/** Starts a program that stays: a server, or a producer that runs until it is told to end. */
+/** Starts a long-running program, such as a server or a producer that runs until it is stopped. */
 export function start(command: string, args: readonly string[], options: StartOptions): Running {
   const log = openLog(options.logFile)
   const child = spawnIn(options, command, args, [options.stdin ?? "ignore", "pipe", "pipe"])
@@ -155,13 +157,13 @@ export function start(command: string, args: readonly string[], options: StartOp
     })
     // "exit", not "close": grandchildren may hold the pipes long after the child that we wait for is gone.
     child.on("exit", (code, signal) => afterNextPoll(() => ended(code ?? signal ?? "unknown")))
-    // And what they still say belongs into the log.
+    // The log stays open until "close", to capture what the grandchildren still print.
     child.on("close", () => log.end())
   })
   return { pid, child, exited, isRunning: () => running, kill: (signal) => signalGroup(pid, signal) }
 }
 
-/** Asks a program and all its children to end, and insists after a grace time. */
+/** Sends SIGTERM to a program's process group, and SIGKILL once the program has exited or the grace period is over. */
 export async function stop(running: Running): Promise<void> {
   running.kill("SIGTERM")
   await Promise.race([running.exited, delay(stopGraceMs)])
@@ -171,9 +173,9 @@ export async function stop(running: Running): Promise<void> {
 }
 
 /**
- * Kills every group started here: for ends of the process and for deadlines of whole tests. First all are asked to end, and
- * get a moment for it: a runner of benchmarks has children with groups of their own, and passes it on. Blocks meanwhile, as the
- * end of a process must.
+ * Kills every process group that this module started, on process exit or when a whole test times out. It sends SIGTERM
+ * first and waits briefly, so that a child such as a benchmark runner can stop its own process groups. The wait is
+ * synchronous, as an exit handler requires.
  */
 export function killAll(): void {
   if (groups.size === 0) return
@@ -183,13 +185,13 @@ export function killAll(): void {
   groups.clear()
 }
 
-/** True when a program can be started at all. */
+/** Whether the program can be started and exits with 0. */
 export function isInstalled(command: string, versionArgs: readonly string[] = ["--version"]): boolean {
   const result = spawnSync(command, versionArgs, { stdio: "ignore", timeout: 30_000 })
   return result.error === undefined && result.status === 0
 }
 
-/** For `onStdout`: gives every whole line, however the text was cut into pieces. */
+/** Returns an `onStdout` handler that calls `onLine` for each complete line, however the output is chunked. */
 export function eachLine(onLine: (line: string) => void): (text: string) => void {
   let rest = ""
   return (text) => {
@@ -199,7 +201,9 @@ export function eachLine(onLine: (line: string) => void): (text: string) => void
   }
 }
 
-/** The words of a command that runs in this network namespace. It takes the place of `nsenter`, so the pid is its own. */
+/**
+ * Returns the command line that runs a command in a network namespace. `nsenter` execs it, so the pid stays the same.
+ */
 export function entering(
   network: string,
   command: string,
@@ -220,7 +224,10 @@ function afterNextPoll(callback: () => void): void {
   setImmediate(() => setImmediate(callback))
 }
 
-/** Synchronous, so that the file has all that was heard. A full disk loses what the child prints, not the run. */
+/**
+ * Writes synchronously, so the file has all output received so far. A full disk loses output, but does not fail the
+ * run.
+ */
 function openLog(file: string): { readonly write: (piece: Buffer) => void; readonly end: () => void } {
   let descriptor: number | undefined
   const end = (): void => {
@@ -247,7 +254,7 @@ function spawnIn<Stdio extends StdioOptions>(
 ) {
   const options = { detached: true, cwd, env: { ...process.env, ...env }, stdio }
   if (network === undefined) return spawn(command, args, { ...options, ...user })
-  // Only root may enter, so the user changes after that.
+  // Only root may enter a namespace, so nsenter changes the user afterwards.
   const identity = user === undefined ? [] : [`--setgid=${user.gid}`, `--setuid=${user.uid}`]
   const [program = "", ...rest] = entering(network, command, args, identity)
   return spawn(program, rest, options)
@@ -258,7 +265,7 @@ function lastLines(finished: { readonly stdout: Buffer; readonly stderr: string 
   return text.trim().split("\n").slice(-15).join("\n").slice(-4_000)
 }
 
-/** Once nobody is left in a group, its number may soon be that of others, who must not be signalled. */
+/** Forgets a process group once it is empty. Its id may be reused by other processes, which must not be signalled. */
 function forgetOnceEmpty(pid: number): void {
   if (!groups.has(pid)) return
   try {
@@ -273,7 +280,7 @@ function signalGroup(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(-pid, signal)
   } catch {
-    // The group has ended by itself: just what is wanted.
+    // The group has already exited.
   }
 }
 

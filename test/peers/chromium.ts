@@ -1,7 +1,6 @@
 /**
- * A real Chromium without a window, spoken to by its own protocol (DevTools) over Node's WebSocket: no test library comes
- * with it. Its profile is a folder of its own, which goes with it, and its own connections to
- * the network are off.
+ * Drives a headless Chromium through the DevTools protocol over Node's WebSocket, without a test library. The browser
+ * has a temporary profile, which is deleted when it closes. Its background networking is disabled.
  */
 import { strict as assert } from "node:assert"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
@@ -36,7 +35,7 @@ export const chromiumMissing = (): string | undefined =>
     : undefined
 
 export interface Browser {
-  /** Ends it and deletes its profile. */
+  /** Stops the browser and deletes its profile. */
   readonly close: () => Promise<void>
   readonly open: (url: string, options: PageOptions) => Promise<Page>
 }
@@ -49,21 +48,21 @@ export interface PageOptions {
 }
 
 export interface Page {
-  /** The value of an expression, which may be a promise of it. */
+  /** Evaluates an expression in the page, and awaits the result if it is a promise. */
   readonly evaluate: (expression: string) => Promise<unknown>
   readonly press: (key: "Tab" | "Enter") => Promise<void>
   /** Returns a PNG of the viewport, or of its top `height` pixels. */
   readonly screenshot: (height?: number) => Promise<Buffer>
-  /** What the page complained of: exceptions, errors on its console, what its policy refused. */
+  /** The page's errors: exceptions, console errors, and Content Security Policy violations. */
   readonly complaints: readonly string[]
-  /** Addresses that the page asked for. */
+  /** The URLs that the page has requested. */
   readonly asked: readonly string[]
 }
 
 export async function startChromium(dir: string): Promise<Browser> {
   const program = installed()
   assert(program !== undefined, "Chromium is installed")
-  // As root it starts in no other way; that turns its protection off, and it sees nothing but our own page.
+  // As root, Chromium starts only without its sandbox. That is acceptable because it loads only our own page.
   const forRoot = process.getuid?.() === 0 ? ["--no-sandbox"] : []
   const profile = mkdtempSync(join(tmpdir(), "meridian-chromium-"))
   const running = start(program, [...flags, ...forRoot, `--user-data-dir=${profile}`, "about:blank"], {
@@ -99,7 +98,7 @@ async function openPage(port: number, url: string, options: PageOptions): Promis
     { name: "prefers-reduced-motion", value: isStill ? "reduce" : "no-preference" }
   ]
   await send("Emulation.setEmulatedMedia", { features })
-  // Pages behind another one would count as hidden.
+  // Without focus emulation, a background tab would count as hidden.
   await send("Emulation.setFocusEmulationEnabled", { enabled: true })
   await send("Emulation.setScrollbarsHidden", { hidden: true })
   await send("Page.navigate", { url })
@@ -123,7 +122,7 @@ async function openPage(port: number, url: string, options: PageOptions): Promis
     },
     screenshot: async (shownHeight) => {
       const clip = shownHeight === undefined ? undefined : { x: 0, y: 0, width, height: shownHeight, scale: 1 }
-      // Never beyond the viewport: for that Chromium resizes the window for a moment, and the page sees its layout jump.
+      // Do not capture beyond the viewport. Chromium would briefly resize the window, which changes the page's layout.
       const { data } = (await send("Page.captureScreenshot", { clip })) as { readonly data: string }
       return Buffer.from(data, "base64")
     }

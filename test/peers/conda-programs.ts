@@ -1,4 +1,4 @@
-/** Programs of conda-forge in the peer cache: Terraform, its providers, Helm and their like. */
+/** Installs programs from conda-forge into the peer cache, such as Terraform, its providers and Helm. */
 import { createHash } from "node:crypto"
 import { join } from "node:path"
 import { cached } from "./apache-kafka/installation.ts"
@@ -11,8 +11,8 @@ export function micromambaMissing(): string | undefined {
 }
 
 /**
- * The folder whose `bin` has the programs; `packages` as micromamba takes them, such as "terraform=1.15.5". The folder is moved
- * after the installation, so this is for programs that do not remember where they are.
+ * Installs packages, and returns the folder whose `bin` has their programs. `packages` uses micromamba's syntax, such
+ * as "terraform=1.15.5". The folder is moved after the installation, so the programs must be relocatable.
  */
 export async function installCondaPackages(name: string, packages: readonly string[]): Promise<string> {
   const digest = createHash("sha256").update(packages.join("\n")).digest("hex").slice(0, 12)

@@ -1,9 +1,10 @@
 /**
- * Builds terraform/image with buildah, and runs it as a container engine would, where there is neither an engine nor a registry.
- * Needs root, on the Debian that the Dockerfile names.
+ * Builds terraform/image with buildah and runs it as a container engine would, on a machine without an engine or a
+ * registry. It needs root, and the Debian release that the Dockerfile uses.
  *
- * The Dockerfile is built as it is. The base of its build stage is stood in for by an empty image, with this machine's own
- * programs and their configuration mounted into it, read-only. The last stage has no base, so it is what users get.
+ * The Dockerfile is built unchanged. The base image of its build stage is replaced by an empty image, into which this
+ * machine's programs and configuration are mounted read-only. The last stage has no base image, so the result is what
+ * users get.
  */
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs"
@@ -14,7 +15,7 @@ import { isInstalled, run } from "./child-process.ts"
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const DOCKERFILE = join(root, "terraform/image/Dockerfile")
 const BASE = /^FROM .*?(\S+) AS build$/m.exec(readFileSync(DOCKERFILE, "utf8"))![1]!
-/** npm installs all tools: half a minute, and several on a busy machine. */
+/** npm installs all development tools, which takes half a minute, or several minutes on a busy machine. */
 const BUILD_MS = 900_000
 const STEP_MS = 300_000
 
@@ -22,7 +23,7 @@ export type Architecture = "amd64" | "arm64"
 export const OWN_ARCHITECTURE: Architecture = process.arch === "arm64" ? "arm64" : "amd64"
 
 export interface Image {
-  /** Its layers, unpacked. */
+  /** The directory with the unpacked layers. */
   readonly rootfs: string
   readonly architecture: string
   readonly config: {
@@ -34,7 +35,7 @@ export interface Image {
     readonly StopSignal: NodeJS.Signals
     readonly Healthcheck: { readonly Test: readonly string[] }
   }
-  /** Of each layer, as a registry holds it. */
+  /** The compressed size of each layer, as a registry would store it. */
   readonly compressedBytes: readonly number[]
 }
 
@@ -46,14 +47,14 @@ export function imageToolsMissing(): string | undefined {
   return status === 0 ? undefined : "no namespaces can be made here: run as root"
 }
 
-/** Static, so it runs in a root without this machine's libraries. */
+/** The emulator is statically linked, so it runs in a root file system without this machine's libraries. */
 export const EMULATOR = "/usr/bin/qemu-aarch64-static"
 
 export function emulatorMissing(): string | undefined {
   return existsSync(EMULATOR) ? undefined : `${EMULATOR} is missing: apt-get install qemu-user-static`
 }
 
-/** Everything lies in `dir`, buildah's storage too. */
+/** Builds and unpacks the image. All files, including buildah's storage, go into `dir`. */
 export async function buildImage(dir: string, architecture: Architecture): Promise<Image> {
   mkdirSync(dir, { recursive: true })
   const storage = ["--root", join(dir, "storage"), "--runroot", join(dir, "run"), "--storage-driver", "vfs"]
@@ -61,9 +62,9 @@ export async function buildImage(dir: string, architecture: Architecture): Promi
     (await run("buildah", [...storage, ...args], { deadlineMs: BUILD_MS })).stdout.toString().trim()
   await makeBase(buildah)
   const mounts = (await machineMounts()).flatMap((mount) => ["--volume", mount])
-  // The format of OCI has no place for a health check.
+  // The Docker format is needed because the OCI format has no field for a health check.
   const how = ["--isolation=chroot", "--pull-never", "--format=docker", `--platform=linux/${architecture}`]
-  // Version 1.28 does not know it by itself.
+  // buildah 1.28 does not set BUILDPLATFORM itself.
   how.push(`--build-arg=BUILDPLATFORM=linux/${OWN_ARCHITECTURE}`)
   await buildah("build", ...how, ...mounts, "--file", DOCKERFILE, "--tag", "meridian", root)
   const pushed = join(dir, "pushed")
@@ -88,7 +89,7 @@ async function makeBase(buildah: (...args: readonly string[]) => Promise<string>
   await buildah("commit", "--rm", container, BASE)
 }
 
-/** Node 24, and npm and apt as they are set up here. */
+/** Returns the mounts that give the build this machine's Node 24, and its npm and apt with their configuration. */
 async function machineMounts(): Promise<readonly string[]> {
   const npm = async (name: string): Promise<string> =>
     (await run("npm", ["config", "get", name], { deadlineMs: STEP_MS })).stdout.toString().trim()
@@ -111,7 +112,7 @@ async function unpack(pushed: string, rootfs: string): Promise<Image> {
   for (const layer of manifest.layers) {
     await run("tar", ["-xzf", fileOf(layer), "--numeric-owner", "-C", rootfs], { deadlineMs: STEP_MS })
   }
-  // What an engine adds.
+  // Add the mount points and files that a container engine would provide.
   for (const name of ["proc", "dev"]) mkdirSync(join(rootfs, name), { recursive: true })
   for (const name of DEVICES) writeFileSync(join(rootfs, "dev", name), "")
   writeFileSync(join(rootfs, "etc/hosts"), "127.0.0.1 localhost\n")
@@ -129,8 +130,8 @@ for name in ${DEVICES.join(" ")}; do mount --bind "/dev/$name" "$root/dev/$name"
 exec "$@"`
 
 /**
- * Program and arguments that run `command` as the first process of a container: as the image's user, on a read-only root, with no
- * other variables than the image's and these. The network is this machine's.
+ * Returns the program and arguments that run `command` as PID 1 of a container. The command runs as the image's user on
+ * a read-only root, with only the image's environment variables and `env`. It shares this machine's network.
  */
 export function inContainer(
   { rootfs, config }: Image,
@@ -144,7 +145,7 @@ export function inContainer(
   return ["unshare", ["--mount", "--pid", "--fork", "sh", "-c", ENTER, "sh", rootfs, ...asUser]]
 }
 
-/** As this machine numbers it. `pid`: of what `inContainer` has started. */
+/** Returns the host pid of a container's PID 1. `pid` is the process that runs the command line from `inContainer`. */
 export function firstProcessOf(pid: number): number {
   const first = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8"))
   if (!(first > 1)) throw new Error(`the container of process ${pid} has no first process`)

@@ -1,6 +1,9 @@
-/** Servers in containers, where an engine answers. The library is loaded then only: it is large, and most runs need none. */
+/**
+ * Runs servers in containers, if a container engine is available. testcontainers is imported lazily, because it is
+ * large and most runs do not need it.
+ */
 
-/** Which CockroachDB is tried; any that MERIDIAN_TEST_COCKROACHDB_IMAGE names. */
+/** The CockroachDB image under test. MERIDIAN_TEST_COCKROACHDB_IMAGE overrides the default. */
 const image = process.env["MERIDIAN_TEST_COCKROACHDB_IMAGE"] ?? "cockroachdb/cockroach:v25.2.0"
 const sqlPort = 26_257
 const startDeadlineMs = 300_000
@@ -21,7 +24,7 @@ export interface StartedContainer {
   readonly stop: () => Promise<void>
 }
 
-/** One node, in memory, without passwords. */
+/** Starts a single CockroachDB node, in memory and without authentication. */
 export async function startCockroachdbContainer(): Promise<StartedContainer> {
   const { GenericContainer, Wait } = await import("testcontainers")
   const container = await new GenericContainer(image)

@@ -1,4 +1,4 @@
-/** Go, which builds some of the peers. */
+/** Builds the peers that are written in Go. */
 import { createHash } from "node:crypto"
 import { existsSync, readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -7,7 +7,7 @@ import { isInstalled, run } from "./child-process.ts"
 
 const BUILD_DEADLINE_MS = 300_000
 
-/** What is missing for a program that needs Go 1.`minorMin`, or undefined. */
+/** Returns the reason why Go 1.`minorMin` or newer is not available, or undefined if it is. */
 export async function goMissing(minorMin: number): Promise<string | undefined> {
   if (!isInstalled("go", ["version"])) return `Go is missing: install Go 1.${minorMin} or newer`
   const version = (await run("go", ["version"], { deadlineMs: 30_000 })).stdout.toString()
@@ -18,7 +18,7 @@ export async function goMissing(minorMin: number): Promise<string | undefined> {
 
 const builds = new Map<string, Promise<string>>()
 
-/** Builds the Go module in a folder into the peer cache, unless the cache has it already. Returns the program's path. */
+/** Builds the Go module in a folder into the peer cache, unless it is cached. Returns the program's path. */
 export const buildGoProgram = (name: string, folder: string): Promise<string> =>
   builds.get(name) ?? builds.set(name, build(name, folder)).get(name)!
 

@@ -1,8 +1,9 @@
 /**
- * The two JavaScript clients of npm: kafkajs as a producer, @platformatic/kafka as a producer and a consumer.
+ * Two JavaScript clients from npm: kafkajs as a producer, and @platformatic/kafka as a producer and a consumer.
  *
- * Neither has a public consumer without a group, so kafkajs only produces here. @platformatic/kafka has a public fetch
- * by broker, topic id and offset: that is the consumer below. Keys decide partitions by each client's own partitioner.
+ * Neither has a public API for consuming without a group, so kafkajs only produces here. The consumer below uses
+ * @platformatic/kafka's public fetch by broker, topic id and offset. Each client partitions by key with its own
+ * partitioner.
  */
 import { Consumer, Producer, type MessageToProduce } from "@platformatic/kafka"
 import { Kafka, logLevel } from "kafkajs"
@@ -52,7 +53,7 @@ export async function platformaticProduce(task: ProduceTask): Promise<void> {
   }
 }
 
-/** Every record of a topic up to its present end, partition by partition. */
+/** Reads every record of a topic up to its current end, one partition at a time. */
 export async function platformaticConsume(task: {
   readonly bootstrap: string
   readonly topic: string
@@ -60,7 +61,7 @@ export async function platformaticConsume(task: {
   const consumer = new Consumer<Buffer, Buffer, Buffer, Buffer>({
     clientId: "system-test",
     bootstrapBrokers: task.bootstrap.split(","),
-    // Asked for by the constructor and used for nothing.
+    // The constructor requires a group id, but it is never used.
     groupId: "unused",
     timeout: 10_000
   })
@@ -113,7 +114,7 @@ async function readPartition(
     })
     const before = next
     for (const record of recordsOf(answer, place.partition)) {
-      // A fetch begins with the batch that holds the offset: its first records may be known already.
+      // A fetch returns the whole batch that contains the offset, so its first records may have been read already.
       if (record.offset < next) continue
       records.push(record)
       next = record.offset + 1

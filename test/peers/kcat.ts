@@ -1,8 +1,8 @@
 /**
  * Debian's kcat (librdkafka 2.0) as a producer, a consumer without a group, and a reader of metadata.
  *
- * kcat frames its input with delimiters only. They are two control characters; input that holds one is refused here
- * rather than cut in two there.
+ * kcat can frame its input only with delimiters. This module uses two control characters, and rejects a record that
+ * contains one, because kcat would split it.
  */
 import { run } from "./child-process.ts"
 import { type ConsumedRecord, type InputRecord, decodeFrames } from "./record-frames.ts"
@@ -47,7 +47,7 @@ export async function kcatProduce(options: {
   await run("kcat", args, { deadlineMs: options.deadlineMs, input: Buffer.concat(parts) })
 }
 
-/** All records of a topic, or of one partition, from the first to the present end; by default committed ones. */
+/** Reads a topic or one partition from the start to the current end. The default isolation is `read_committed`. */
 export async function kcatConsume(options: {
   readonly bootstrap: string
   readonly topic: string

@@ -1,6 +1,6 @@
 /**
- * Helm, and a real API server of Kubernetes on loopback. It checks and keeps objects; there is no controller and no node, so
- * nothing runs. Both work in a folder of the test, and never see the user's own clusters.
+ * Helm, and a real Kubernetes API server on loopback. The server validates and stores objects, but nothing runs,
+ * because there are no controllers or nodes. Both work in the test's folder, and never see the user's own clusters.
  */
 import { generateKeyPairSync, randomUUID } from "node:crypto"
 import { writeFileSync } from "node:fs"
@@ -20,12 +20,12 @@ const programIn = (dir: string, file: string): Program => {
   return (args, options) => run(file, args, { cwd: dir, env, deadlineMs: callDeadlineMs, ...options })
 }
 
-/** It talks to the API server that was started in the same folder. */
+/** Returns a Helm that uses the API server that was started in the same folder. */
 export async function helmIn(dir: string): Promise<Program> {
   return programIn(dir, join(await installCondaPackages("helm", ["kubernetes-helm=4.2.0"]), "bin/helm"))
 }
 
-/** Returns its kubectl. */
+/** Starts etcd and the API server. Returns a kubectl for that server. */
 export async function startApiServer(dir: string, onEnd: (end: () => Promise<void>) => void): Promise<Program> {
   const packages = ["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16"]
   const bin = join(await installCondaPackages("kubernetes", packages), "bin")
@@ -33,7 +33,7 @@ export async function startApiServer(dir: string, onEnd: (end: () => Promise<voi
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
     const running = start(join(bin, name), args, { cwd: dir, logFile: join(dir, `${name}.log`) })
     onEnd(() => {
-      // Its data are thrown away, and an orderly end takes seconds.
+      // The data is discarded anyway, and a graceful shutdown takes seconds.
       running.kill("SIGKILL")
       return stop(running)
     })

@@ -7,7 +7,7 @@ import { LENGTH_PREFIX_BYTES } from "#core/protocol/frame.ts"
 
 export interface LossyClient {
   readonly kafka: Kafka
-  /** Replaces the next response by the end of the connection, which the client sees once `meanwhile` has finished. */
+  /** Drops the next Produce response, and closes the connection once `meanwhile` has finished. */
   readonly loseNextResponse: (meanwhile?: () => Promise<unknown>) => void
 }
 

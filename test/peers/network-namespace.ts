@@ -1,6 +1,6 @@
 /**
- * Another host, as far as its network goes: a namespace of Linux, joined to this machine by a pair of virtual links, in which this
- * machine has a name. Needs root. The addresses are kept for documentation, so no real network has them.
+ * Simulates a second host with a Linux network namespace. A veth pair connects it to this machine, which it can reach
+ * by host name. It needs root. The addresses are reserved for documentation, so no real network uses them.
  */
 import { spawnSync } from "node:child_process"
 import { writeFileSync } from "node:fs"
@@ -13,12 +13,12 @@ const NETWORK_BITS = 30
 const DEADLINE_MS = 20_000
 
 export interface NetworkNamespace {
-  /** Runs a program there. */
+  /** Runs a program in the namespace. */
   readonly run: (command: string, ...args: readonly string[]) => Promise<Finished>
   readonly remove: () => Promise<void>
 }
 
-/** Tried in a namespace that goes with the trial. */
+/** Tries to create a veth pair in a temporary namespace. Returns the reason if that fails. */
 export function networkNamespacesMissing(): string | undefined {
   const trial = ["--net", "--mount", "ip", "link", "add", "name", "trial-a", "type", "veth", "peer", "name", "trial-b"]
   const { error, status, stderr } = spawnSync("unshare", trial, { encoding: "utf8" })
@@ -26,7 +26,7 @@ export function networkNamespacesMissing(): string | undefined {
   return `no network namespace can be made here (root, Linux and iproute2 are needed): ${error?.message ?? stderr.trim()}`
 }
 
-/** `name` leads to this machine there. `dir` takes a file. */
+/** In the new namespace, `name` resolves to this machine. The hosts file is written to `dir`. */
 export async function makeNetworkNamespace(dir: string, name: string): Promise<NetworkNamespace> {
   const namespace = `meridian-${process.pid}`
   const [here, there] = [`mrd${process.pid}a`, `mrd${process.pid}b`]
@@ -43,7 +43,7 @@ export async function makeNetworkNamespace(dir: string, name: string): Promise<N
   return {
     run: async (command, ...args) =>
       await run("ip", ["netns", "exec", namespace, ...withNames, command, ...args], { deadlineMs: DEADLINE_MS }),
-    // The links go with it.
+    // Deleting the namespace also deletes the veth pair.
     remove: async () => void (await ip("netns", "delete", namespace))
   }
 }

@@ -1,12 +1,13 @@
 /**
- * A program in a world of its own: it has no network but what it makes, and sees no process but those that it starts. When it
- * ends, or is ended, the kernel takes all of them with it, and every network namespace. Needs root.
+ * Runs a program in isolated network and PID namespaces. The program has only the network that it creates, and sees
+ * only the processes that it starts. When it exits or is killed, the kernel removes all of those processes and their
+ * network namespaces. It needs root.
  *
- * So several runs may use the same names and addresses, and nothing in them can reach any other host.
+ * Several runs can therefore use the same names and addresses, and none of them can reach another host.
  */
 import { type Running, start, type StartOptions } from "./child-process.ts"
 
-/** The first process there is a shell: it also buries those whose parents have died. */
+/** PID 1 of the namespace is a shell, which also reaps orphaned processes. */
 const enter = 'ip link set lo up && mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && "$@"; exit $?'
 const namespaces = ["--net", "--ipc", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc"]
 

@@ -1,6 +1,6 @@
 /**
- * Prometheus and promtool, unpacked from Debian's packages into the peer cache. Installing them would need root, and start a
- * service; the package of conda-forge has no promtool.
+ * Prometheus and promtool, unpacked from Debian's packages into the peer cache. Installing the packages would need root
+ * and start a service, and conda-forge's package has no promtool.
  */
 import { readdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,7 +12,7 @@ const queryDeadlineMs = 30_000
 
 export interface Prometheus {
   readonly process: Running
-  /** The labels of each series of the result. Throws for a query that Prometheus refuses. */
+  /** Returns the labels of each series in the result. Throws if Prometheus rejects the query. */
   readonly query: (expr: string) => Promise<ReadonlyArray<Readonly<Record<string, string>>>>
   readonly isReady: () => Promise<boolean>
 }
@@ -36,7 +36,7 @@ export async function installPrometheus(): Promise<{ readonly prometheus: string
   return { prometheus: join(folder, "usr/bin/prometheus"), promtool: join(folder, "usr/bin/promtool") }
 }
 
-/** Scrapes the targets, and evaluates the rules, each second. */
+/** Starts a Prometheus that scrapes the targets and evaluates the rules every second. */
 export async function startPrometheus(options: {
   readonly dir: string
   readonly port: number

@@ -1,5 +1,6 @@
 /**
- * Packages of PyPI in the peer cache, for the Python of the PATH: a wheel may hold code for one Python only.
+ * Installs PyPI packages into the peer cache. The cache key includes the version of the Python on the PATH, because a
+ * wheel may work with only one version.
  */
 import { createHash } from "node:crypto"
 import { cached } from "./apache-kafka/installation.ts"
@@ -12,7 +13,7 @@ export function pipMissing(): string | undefined {
   return "pip is missing for the python3 of the PATH: apt-get install python3-pip"
 }
 
-/** The folder that PYTHONPATH must name; `requirements` as pip takes them, such as "aiokafka==0.15.0". */
+/** Returns the folder to put on PYTHONPATH. `requirements` uses pip's syntax, such as "aiokafka==0.15.0". */
 export async function installPythonPackages(name: string, requirements: readonly string[]): Promise<string> {
   const { stdout } = await run("python3", ["-V"], { deadlineMs: 30_000 })
   const digest = createHash("sha256").update(requirements.join("\n")).update(stdout).digest("hex").slice(0, 12)

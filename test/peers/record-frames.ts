@@ -1,13 +1,13 @@
 /**
- * Records on their way into and out of foreign clients, byte for byte.
+ * A binary-safe framing for the records that tests exchange with external client programs.
  *
- * Every reading peer writes one frame per record to its standard output, and every producing peer with an input of ours
- * reads one per record from its standard input:
+ * A consuming peer writes one frame per record to its standard output. A producing peer that gets its records from the
+ * test reads one frame per record from its standard input:
  *
  *   out: partition SP offset SP key-bytes SP value-bytes LF key value LF      (kcat: -f '%p %o %K %S\n%k%s\n')
  *   in:  key-bytes SP value-bytes LF key value LF
  *
- * Lengths stand before bytes, so no delimiter can be mistaken. A length of -1 (null) is read as an empty buffer.
+ * The lengths come first, so keys and values may contain any byte. A length of -1 (null) is read as an empty buffer.
  */
 
 export interface InputRecord {
@@ -30,7 +30,7 @@ export function encodeFrames(records: readonly InputRecord[]): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Fails on the first byte that is not as the grammar says, and names its place. */
+/** Parses a consuming peer's output. Fails at the first malformed frame, and reports its position. */
 export function decodeFrames(bytes: Buffer): ConsumedRecord[] {
   const records: ConsumedRecord[] = []
   let at = 0
@@ -58,10 +58,11 @@ export function decodeFrames(bytes: Buffer): ConsumedRecord[] {
 }
 
 /**
- * What is wrong with records that one producer sent in this order, all with keys, as somebody read them back.
+ * Compares the keyed records that one producer sent, in order, with the records that a consumer read. Returns a
+ * description of the first difference.
  *
- * Undefined when each record is there once, byte for byte, all records of a key are in one partition, each partition
- * holds its records in the order in which they were sent, and its offsets are 0, 1, 2, ….
+ * Returns undefined if each record was read once and unchanged, all records of a key are in one partition, each
+ * partition has its records in the order in which they were sent, and its offsets are 0, 1, 2, ….
  */
 export function difference(sent: readonly InputRecord[], read: readonly ConsumedRecord[]): string | undefined {
   if (read.length !== sent.length) return `${sent.length} records were sent and ${read.length} were read`

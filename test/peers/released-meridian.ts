@@ -1,8 +1,8 @@
 /**
- * A released version of Meridian, out of this clone's own history. The default is the first one, commit 61978b4.
+ * Builds a released version of Meridian from this clone's history. The default is the first release, commit 61978b4.
  *
- * Its sources come by `git archive` and are bundled once, into node_modules/.cache, where the bundle finds the clone's own
- * native packages. So its dependencies are today's, and only its own code is of then.
+ * The sources come from `git archive`, and are bundled once into node_modules/.cache, where the bundle can resolve the
+ * clone's native packages. The release therefore runs its own code with the current dependencies.
  */
 import { createHash } from "node:crypto"
 import {
@@ -33,7 +33,7 @@ const root = fileURLToPath(new URL("../..", import.meta.url))
 const cache = join(root, "node_modules", ".cache")
 const buildDeadlineMs = 120_000
 
-/** Why it cannot be had, in one sentence; undefined when it can. */
+/** Returns the reason why the release cannot be built, or undefined if it can. */
 export async function releasedMeridianMissing(): Promise<string | undefined> {
   if (!isInstalled("git") || !isInstalled("tar")) return "git or tar is missing: apt-get install git tar"
   const asked = run("git", ["cat-file", "-e", `${RELEASED_COMMIT}^{commit}`], { deadlineMs: 10_000, cwd: root })
@@ -43,7 +43,10 @@ export async function releasedMeridianMissing(): Promise<string | undefined> {
   )
 }
 
-/** Its bundle, to be started as today's is; `limits` replace numbers in its `limits.ts` files. */
+/**
+ * Returns the path of the release's bundle, which starts like the current one. `limits` overrides values in
+ * `limits.ts`.
+ */
 export async function releasedMeridian(
   limits: Readonly<Record<string, number>> = {},
   commit = RELEASED_COMMIT
@@ -71,8 +74,8 @@ export async function releasedMeridian(
 }
 
 /**
- * Bundles a copy of the present sources with other limits. A bundle starts several times as fast as the sources do, which matters in
- * a test with many restarts.
+ * Bundles a copy of the current sources with other limits. A bundle starts several times as fast as the sources do,
+ * which matters in a test with many restarts.
  */
 export async function presentMeridian(
   limits: Readonly<Record<string, number>>,
@@ -97,13 +100,13 @@ async function buildBundle(sources: string, limits: Readonly<Record<string, numb
   await ensureBundle(sources)
 }
 
-/** The directory that has its source tree. */
+/** Returns the directory with the release's source tree. */
 export const releasedSources = async (commit: string): Promise<string> =>
   dirname(dirname(await releasedMeridian({}, commit)))
 
 /**
- * What `source`, a module of TypeScript, exports when it stands at the root of its sources: `export { decide } from
- * "#core/log/sequencer/decide.ts"` gives the decision of then.
+ * Compiles the TypeScript module `source` at the root of a release's source tree, and returns its exports. For example,
+ * `export { decide } from "#core/log/sequencer/decide.ts"` returns that release's `decide`.
  */
 export async function releasedModule<Exports>(source: string, commit = RELEASED_COMMIT): Promise<Exports> {
   const sources = await releasedSources(commit)

@@ -1,5 +1,6 @@
 /**
- * `npm run screenshot` writes docs/images/status-page.png: the status page of a playground under load, with one region down.
+ * `npm run screenshot` writes docs/images/status-page.png: the status page of a playground under load, with one region
+ * down.
  *
  * It needs Chromium. The page uses the Inter font if it is installed (`fonts-inter` on Debian).
  */

@@ -1,14 +1,17 @@
-/** Where answers may differ from Apache Kafka's, and why. One that is no longer met fails a whole run: the lists stay true. */
+/**
+ * The allowed differences between Meridian's responses and Apache Kafka's, with their reasons. A full run fails if an
+ * entry matches nothing, which keeps the lists up to date.
+ */
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { UNANSWERED } from "./player.ts"
 
 export interface Allowed {
   /**
-   * Matches `API vN QUESTION/path/of/the/field`, followed by Kafka's code and ours where a code differs. Only steps that are
-   * written by hand have a question.
+   * Matches `API vN TITLE/path/of/the/field`. If an error code differs, Kafka's code and Meridian's follow the path.
+   * Only the steps of written sequences have a title (`Step.what`).
    */
   readonly where: RegExp
-  /** Of those only differences of such values. */
+  /** Restricts the entry to certain values. `their` is Kafka's value, and `our` is Meridian's. */
   readonly when?: (their: unknown, our: unknown) => boolean
   readonly reason: string
 }

@@ -1,46 +1,47 @@
 /**
- * Answers in a form in which those of two clusters can be compared.
+ * Normalizes responses, so that the responses of two clusters can be compared.
  *
- * What may differ between any two is made equal here: ids, addresses, brokers, the broker's own clock, and the order of what
- * is named (topics, partitions, configs). Everything else stays as decoded. It must not know whose answer it is.
+ * Normalization removes what may differ between any two clusters: ids, addresses, brokers, the broker's clock, and the
+ * order of named items (topics, partitions, configs). Everything else stays as decoded. This module must not know which
+ * cluster a response came from.
  */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { decompress } from "#core/records/compression.ts"
 import { type Body } from "./step.ts"
 
-/** What a sequence knows of its cluster. */
+/** What a sequence knows about its cluster. */
 export interface Known {
   readonly brokerId: number
   readonly nowMs: number
-  /** What all names of this run begin with, and those of this sequence. */
+  /** The prefix of all names in this run. `prefix` is the longer prefix of the names in this sequence. */
   readonly runPrefix: string
   readonly prefix: string
-  /** Whole names by id. */
+  /** Full topic names, by topic id. */
   readonly topicNames: ReadonlyMap<string, string>
-  /** What member ids are called. */
+  /** The label that replaces each member id. */
   readonly members: ReadonlyMap<string, string>
   /** The names of the transactional producers, by producer id. */
   readonly producers: ReadonlyMap<number, string>
-  /** Whether the messages of errors count. */
+  /** Whether error messages are compared. */
   readonly isWorded: boolean
-  /** Whether a topic that is told more than once counts as one. */
+  /** Whether repeated entries for one topic are merged. */
   readonly isGathered: boolean
 }
 
-/** The brokers' clock against ours. */
+/** The tolerated skew between a broker's clock and the test's clock. */
 const clockSlackMs = 60_000
 const unfoldedBytesMax = 64 << 20
-/** Fields whose text is each broker's own. */
+/** Free-text fields that each broker words differently. They are not compared. */
 const texts = new Set(["batchIndexErrorMessage", "documentation"])
 const brokerIds = new Set(["leaderId", "controllerId", "nodeId", "brokerId"])
 const brokerIdLists = new Set(["replicaNodes", "isrNodes", "offlineReplicas"])
 const brokerTimes = new Set(["timestamp", "logAppendTimeMs", "lastTimestamp", "transactionStartTimeMs"])
 /** Lists of plain values whose order has no meaning. */
 const sets = new Set(["subscribedTopicNames", "unknownStateFilters", "partitions"])
-/** Their numbers, from the first that counts on. */
+/** Numbers that each cluster assigns itself, with the lowest valid value of each. Valid values compare as equal. */
 const ownNumbers: Readonly<Record<string, number>> = { port: 1, sessionId: 1, producerId: 0 }
-/** What a broker puts behind a client's id to name a member. */
+/** The UUID that a broker appends to a client id to form a member id. */
 const memberUuid = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/
 
 export function comparable(value: unknown, known: Known, field = ""): unknown {
@@ -81,7 +82,7 @@ function withRelevantAborts(value: FetchedPartition): object {
   return { ...value, abortedTransactions: relevant }
 }
 
-/** Without what names begin with. */
+/** Removes the prefixes of the sequence and the run from the names in a text. */
 const plain = (text: string, { prefix, runPrefix }: Known): string =>
   text.replaceAll(prefix, "~").replaceAll(runPrefix, "")
 
@@ -122,7 +123,7 @@ function comparableList(list: ReadonlyArray<unknown>, known: Known, field: strin
     .map(({ each }) => each)
 }
 
-/** Groups, transactions and settings of whoever else works on the cluster, in lists of all. */
+/** Whether a list entry is a group, transaction or config of another sequence or another user of the cluster. */
 function isForeign(value: unknown, { prefix, runPrefix }: Known): boolean {
   if (typeof value !== "object" || value === null) return false
   const { groupId, transactionalId, resourceName, entity } = value as Body
@@ -132,7 +133,7 @@ function isForeign(value: unknown, { prefix, runPrefix }: Known): boolean {
   return typeof name === "string" && name.startsWith(runPrefix) && !name.startsWith(prefix)
 }
 
-/** Fetch may answer partitions in any order, and so tell a topic more than once. */
+/** Merges the entries of each topic. A Fetch response may list partitions in any order, and so repeat a topic. */
 function gathered(list: ReadonlyArray<unknown>): ReadonlyArray<unknown> {
   const topics = new Map<string, { readonly partitions: ReadonlyArray<unknown> }>()
   for (const each of list as ReadonlyArray<{ topic?: string; topicId?: string; partitions?: ReadonlyArray<unknown> }>) {
@@ -143,10 +144,10 @@ function gathered(list: ReadonlyArray<unknown>): ReadonlyArray<unknown> {
   return [...topics.values()]
 }
 
-/** What brokers may list in any order. */
+/** Returns the sort key of a list entry. Brokers may return the entries in any order. */
 function keyOf(each: unknown): string {
   if (typeof each !== "object" || each === null) return ""
-  // Quotas are named by whom they are for.
+  // A quota is identified by its entity.
   if ("entity" in each) return JSON.stringify(each.entity)
   const named = each as Readonly<Record<string, string | number | null | undefined>>
   // A client sorts the aborted transactions of a fetch itself.
@@ -163,7 +164,7 @@ const timeOf = (timestampMs: number, { nowMs }: Known): unknown =>
 
 function wholeBatches(bytes: Buffer): ReadonlyArray<Buffer> {
   const list: Buffer[] = []
-  // Kafka cuts the last batch of an answer off in the middle; clients drop such a rest.
+  // Kafka may truncate the last batch of a response. Clients ignore the incomplete batch.
   for (let at = 0; at + batchHeader.BATCH_HEADER_BYTES <= bytes.length;) {
     const end = at + batchHeader.batchBytes(bytes, at)
     if (end > bytes.length) break
@@ -192,7 +193,7 @@ function batchOf(batch: Buffer, known: Known): unknown {
     baseSequence: batchHeader.baseSequence(batch, 0),
     recordCount: batchHeader.recordCount(batch, 0),
     isWhole: batchHeader.computeCrc(batch, 0) === batchHeader.crc(batch, 0),
-    // Compressed by either broker the bytes differ, unfolded they must not.
+    // The two brokers may compress differently, but the decompressed records must be equal.
     records: unfolded(batch).toString("latin1")
   }
 }

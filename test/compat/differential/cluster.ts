@@ -1,4 +1,7 @@
-/** One of the two clusters: what all sequences share of it, and waiting until its brokers know what it acknowledged. */
+/**
+ * One of the two clusters under comparison. This module holds the state that all sequences share, and waits for
+ * acknowledged changes to reach the brokers.
+ */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -14,7 +17,7 @@ export interface ClusterOptions {
   readonly port: number
   readonly nowMs: number
   readonly prefix: string
-  /** To `port`, as somebody who may do everything. Default: in plaintext. */
+  /** Connects to `port` as a principal with all permissions. The default is a plaintext connection. */
   readonly connect?: Connect
 }
 
@@ -25,11 +28,11 @@ export class Cluster {
   readonly name: string
   readonly connect: Connect
   readonly nowMs: number
-  /** Of all names of this run, so that runs do not meet each other. */
+  /** The prefix of all names in this run, so that runs do not collide. */
   readonly prefix: string
-  /** Id of a broker that lives. */
+  /** The id of a live broker. */
   readonly brokerId: number
-  /** By whole names, also of those that are gone; and back. */
+  /** Topic ids by full name, including deleted topics. `topicNames` is the reverse map. */
   readonly topicIds = new Map<string, string>()
   readonly topicNames = new Map<string, string>()
   readonly #client: KafkaClient
@@ -48,7 +51,7 @@ export class Cluster {
     const connect = options.connect ?? (() => KafkaClient.connect(options.port))
     const client = await connect()
     const { brokers } = await client.request(Metadata, 4, { topics: [], allowAutoTopicCreation: false })
-    // Agents of other regions are named too.
+    // The response also lists the agents of other regions.
     return new Cluster({ ...options, connect }, client, brokers.find(({ port }) => port === options.port)!.nodeId)
   }
 
@@ -69,7 +72,7 @@ export class Cluster {
     }
   }
 
-  /** Waits until a topic is there and its partitions answer, and learns its id. */
+  /** Waits until a topic exists and its partitions serve requests, then records the topic's id. */
   async learn(name: string, partitions: number): Promise<void> {
     await until(`${this.name} has topic ${name} with ${partitions} partitions`, topicDeadlineMs, async () => {
       const topic = await this.#describe(name)
@@ -81,14 +84,17 @@ export class Cluster {
     })
   }
 
-  /** Waits until a topic is gone. */
+  /** Waits until the broker reports a topic as unknown. */
   async forget(name: string): Promise<void> {
     await until(`${this.name} has no topic ${name} any more`, topicDeadlineMs, async () => {
       return (await this.#describe(name)).errorCode === 3
     })
   }
 
-  /** Waits until changed configs are seen. Changes are seen in their order, so one more is made to be waited for. */
+  /**
+   * Waits until earlier config changes are visible. A broker applies changes in order, so this method changes a config
+   * of the marker topic and waits for that change.
+   */
   async settle(): Promise<void> {
     const value = String(++this.#marks)
     const resource = { resourceType: 2, resourceName: `${this.prefix}mark` }
@@ -101,7 +107,7 @@ export class Cluster {
     })
   }
 
-  /** A new partition is in Kafka's metadata before its broker leads it. */
+  /** Kafka lists a new partition in its metadata before the broker has become the partition's leader. */
   async #isLed(name: string, partitions: number): Promise<boolean> {
     const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1 }))
     const topics = [{ name, partitions: asked }]

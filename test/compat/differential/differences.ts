@@ -1,4 +1,4 @@
-/** Where two comparable answers differ [pure]. */
+/** Finds the differences between two normalized responses [pure]. */
 export interface Difference {
   readonly path: string
   readonly their: unknown
@@ -7,7 +7,7 @@ export interface Difference {
 
 const textShown = 400
 
-/** The smallest parts that differ, by their paths, such as `/topics/t/partitions/0/errorCode`. */
+/** Returns the smallest parts that differ, each with its path, such as `/topics/t/partitions/0/errorCode`. */
 export function differencesOf(their: unknown, our: unknown, path = ""): ReadonlyArray<Difference> {
   if (!isTree(their) || !isTree(our) || Array.isArray(their) !== Array.isArray(our)) {
     return Object.is(their, our) ? [] : [{ path, their, our }]

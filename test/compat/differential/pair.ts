@@ -1,4 +1,4 @@
-/** The two clusters of a replay: started with the same settings, where they do not run already. */
+/** Starts the two clusters of a replay with the same settings, unless the caller passes the ports of running ones. */
 import { join } from "node:path"
 import { type KafkaCluster, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { freePorts, startPlayground } from "../../system/harness.ts"
@@ -9,7 +9,10 @@ export interface ReplayPair {
   readonly stop: () => Promise<void>
 }
 
-/** The first two, or each first member of a group would wait three seconds for others, and each change of a group one second. */
+/**
+ * The first two settings remove delays: by default, a group's first member waits 3 s for others, and each change to a
+ * group waits 1 s.
+ */
 const settings = {
   "group.initial.rebalance.delay.ms": "0",
   "group.consumer.assignment.interval.ms": "0",

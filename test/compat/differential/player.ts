@@ -1,8 +1,9 @@
 /**
- * One cluster in a sequence: fills in the references of a step, asks, and remembers what later steps refer to.
+ * Plays a sequence against one cluster. The player resolves the references of each step, sends the request, and
+ * remembers the values that later steps refer to.
  *
- * Answers come in any order, because some requests wait for others: each takes a connection that has nothing to answer,
- * since a broker answers a connection in order. It must not know which cluster it asks.
+ * Responses can arrive in any order, because some requests wait for later ones. A broker responds in order on each
+ * connection, so every request uses an idle connection. The player must not know which cluster it is connected to.
  */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -32,7 +33,7 @@ import { type Cluster } from "./cluster.ts"
 import { Producers } from "./producers.ts"
 import { type Body, type Connect, type Reference, type Slot, type Step, fit, isReference } from "./step.ts"
 
-/** Of a request that has no answer although nobody is left in its group. */
+/** The result of a request that is still pending after all members have left its group. */
 export const UNANSWERED = "no answer"
 export const CLOSED = "the connection was closed"
 export const UNKNOWN_ID = "0123456789abcdef0123456789abcdef"
@@ -42,7 +43,7 @@ const changePauseMs = 10
 const repeatPauseMs = 5
 const repeatDeadlineMs = 8_000
 const producerBatchAgeMs = 5_000
-/** Kafka's brokers apply these after the configs that they learn at the same time. */
+/** A Kafka broker applies these changes after the config changes that it receives at the same time. */
 const appliedLast: ReadonlySet<Api> = new Set<Api>([
   CreateAcls,
   DeleteAcls,
@@ -50,21 +51,21 @@ const appliedLast: ReadonlySet<Api> = new Set<Api>([
   AlterClientQuotas
 ])
 const altering: ReadonlySet<Api> = new Set<Api>([AlterConfigs, IncrementalAlterConfigs, ...appliedLast])
-/** APIs whose errors people read: to written steps their messages are compared, too. */
+/** The keys of the APIs whose error messages people read. Written steps also compare these messages. */
 const worded = new Set([19, 20, 29, 30, 31, 33, 37, 43, 44, 45, 46, 48, 49, 50, 51])
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 export interface Asked {
   readonly step: Step
-  /** Without references. */
+  /** The request body, with its references resolved. */
   readonly body: Body
-  /** Settles, never rejects, with the answer, or with a text where there is none. */
+  /** Resolves with the response, or with `CLOSED` or `UNANSWERED` if the connection closes first. */
   readonly answer: Promise<unknown>
   isAnswered: boolean
 }
 
-/** A client of a sequence: what it was told last. */
+/** The latest values that the broker returned to one client of a sequence. */
 interface Client {
   memberId?: string
   generation?: number
@@ -78,7 +79,7 @@ export class Player {
   readonly #busy = new Set<KafkaClient>()
   #prefix = ""
   #clients = new Map<Slot, Client>()
-  /** Every member id that was heard, and what it is called in answers. */
+  /** Every member id seen in a response, with the label that replaces it in comparisons. */
   #names = new Map<string, string>()
   #producers = new Producers()
   #asked: Asked[] = []
@@ -88,7 +89,7 @@ export class Player {
     this.#cluster = cluster
   }
 
-  /** Forgets everything but its own connections. */
+  /** Starts a new sequence. Resets all state, and keeps only the connections of the cluster's default principal. */
   begin(name: string): void {
     for (const [by, clients] of this.#idle) {
       if (by === this.#cluster.connect) continue
@@ -120,14 +121,16 @@ export class Player {
     return asked
   }
 
-  /** Waits until a broker that learns of changes from a controller knows what it has just acknowledged. */
+  /**
+   * Waits until an acknowledged change is visible. A Kafka broker learns of changes from the controller with a delay.
+   */
   async settle({ step: { api, what, makes }, body, answer: told }: Asked): Promise<void> {
     const answer = await told
     if (!isTree(answer)) return
     if (makes !== undefined) await this.#cluster.learn(String(this.#refer(makes)), 1)
     if (api === EndTxn && answer["errorCode"] === 0) await this.#awaitMarkers(body["transactionalId"])
     if (body["validateOnly"] === true) return
-    // Generated sequences are played again where that was too short.
+    // Generated steps only pause briefly. If the pause was too short, the sequence is played again.
     if (altering.has(api)) await (what === undefined ? sleep(changePauseMs) : this.#cluster.settle())
     if (appliedLast.has(api) && what !== undefined) await this.#cluster.settle()
     const isDeletion = api === DeleteTopics
@@ -146,21 +149,21 @@ export class Player {
     )
   }
 
-  /** Instead of a step that cannot be taken now. */
+  /** Records a placeholder for a step that cannot be sent now. */
   skip(step: Step): void {
     this.#asked.push({ step, body: step.body, isAnswered: true, answer: Promise.resolve("skipped") })
   }
 
   /**
-   * Answered after everything that the group's coordinator can answer by now: it takes a group's requests in turn, and
-   * holds answers back behind what is still being written.
+   * Resolves after the group's coordinator has sent every response that it can send by now. This works because the
+   * coordinator handles a group's requests in order, and delays responses until earlier writes are complete.
    */
   async barrier(step: Step): Promise<void> {
     const groupId = this.#fill(step.body["groupId"] ?? "")
     await this.#request(Heartbeat, 0, { groupId, generationId: 0, memberId: "nobody" })
   }
 
-  /** All members leave, until nobody waits for them any more; then all answers, made comparable. */
+  /** Removes all members from their groups until no request is pending, then returns all responses, normalized. */
   async end(): Promise<ReadonlyArray<unknown>> {
     const endMs = performance.now() + endDeadlineMs
     while (this.#asked.some(({ isAnswered }) => !isAnswered) && performance.now() < endMs) {
@@ -228,7 +231,7 @@ export class Player {
     try {
       let answer: Promise<unknown>
       if (api === Produce && body["acks"] === 0) {
-        // Without an answer. Whether the connection lives on is told by the next one.
+        // With acks=0 there is no response. The next request shows whether the connection is still open.
         client.send(api, version, body as RequestInput<Api>)
         answer = client.request(Metadata, 4, { topics: [], allowAutoTopicCreation: false })
       } else answer = client.request(api, version, body as RequestInput<Api>)
@@ -296,7 +299,7 @@ export class Player {
     }
   }
 
-  // --- what answers tell ----------------------------------------------------------------------------------------------
+  // --- learning from responses --------------------------------------------------------------------------------------
 
   #learn(step: Step, index: number, told: Body): void {
     this.#producers.learn(step, told)
@@ -329,6 +332,6 @@ export const hasWorked = (answer: unknown): boolean =>
       key === "errorCode" || key === "partitionErrorCode" ? each === 0 : !isTree(each) || hasWorked(each)
     ))
 
-/** Of a topic that was asked for, or a number that it was to grow to. */
+/** Returns the partition count that a topic entry of a CreateTopics or CreatePartitions request asks for. */
 const partitionsOf = ({ assignments, numPartitions, count }: Body): number =>
   typeof count === "number" ? count : Math.max(1, Number(numPartitions), (assignments as ReadonlyArray<unknown>).length)

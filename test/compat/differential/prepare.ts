@@ -1,4 +1,4 @@
-/** What a cluster needs before sequences are played: coordinators that answer, and two topics that all of them read. */
+/** Prepares a cluster for sequences: waits for its coordinators, and creates the two topics that all sequences read. */
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
@@ -14,19 +14,22 @@ import { type Steps, shared } from "./step.ts"
 import { make, produce, timeoutMs } from "./written/set-up.ts"
 
 const coordinatorDeadlineMs = 60_000
-/** This many ids reach all partitions of Kafka's topics for groups and for transactions. */
+/** This many ids are enough to reach every partition of Kafka's internal topics for groups and transactions. */
 const idsTried = 30
-/** One of four pairs of ids is in order. */
+/** One in four random pairs of topic ids passes `areInOrder`. */
 const orderedTriesMax = 100
 
-/** The topic by which `Cluster.settle` sees how far a broker is. */
+/** Creates the marker topic, with which `Cluster.settle` detects that a broker has applied earlier changes. */
 export const makeMark = make(shared("mark"), 1, { "segment.ms": "1" })
 
 export async function prepare(cluster: Cluster): Promise<void> {
   await Promise.all([coordinate(cluster), fillTopics(cluster)])
 }
 
-/** Kafka makes its topics of groups and transactions when somebody first asks for a coordinator, and then loads them. */
+/**
+ * Waits until the coordinators are ready. Kafka creates its internal topics for groups and transactions on the first
+ * FindCoordinator request, and then loads them.
+ */
 export async function coordinate(cluster: Cluster): Promise<void> {
   const wait = (what: string, isThere: () => Promise<boolean>): Promise<void> =>
     until(`${cluster.name} ${what}`, coordinatorDeadlineMs, isThere)
@@ -59,7 +62,7 @@ export async function coordinate(cluster: Cluster): Promise<void> {
   })
 }
 
-/** Never changed: the same records with the same times on both sides. */
+/** Creates the read-only shared topics, with the same records and timestamps in both clusters. */
 async function fillTopics(cluster: Cluster): Promise<void> {
   const player = new Player(cluster)
   const play = async (...steps: Steps): Promise<void> => {
@@ -68,7 +71,7 @@ async function fillTopics(cluster: Cluster): Promise<void> {
     await player.end()
   }
   const [r1, r2] = [shared("r1"), shared("r2")]
-  // The times are those of 1970: nothing may be too old.
+  // The records have timestamps in 1970, so retention must be off.
   const configs = { "retention.ms": "-1" }
   const deletion = { api: DeleteTopics, version: 5, body: { topicNames: [r1, r2], timeoutMs }, mustWork: true } as const
   await play(makeMark, make(r1, 3, configs), make(r2, 1, configs))
@@ -92,8 +95,8 @@ async function fillTopics(cluster: Cluster): Promise<void> {
 }
 
 /**
- * Members are assigned topics in the order of their ids, in Kafka in that of a hash table with 16 places: here the first is
- * first in both.
+ * Whether r1 comes before r2 in both brokers' assignors. Meridian assigns topics in the order of their ids, and Kafka
+ * in the iteration order of a hash table with 16 buckets.
  */
 function areInOrder({ topicIds, prefix }: Cluster): boolean {
   const [first, second] = ["r1", "r2"].map((name) => topicIds.get(prefix + name)!) as [string, string]

@@ -1,6 +1,7 @@
 /**
  * The transactional producers of one sequence on one cluster: the ids, epochs and sequence numbers that later steps
- * refer to. Each cluster assigns its own producer ids, so responses are compared by the names that this class gives them.
+ * refer to. Each cluster assigns its own producer ids, so responses are compared by the names that this class gives
+ * them.
  */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"

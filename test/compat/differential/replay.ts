@@ -1,10 +1,10 @@
 /**
- * Sequences of requests to Apache Kafka and to Meridian, step by step to both, and their answers compared.
+ * Sends sequences of requests to Apache Kafka and to Meridian in lockstep, and compares the responses.
  *
- * A written sequence is played once, and whatever differs in it is a failure. A generated one is a pure function of its
- * number. If it differs it is played again, several times: Kafka chooses some things by chance (who leads a group), and
- * then one of its choices must be ours. Sequences that fail every time in the same place count as one failure, which is
- * shrunk to the steps that it needs.
+ * A written sequence is played once, and every difference that is not allowed is a failure. A generated sequence is a
+ * pure function of its number. If its responses differ, it is played again several times, because Kafka makes some
+ * choices at random (such as a group's leader). One of Kafka's outcomes must match Meridian's. Sequences that always
+ * differ in the same field count as one failure, which is shrunk to the steps that reproduce it.
  */
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { type Allowed, allowed } from "./allowed.ts"
@@ -19,7 +19,7 @@ import { written, writtenConcurrent } from "./written/sequences.ts"
 export interface ReplayOptions {
   readonly kafkaPort: number
   readonly meridianPort: number
-  /** The sequences written by hand, or generated ones from the one with number `first` on. */
+  /** Either the written sequences, or `count` generated sequences starting at number `first`. */
   readonly input: "written" | { readonly first: number; readonly count: number }
   /** Selects written sequences by their names. */
   readonly only?: RegExp | undefined
@@ -32,23 +32,23 @@ export interface Replayed {
   readonly sequences: number
   readonly requests: number
   readonly perMinute: number
-  /** Sequences that Kafka itself answers in more than one way. */
+  /** The number of sequences that matched only on a retry, because Kafka's responses are not deterministic. */
   readonly byChance: number
   readonly failures: ReadonlyArray<Failure>
   readonly unused: ReadonlyArray<Allowed>
-  /** Of both, but not served by Meridian. */
+  /** The APIs and versions that the sequences use but Meridian does not serve. */
   readonly notServed: ReadonlyArray<string>
 }
 
 export interface Failure {
-  /** Which field of which API. */
+  /** The API and the field that differ. */
   readonly where: string
-  /** All in which it was met. */
+  /** The names of all sequences that showed this difference. */
   readonly sequences: string[]
   readonly text: string
 }
 
-/** Tries until Kafka has chosen as we did: of two members it may take the other one many times in a row. */
+/** The limit is high because Kafka may choose the other of two members many times in a row. */
 const triesMax = 16
 const triesToShrink = 3
 const shrunkMax = 12
@@ -116,7 +116,7 @@ class Run {
     const startedAtMs = performance.now()
     let done = 0
     const work = async (lane: Lane, sequences: Iterator<Sequence>): Promise<void> => {
-      // Each takes the next that nobody has taken.
+      // The lanes share the iterator, so each sequence is played by one lane.
       for (let next = sequences.next(); next.done !== true; next = sequences.next()) {
         await this.#decide(lane, next.value)
         if (++done % progressEvery === 0) say(`${done} sequences, ${this.#failures.size} kinds of failures`)
@@ -158,7 +158,7 @@ class Run {
       }
       return
     }
-    // Before it is shrunk: other lanes meet the same meanwhile.
+    // Register the failure before shrinking it, because other lanes may find the same failure in the meantime.
     const failure = { where: found[0]!.where, sequences: [name], text: textOf(steps, found[0]!) }
     this.#failures.set(failure.where, failure)
     if (this.#failures.size <= shrunkMax) failure.text = await this.#shrink(lane, steps, found[0]!)
@@ -172,7 +172,7 @@ class Run {
     return isServed
   }
 
-  /** Leaves out one step after another, as long as the same place still differs every time. */
+  /** Removes one step at a time, and keeps each removal after which the same field still differs on every try. */
   async #shrink(lane: Lane, steps: Steps, found: Found): Promise<string> {
     let best = { steps, found }
     for (let index = steps.length - 1; index >= 0; index--) {
@@ -185,7 +185,7 @@ class Run {
     return textOf(best.steps, best.found)
   }
 
-  /** The differences that are not allowed. */
+  /** Plays the steps against both clusters, and returns the differences that are not allowed. */
   async #play(lane: Lane, steps: Steps): Promise<ReadonlyArray<Found>> {
     const name = `${++this.#plays}`
     for (const player of lane) player.begin(name)
@@ -208,7 +208,8 @@ class Run {
 
   async #take([kafka, meridian]: Lane, step: Step, waiting: Map<unknown, Asked>): Promise<void> {
     const { slot } = step.body
-    // Of a member that waits for one answer and asks once more, Kafka forgets the first request; clients do not.
+    // If a member sends a second request while its first is pending, Kafka drops the first. Real clients do not do
+    // this, so the step is skipped.
     if (step.mayWait === true && waiting.get(slot)?.isAnswered === false) {
       for (const player of [kafka, meridian]) player.skip(step)
       return
@@ -224,7 +225,7 @@ class Run {
     waiting.set(slot, theirs)
     await Promise.race([both, Promise.all([kafka.barrier(step), meridian.barrier(step)])])
     if (!theirs.isAnswered && !ours.isAnswered) await sleep(graceMs)
-    // One that waits where the other does not shows by what it says when its turn comes.
+    // Only one cluster has responded. If the other really blocks, its later response will show the difference.
     if (theirs.isAnswered !== ours.isAnswered) await Promise.race([both, sleep(otherDeadlineMs)])
   }
 
@@ -247,11 +248,11 @@ interface Found {
 const labelOf = ({ api, version, what }: Step, difference: Difference): string =>
   `${api.name} v${version}${what === undefined ? "" : ` ${what}`}${difference.path}${codesOf(difference)}`
 
-/** Kafka's and ours, where codes differ. */
+/** Returns Kafka's and Meridian's error codes if the difference is in an error code. */
 const codesOf = ({ path, their, our }: Difference): string =>
   path.endsWith("rrorCode") ? ` ${show(their)} ${show(our)}` : ""
 
-/** Without what is counted or named by a sequence. */
+/** Returns the location of a difference, without the indexes and names that vary between sequences. */
 const placeOf = ({ api }: Step, difference: Difference): string =>
   api.name + difference.path.replaceAll(/\/(\d+|~[^/]*|r[12])(?=\/|$)/g, "/…") + codesOf(difference)
 

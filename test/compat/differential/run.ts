@@ -1,15 +1,15 @@
 /**
- * Requests to a real Kafka and to Meridian, and every answer compared: `npm run test:replay -- [OPTIONS]`.
+ * Sends requests to Apache Kafka and to Meridian, and compares every response: `npm run test:replay -- [OPTIONS]`.
  *
- *   --written     the sequences that are written by hand, instead of generated ones
- *   --only REGEX  with --written, only the sequences whose names match
- *   --count N     sequences (20000)
- *   --first N     number of the first; a sequence is repeated by `--first ITS-NUMBER --count 1`
- *   --lanes N     so many at the same time (64)
- *   --kafka PORT, --meridian PORT   brokers that run already, on this machine; without them both are started
+ *   --written     play the written sequences instead of generated ones
+ *   --only REGEX  with --written, play only the sequences whose names match
+ *   --count N     the number of generated sequences (20000)
+ *   --first N     the number of the first sequence; `--first N --count 1` repeats sequence N
+ *   --lanes N     the number of sequences that run at the same time (64)
+ *   --kafka PORT, --meridian PORT   use brokers that already run on this machine, instead of starting them
  *
- * Prints what differs, each kind once and as short as it gets, and how many sequences a minute were played. Exit code 1
- * when something differs, or when an allowed difference was not met in a run of all sequences.
+ * Prints each kind of difference once, shrunk to the fewest steps, and the number of sequences played per minute. The
+ * exit code is 1 if a response differs, or if an allowed difference did not occur in a full run.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -21,7 +21,7 @@ import { type Replayed, replay } from "./replay.ts"
 
 const countDefault = 20_000
 const lanesDefault = 64
-/** Sequences with the same difference. */
+/** The maximum number of sequences that the report lists for one difference. */
 const namedMax = 20
 
 class UsageError extends Error {}

@@ -1,10 +1,11 @@
 /**
- * One request, before it is known to whom it goes. Sequences of them are written by hand or generated.
+ * A step is one request, in a form that can be sent to either cluster. Sequences of steps are written or generated.
  *
- * Bodies are in the shape of the newest version, with the fields of all; what a version lacks is dropped when it is sent.
- * References stand for what each side has of its own or only an earlier answer tells: member ids, generations, topic
- * ids. A reference to something that never came is filled in too, with what no broker knows: any part of a sequence is a
- * sequence, and so it can be shrunk.
+ * A body has the shape of the newest version, plus the fields of all other versions. Fields that the step's version
+ * lacks are dropped when the request is sent. References stand for values that differ between the clusters or come from
+ * an earlier response, such as member ids, generations and topic ids. A reference to a value that was never returned
+ * resolves to a value that no broker knows. Any subset of a sequence is therefore a valid sequence, which makes
+ * shrinking possible.
  */
 import { assert } from "#core/model/assert.ts"
 import { type Api, type Fields, type ResponseOf, isIn } from "#core/protocol/schema.ts"
@@ -18,19 +19,19 @@ export interface Step {
   readonly api: Api
   readonly version: number
   readonly body: Body
-  /** What is asked, in a sequence that is written by hand. */
+  /** The title of the step. Only written sequences have titles. */
   readonly what?: string
-  /** Who asks, if not the one who opened the cluster. */
+  /** Connects as the principal that sends the request. The default is the principal that opened the cluster. */
   readonly by?: Connect
-  /** The broker may answer only after other requests of the sequence. */
+  /** The response may be delayed until later requests of the sequence have been sent. */
   readonly mayWait?: true
-  /** What follows rests on it: an error on either side ends the run. */
+  /** Later steps depend on this one, so an error from either cluster ends the run. */
   readonly mustWork?: true
   /** The request is repeated until its response passes this test. */
   readonly repeatUntil?: (response: never) => boolean
-  /** A topic that is there some time after the answer. */
+  /** A topic that the request creates asynchronously. The player waits until it exists. */
   readonly makes?: Reference
-  /** What is compared of the answer, where it tells of more than this sequence. */
+  /** Selects the part of the response to compare, if the response also covers resources outside this sequence. */
   readonly part?: (answer: never, isOwn: (name: string | null) => boolean) => unknown
 }
 
@@ -41,7 +42,7 @@ export interface Sequence {
   readonly steps: Steps
 }
 
-/** `slot` is no field of a message: which client asks, for references to its member and session. */
+/** `slot` is not a protocol field. It identifies the sending client, for references to its member id and session. */
 export type Body = Readonly<Record<string, unknown>>
 export type Slot = number | string
 
@@ -70,7 +71,7 @@ export interface ProducerBatch {
 export const group = (name = "g"): Reference => ({ $: "group", name })
 export const topic = (name: string): Reference & { readonly name: string } => ({ $: "topic", name })
 export const topicId = (name: string): Reference => ({ $: "topicId", name })
-/** Made before all sequences, and never changed by them. */
+/** Refers to a topic that is created before all sequences, and that no sequence changes. */
 export const shared = (name: string): Reference => ({ $: "shared", name })
 export const sharedId = (name: string): Reference => ({ $: "sharedId", name })
 export const member = (slot: Slot): Reference => ({ $: "member", slot })
@@ -86,7 +87,7 @@ export const brokerName: Reference = { $: "brokerName" }
 export const isReference = (value: unknown): value is Reference =>
   typeof value === "object" && value !== null && Object.hasOwn(value, "$")
 
-/** A step of any version that the API has. */
+/** Returns a step with a random version of the API. */
 export const step = (random: Random, api: Api, body: Body, mayWait?: true): Step => {
   const version = random.between(api.versionMin, api.versionMax)
   return mayWait === true ? { api, version, body, mayWait } : { api, version, body }
@@ -95,7 +96,7 @@ export const step = (random: Random, api: Api, body: Body, mayWait?: true): Step
 export const versionsOf = (api: Api, first = api.versionMin): ReadonlyArray<number> =>
   Array.from({ length: api.versionMax - first + 1 }, (_, index) => first + index)
 
-/** Bodies by what they ask; `false` stands for what the version cannot say. */
+/** Request bodies by title. `false` marks a request that the version cannot express. */
 export type Questions = Readonly<Record<string, Body | false>>
 
 export const ask = <A extends Api>(
@@ -108,20 +109,20 @@ export const ask = <A extends Api>(
     body === false ? [] : [{ api, version, what, body, ...(part === undefined ? {} : { part }) }]
   )
 
-/** One body, changed in some way each time. */
+/** Returns one step for each entry of `changes`, with that entry's fields merged into `body`. */
 export const askOf = (api: Api, version: number, body: Body, changes: Questions): Steps =>
   Object.entries(changes).flatMap(([what, change]) =>
     change === false ? [] : [{ api, version, what, body: { ...body, ...change } }]
   )
 
-/** Questions that differ in one value. */
+/** Builds requests that differ in one value. */
 export const each = <T>(values: ReadonlyArray<T>, question: (value: T) => readonly [string, Body]): Questions =>
   Object.fromEntries(values.map(question))
 
-/** Topics are named in both ways, also to the few APIs that have one. */
+/** Fields that a body may have even if its API does not. Steps give a topic's name and id, even to name-only APIs. */
 const spare = new Set(["slot", "topicId"])
 
-/** The body as that version can say it. */
+/** Returns the body without the fields and null values that the version does not support. */
 export const fit = (fields: Fields, version: number, body: Body): Body => {
   const unknown = Object.keys(body).filter((name) => fields[name] === undefined && !spare.has(name))
   assert(unknown.length === 0, `no version has ${unknown.join(", ")}`)
@@ -138,7 +139,7 @@ export const fit = (fields: Fields, version: number, body: Body): Body => {
   return fitted
 }
 
-/** For people: references as they are meant, and nothing that the version does not say. */
+/** Formats a step for a report, with unresolved references and only the fields of the step's version. */
 export const describe = ({ api, version, body }: Step): string =>
   `${api.name} v${version} ${JSON.stringify(fit(api.request.fields, version, body), (_, value: unknown) =>
     isReference(value)

@@ -26,7 +26,7 @@ import {
 } from "./step.ts"
 import { timeoutMs } from "./written/set-up.ts"
 
-/** In generation 2 (KIP-890), a write adds its partition to the transaction, and every transaction has its own epoch. */
+/** In generation 2 (KIP-890), a write adds its partition to the transaction, and each transaction has its own epoch. */
 export type Generation = 1 | 2
 export const GENERATIONS: ReadonlyArray<Generation> = [1, 2]
 

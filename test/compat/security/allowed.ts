@@ -1,4 +1,7 @@
-/** Where answers of the matrix may differ from Apache Kafka's, and why. `where` matches a label of recording.ts and a path. */
+/**
+ * The allowed differences between Meridian's responses to the matrix and Apache Kafka's, with their reasons. `where`
+ * matches a label of recording.ts followed by a field path.
+ */
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Allowed } from "../differential/allowed.ts"
 import { CLOSED } from "../differential/player.ts"

@@ -30,7 +30,7 @@ import { SALTED } from "./secured-broker.ts"
 import { byName, topicsExist } from "./topic-rows.ts"
 
 const given = [topicsExist]
-/** Names a user, a client or the resource of an ACL that no other cell has. */
+/** A name for a user, a client or an ACL resource that no other cell uses. */
 const unique = topic("unique")
 
 const configRows = (
@@ -47,7 +47,7 @@ const configRows = (
       results.map((result) => ({ ...result, configs: result.configs.map(({ value }) => value) }))
   }
   const common = { what: `of a ${kind.toLowerCase()}`, given: kind === "Topic" ? given : [] }
-  // All cells share the cluster's configs.
+  // All cells share the cluster's configs, so changes to them are only validated.
   const change = (configs: ReadonlyArray<Body>) =>
     kind === "Cluster"
       ? { body: { resources: resources({ configs }, [""]), validateOnly: true } }

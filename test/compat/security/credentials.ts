@@ -1,4 +1,4 @@
-/** The certificates and the token issuer of a secured cluster under test. Apache Kafka and Meridian get the same files. */
+/** The certificates and the token issuer of a secured test cluster. Apache Kafka and Meridian get the same files. */
 import { generateKeyPairSync, sign } from "node:crypto"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -8,13 +8,13 @@ import { type Certificate, TEST_AUTHORITY } from "../../certificates.ts"
 export const MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"] as const
 export type Mechanism = (typeof MECHANISMS)[number]
 
-/** Of every user. */
+/** The password of every user. */
 export const PASSWORD = "open-sesame"
 
 export interface Identity extends Certificate {
   readonly certFile: string
   readonly keyFile: string
-  /** Key and certificate in one file, as Java takes them. */
+  /** The key and the certificate in one file, as Java requires. */
   readonly storeFile: string
 }
 
@@ -45,7 +45,7 @@ export class Credentials {
     this.jwksUrl = pathToFileURL(this.#write("jwks.json", this.jwks)).href
   }
 
-  /** Settings that have the same name and meaning on both sides. */
+  /** Settings that have the same name and meaning in Apache Kafka and Meridian. */
   get settings(): Readonly<Record<string, string>> {
     return {
       "ssl.client.auth": "required",
@@ -60,7 +60,7 @@ export class Credentials {
     }
   }
 
-  /** A new key and certificate for loopback. They replace the files of an earlier one of that name. */
+  /** Issues a key and a certificate for loopback, and overwrites any earlier files with the same name. */
   issue(name: string): Identity {
     const { cert, key } = TEST_AUTHORITY.sign(name, "IP:127.0.0.1,DNS:localhost")
     return {
@@ -72,7 +72,7 @@ export class Credentials {
     }
   }
 
-  /** A signed JWT that is valid for an hour, unless `claims` say otherwise. */
+  /** Returns a signed JWT that is valid for an hour, unless `claims` overrides that. */
   token(subject: string, claims: object = {}): string {
     const iat = Math.floor(Date.now() / 1_000)
     const payload = { sub: subject, iss: ISSUER, aud: AUDIENCE, iat, exp: iat + 3_600, ...claims }
@@ -86,7 +86,7 @@ export class Credentials {
     return `${signed}.${signature.toString("base64url")}`
   }
 
-  /** A file for `--command-config` of Kafka's tools: a user's login with SCRAM, or a client certificate. */
+  /** Writes a `--command-config` file for Kafka's tools, which authenticates with SCRAM or a client certificate. */
   clientProperties(name: string, proof: Identity | { readonly user: string; readonly password: string }): string {
     const module = "org.apache.kafka.common.security.scram.ScramLoginModule"
     const own =

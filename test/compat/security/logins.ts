@@ -1,6 +1,7 @@
 /**
- * Logins that succeed, fail, or break the order of SASL, each on a connection of its own. Recorded are the broker's answers, and
- * whether it serves a request afterwards. Users: alice has both SCRAM mechanisms, bob only SCRAM-SHA-256.
+ * SASL authentications that succeed, fail, or violate the message order. Each case uses its own connection, and records
+ * the broker's responses and whether the broker serves a request afterwards. The user alice has credentials for both
+ * SCRAM mechanisms, and bob only for SCRAM-SHA-256.
  */
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
 import { SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
@@ -11,7 +12,7 @@ import { type Credentials, PASSWORD } from "./credentials.ts"
 import { type Answers } from "./recording.ts"
 import { type SecuredBroker, authenticate, connectForSasl, scram } from "./secured-broker.ts"
 
-/** Without an exchange, only the handshake. */
+/** If there is no exchange, only the handshake is sent. */
 type Login = readonly [mechanism: string, exchange?: SaslExchange]
 
 const raw = (mechanism: string, token: string): Login => [mechanism, oneToken(Buffer.from(token))]

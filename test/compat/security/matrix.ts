@@ -1,8 +1,8 @@
 /**
- * Plays every row as every caller, in every version, against one secured cluster.
+ * Plays the authorization matrix against one secured cluster: every row, as every caller, in every version.
  *
- * A cell (a row and a caller) has a user, topics and groups of its own, so cells run side by side. It must not know which
- * cluster it asks.
+ * A cell is a row and a caller. Each cell has its own user, topics and groups, so cells can run concurrently. This
+ * module must not know whether the cluster is Apache Kafka or Meridian.
  */
 import { CreateAcls } from "#core/protocol/api/30-create-acls.ts"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
@@ -28,14 +28,14 @@ interface Caller {
   readonly name: string
   readonly acls: (allow: (right: Right) => Acl) => ReadonlyArray<Acl>
   readonly connect: (broker: SecuredBroker, user: string) => Promise<KafkaClient>
-  /** Asks in the newest version only. */
+  /** The caller sends only the newest version of the request. */
   readonly asksOnce?: true
 }
 
 interface Cell {
   readonly row: Row
   readonly caller: Caller
-  /** Also its user's name. */
+  /** The name of the cell and of its user. */
   readonly name: string
 }
 
@@ -129,7 +129,7 @@ function usersAndAcls(cells: ReadonlyArray<Cell>): Steps {
   return steps
 }
 
-/** The newest version first: it is the one that finds everything unchanged. */
+/** The newest version goes first, because only the first request sees the unchanged initial state. */
 function stepsOf({ row, caller }: Cell, by: Connect): ReadonlyArray<Step & { readonly what: string }> {
   const { api, body, part, check } = row
   const label = `${api.name}, ${row.what} | ${caller.name}`

@@ -1,18 +1,18 @@
-/** Apache Kafka's answers to the matrix as a file, and how other answers differ from them. */
+/** Stores Apache Kafka's responses to the matrix in a file, and compares other responses with them. */
 import { readFileSync, writeFileSync } from "node:fs"
 import { type Allowed } from "../differential/allowed.ts"
 import { differencesOf, show } from "../differential/differences.ts"
 
-/** By `API, request | caller | version`. */
+/** Responses, keyed by `API, request | caller | version`. */
 export type Answers = ReadonlyMap<string, unknown>
 
-/** Longer than any run, so that logins are told of a session and none expires. Both sides are started with it. */
+/** Both clusters start with these settings. Sessions then have a lifetime, but it is longer than any run. */
 export const MATRIX_SETTINGS = { "connections.max.reauth.ms": "3600000" }
 
 const FILE = new URL("../../goldens/security/kafka-answers.json", import.meta.url)
 const SEPARATOR = " | "
 
-/** One line for all versions of a cell that are answered alike. */
+/** Writes one line for all versions of a cell that have the same response. */
 export function writeRecording(answers: Answers): void {
   const alike = Map.groupBy(answers, ([label, answer]) => split(label).cell + textOf(answer))
   const lines = [...alike.values()].map((same) => {
@@ -33,7 +33,7 @@ export function readRecording(): Answers {
   )
 }
 
-/** A line for each difference that is not allowed, and for each allowed one that does not occur. */
+/** Returns a line for each difference that is not allowed, and for each allowed difference that does not occur. */
 export function mismatches(expected: Answers, actual: Answers, allowed: ReadonlyArray<Allowed>): ReadonlyArray<string> {
   const unused = new Set(allowed)
   const found = new Map<string, string[]>()
@@ -60,7 +60,10 @@ function split(label: string): { readonly cell: string; readonly versions: strin
   return { cell: label.slice(0, at), versions: label.slice(at) }
 }
 
-/** Without what differs from run to run: the times of records, and the dump of a request in some of Kafka's messages. */
+/**
+ * Serializes a response without the parts that vary between runs: record timestamps, and the request dump in some of
+ * Kafka's error messages.
+ */
 const textOf = (answer: unknown): string =>
   JSON.stringify(answer, (key, value: unknown) => {
     if (key === "baseTimestamp" || key === "maxTimestamp" || (key === "throttleTimeMs" && value === 0)) return undefined

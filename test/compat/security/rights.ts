@@ -1,7 +1,8 @@
 /**
- * Rights as the matrix names them, and their ACLs [pure].
+ * The permissions that the matrix uses, and their ACLs [pure].
  *
- * Codes and implied operations are written down here a second time on purpose: the test must not learn them from the product.
+ * This file deliberately duplicates the codes and the implied operations. A test that imported them from the product
+ * could not detect errors in them.
  */
 const RESOURCES = { Topic: 2, Group: 3, Cluster: 4, TransactionalId: 5 } as const
 const OPERATIONS = {
@@ -32,12 +33,12 @@ const IMPLIED_BY: Partial<Record<Operation, ReadonlyArray<Operation>>> = {
   DescribeConfigs: ["AlterConfigs"]
 }
 
-/** Every operation on every kind of resource, one by one. */
+/** Every combination of an operation (except All) and a resource type. */
 export const ALL_RIGHTS = Object.keys(RESOURCES).flatMap((resource) =>
   Object.keys(OPERATIONS).flatMap((operation) => (operation === "All" ? [] : [`${operation} ${resource}` as Right]))
 )
 
-/** All rights there are, except these and those that imply them. */
+/** Returns all permissions except the given ones and those that imply them. */
 export function allBut(...lacking: ReadonlyArray<Right>): ReadonlyArray<Right> {
   const without = lacking.flatMap((right) => {
     const [operation, resource] = partsOf(right)
@@ -46,7 +47,7 @@ export function allBut(...lacking: ReadonlyArray<Right>): ReadonlyArray<Right> {
   return ALL_RIGHTS.filter((right) => !without.includes(right))
 }
 
-/** Allows it on the cluster, or on all resources whose names begin with the prefix. */
+/** Returns an ACL that grants a permission on the cluster, or on all resources whose names start with the prefix. */
 export function aclOf(right: Right, { user, prefix }: { readonly user: string; readonly prefix: string }) {
   const [operation, resource] = partsOf(right)
   return {

@@ -1,8 +1,8 @@
 /**
- * A row of the matrix: one request, and the rights that Kafka asks for it [pure].
+ * A row of the matrix: one request, and the permissions that Kafka requires for it [pure].
  *
- * A caller's rights cover the names that begin with `own`. So a request about `NAMES` meets all four cases at once: permitted
- * or not, existing or not.
+ * A caller's permissions cover the names that start with `own`. One request for `NAMES` therefore tests all four cases:
+ * authorized or not, and existing or not.
  */
 import { type Api } from "#core/protocol/schema.ts"
 import { type Body, type Step, type Steps } from "../differential/step.ts"
@@ -11,24 +11,24 @@ import { type Acl, type Right } from "./rights.ts"
 export interface Row {
   readonly api: Api
   readonly what: string
-  /** All of them. */
+  /** The request requires all of these permissions. */
   readonly needs: ReadonlyArray<Right>
-  /** Does as well as `needs`. */
+  /** A permission that is sufficient in place of `needs`. */
   readonly or?: Right
-  /** Further callers, by their ACLs. */
+  /** Additional callers, each with a function that builds its ACLs. */
   readonly callers?: Readonly<Record<string, (allow: (right: Right) => Acl) => ReadonlyArray<Acl>>>
-  /** What the administrator does before. */
+  /** The administrator's setup steps. */
   readonly given?: Steps
   readonly body: Body
-  /** Default: all. */
+  /** The default is all versions. */
   readonly versions?: readonly [min: number, max?: number]
   readonly part?: NonNullable<Step["part"]>
-  /** What the administrator asks afterwards: a refused request must have changed nothing. */
+  /** A request that the administrator sends afterwards, to verify that a denied request has changed nothing. */
   readonly check?: Step
 }
 
 export const EXISTING = ["own", "foreign"]
 export const NAMES = [...EXISTING, "own-missing", "foreign-missing"]
 
-/** A request that others rest on, in the newest version. */
+/** Returns a setup step in the newest version. The step must succeed. */
 export const setUp = (api: Api, body: Body): Step => ({ api, version: api.versionMax, body, mustWork: true })

@@ -1,4 +1,4 @@
-/** One broker or agent of a secured cluster, as tests reach it: connections, logins and users. */
+/** Helpers to connect to a broker or agent of a secured cluster, authenticate, and create users. */
 import { strict as assert } from "node:assert"
 import { pbkdf2Sync, randomUUID } from "node:crypto"
 import { type SaslExchange } from "#core/client/sasl/exchange.ts"
@@ -16,7 +16,7 @@ import { type Credentials, PASSWORD } from "./credentials.ts"
 export interface SecuredBroker {
   readonly name: string
   readonly credentials: Credentials
-  /** On loopback. SSL requires a client certificate. */
+  /** The listeners' ports on loopback. The SSL listener requires a client certificate. */
   readonly ports: Readonly<Record<"PLAINTEXT" | "SSL" | "SASL_SSL", number>>
 }
 
@@ -29,14 +29,14 @@ export const addressOf = ({ ports }: SecuredBroker, protocol: keyof SecuredBroke
 export const connectAsAdmin = ({ ports, credentials: { ca, admin } }: SecuredBroker): Promise<KafkaClient> =>
   KafkaClient.connectTls(ports.SSL, { ca, cert: admin.cert, key: admin.key })
 
-/** Not logged in yet. */
+/** Opens a TLS connection that is not authenticated yet. */
 export const connectForSasl = ({ ports, credentials: { ca } }: SecuredBroker): Promise<KafkaClient> =>
   KafkaClient.connectTls(ports.SASL_SSL, { ca })
 
 export const scram = (mechanism: ScramMechanism, username: string, password = PASSWORD): SaslExchange =>
   scramExchange({ mechanism, username, password, nonce: randomUUID() })
 
-/** Sends tokens until the broker has decided, or the exchange has no more. */
+/** Sends SASL tokens until the broker returns an error or the exchange is complete. Returns the last response. */
 export async function authenticate(client: KafkaClient, exchange: SaslExchange): Promise<Verdict> {
   let authBytes = exchange.first
   while (true) {
@@ -54,14 +54,14 @@ export async function logIn(client: KafkaClient, username: string, password = PA
   return (await authenticate(client, scram(mechanism, username, password))).errorCode === 0
 }
 
-/** One request of the administrator, which must work. */
+/** Sends one request as the administrator, and asserts that it succeeds. */
 export async function administer<A extends Api>(broker: SecuredBroker, api: A, body: RequestInput<A>): Promise<void> {
   const client = await connectAsAdmin(broker)
   const answer = await client.request(api, api.versionMax, body).finally(() => client.close())
   assert(hasWorked(answer), `${broker.name} answers ${api.name} with ${JSON.stringify(answer)}`)
 }
 
-/** With `PASSWORD` for both SCRAM mechanisms. Returns when the user can log in. */
+/** Creates a user with `PASSWORD` for both SCRAM mechanisms, and waits until the user can authenticate. */
 export async function createUser(broker: SecuredBroker, name: string): Promise<void> {
   for (const credential of [SALTED["SCRAM-SHA-512"], SALTED["SCRAM-SHA-256"]])
     await administer(broker, AlterUserScramCredentials, { deletions: [], upsertions: [{ name, ...credential }] })
@@ -76,5 +76,5 @@ const salted = (mechanism: number, hash: string, keyBytes: number) => {
   return { mechanism, iterations, salt, saltedPassword: pbkdf2Sync(PASSWORD, salt, iterations, keyBytes, hash) }
 }
 
-/** `PASSWORD` as AlterUserScramCredentials takes it. */
+/** `PASSWORD` in the salted form that AlterUserScramCredentials requires. */
 export const SALTED = { "SCRAM-SHA-256": salted(1, "sha256", 32), "SCRAM-SHA-512": salted(2, "sha512", 64) }

@@ -1,4 +1,7 @@
-/** One node of Apache Kafka with TLS, all SASL mechanisms and the StandardAuthorizer. It talks to itself over mutual TLS. */
+/**
+ * One Apache Kafka node with TLS, all SASL mechanisms and the StandardAuthorizer. Its internal connections use mutual
+ * TLS.
+ */
 import { type KafkaCluster, type KafkaOptions, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { freePorts } from "../../system/harness.ts"
 import { type Credentials, PASSWORD } from "./credentials.ts"

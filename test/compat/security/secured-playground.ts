@@ -9,20 +9,20 @@ import { type Credentials } from "./credentials.ts"
 import { type SecuredBroker } from "./secured-broker.ts"
 
 export interface Security {
-  /** Default: all. */
+  /** The default is all three protocols. */
   readonly protocols?: ReadonlyArray<keyof SecuredBroker["ports"]>
-  /** Beside those of the credentials. ACLs are enforced unless these say otherwise. */
+  /** Settings in addition to those of the credentials. ACLs are enforced unless these settings override `acl.mode`. */
   readonly settings?: Readonly<Record<string, string>>
 }
 
 export interface SecuredPlayground extends Cluster {
-  /** One for each region. A killed one stays dead. */
+  /** One agent per region. A killed agent is not restarted. */
   readonly agents: ReadonlyArray<SecuredBroker & Pick<Agent, "metrics" | "http">>
-  /** Replaces the topology file. Agents take it one after another. */
+  /** Replaces the topology file. The agents apply the change one after another. */
   readonly change: (security: Security) => void
 }
 
-/** With "open" it starts as a playground that knows nothing of security. */
+/** With "open", the playground starts without any security configuration. */
 export async function startSecuredPlayground(
   credentials: Credentials,
   dir: string,
@@ -49,7 +49,7 @@ export async function startSecuredPlayground(
   return { ...cluster, agents, change }
 }
 
-/** The ports that further agents of the region would have. */
+/** The extra listeners use the ports that additional agents of the region would have. */
 const portsFrom = (port: number): SecuredBroker["ports"] => ({ PLAINTEXT: port, SSL: port + 1, SASL_SSL: port + 2 })
 
 function securedTopology(credentials: Credentials, portBase: number, security: Security): string {

@@ -19,7 +19,7 @@ import { ALL_RIGHTS, DENY, LITERAL } from "./rights.ts"
 import { EXISTING, NAMES, type Row, setUp } from "./row.ts"
 
 export const byName = (rest: Body = {}, names = NAMES) => names.map((name) => ({ name: topic(name), ...rest }))
-/** Missing topics share one unknown id, so only one of them is asked for. */
+/** Missing topics all have the same unknown id, so the default names include only one missing topic. */
 export const byNameOrId = (rest: Body = {}, names = NAMES.slice(0, 3), field = "name") =>
   names.map((name) => ({ [field]: topic(name), topicId: topicId(name), ...rest }))
 const byId = byNameOrId({ name: null })
@@ -53,7 +53,7 @@ const partitionCounts: Step = {
   body: described,
   part: ({ topics }: Topics) => topics.map(({ name, partitions }) => ({ name, partitions: partitions.length }))
 }
-/** Rights cover no other topics than those of this cell, so nothing is filtered out here. */
+/** A caller's permissions cover only the topics of its own cell, so the response needs no filtering. */
 const topicNames = ({ topics }: Topics) => topics.map(({ name, errorCode }) => ({ name, errorCode }))
 const epochs = { topics: byNameOrId({ partitions: [{ partition: 0, leaderEpoch: 0 }] }, NAMES, "topic") }
 const UNKNOWN = ["foreign-missing"]

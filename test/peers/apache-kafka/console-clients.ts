@@ -1,8 +1,8 @@
 /**
- * Kafka's console producer and console consumer, the latter by partition and offset.
+ * Runs Kafka's console producer and console consumer. The consumer reports each record's partition and offset.
  *
- * Both know lines and separators only. The producer ends a record at a line feed, so a record that holds one is refused
- * here; the consumer is given control characters as separators.
+ * Both tools work with delimited text. The producer ends a record at a line feed, so this module rejects records that
+ * contain one. The consumer uses control characters as separators.
  */
 import { type ConsumedRecord, type InputRecord } from "../record-frames.ts"
 import { kafkaTool } from "./kafka.ts"
@@ -26,11 +26,11 @@ export async function consoleProduce(options: {
   args.push("--command-property", "enable.idempotence=true", "--command-property", "acks=all")
   const input = Buffer.concat(parts)
   const { stderr } = await kafkaTool("console-producer", args, { deadlineMs: options.deadlineMs, input })
-  // The tool ends with 0 even when records failed, and says so only here.
+  // The tool exits with 0 even if records failed, and reports the failures only on stderr.
   if (stderr.includes("ERROR")) throw new Error(`console-producer: ${stderr.slice(0, 1_000)}`)
 }
 
-/** As many records as are asked for: of one partition from its beginning, or where the group goes on. */
+/** Reads `count` records, either from the start of one partition or from a group's committed offsets. */
 export async function consoleConsume(options: {
   readonly bootstrap: string
   readonly topic: string

@@ -1,9 +1,9 @@
 /**
- * Apache Kafka's jars and our own small Java programs, fetched and compiled once into the peer cache.
+ * Downloads Apache Kafka's jars and compiles our small Java programs, once, into the peer cache.
  *
- * Invariant: a folder of the cache is complete or absent (made aside, then renamed), and its name holds a hash of what
- * it was made from, so that a change of pom.xml or of a program never meets old jars or classes. It must not install
- * Java or Maven: it says that they are missing.
+ * Invariant: a cache folder is either complete or absent, because it is built under a temporary name and then renamed.
+ * Its name includes a hash of its inputs, so a changed pom.xml or program never uses stale jars or classes. This module
+ * must not install Java or Maven. It only reports that they are missing.
  */
 import { createHash } from "node:crypto"
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs"
@@ -23,24 +23,24 @@ export type JavaProgram =
   | "TransactionLoad"
 
 const kit = dirname(fileURLToPath(import.meta.url))
-/** Named in full: what Maven 3.8 takes by itself is older, and copies Maven's own jars too. */
+/** The plugin version is pinned, because Maven 3.8's default is older and also copies Maven's own jars. */
 export const copyDependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
 const installDeadlineMs = 300_000
 const javaMajorMin = 17
 
-/** Where peers keep what they download: MERIDIAN_PEER_CACHE, or a folder of the user's cache. */
+/** Returns the folder for peers' downloads: MERIDIAN_PEER_CACHE, or ~/.cache/meridian-peers. */
 export function peerCache(): string {
   const folder = process.env["MERIDIAN_PEER_CACHE"] ?? join(homedir(), ".cache", "meridian-peers")
   mkdirSync(folder, { recursive: true })
   return folder
 }
 
-/** Why Apache Kafka cannot be used on this machine, in one sentence; undefined when it can. */
+/** Returns the reason why Apache Kafka cannot run on this machine, or undefined if it can. */
 export async function kafkaMissing(): Promise<string | undefined> {
   return await javaMissing("javac")
 }
 
-/** Why programs of Maven Central cannot be fetched and run (`java`) or compiled against (`javac`). */
+/** Returns the reason why Maven artifacts cannot be fetched and run (`java`) or compiled against (`javac`), if any. */
 export async function javaMissing(tool: "java" | "javac"): Promise<string | undefined> {
   const kind = tool === "java" ? "Java" : "JDK"
   if (!isInstalled(tool, ["-version"])) return `Java is missing: install a ${kind} of version ${javaMajorMin} or newer`
@@ -51,7 +51,7 @@ export async function javaMissing(tool: "java" | "javac"): Promise<string | unde
   return undefined
 }
 
-/** The folder of the jars; fetches them from Maven Central when they are not there yet. */
+/** Returns the folder of the jars, and downloads them from Maven Central if they are not cached. */
 export async function installKafka(jars: "kafka" | "streams" = "kafka"): Promise<string> {
   const pom = join(kit, "pom.xml")
   return await cached(`${jars}-${hash([pom])}`, async (target) => {
@@ -60,7 +60,7 @@ export async function installKafka(jars: "kafka" | "streams" = "kafka"): Promise
   })
 }
 
-/** The class path that runs one of our own programs. */
+/** Compiles one of our programs if it is not cached, and returns its class path. */
 export async function installProgram(program: JavaProgram): Promise<string> {
   const source = join(kit, `${program}.java`)
   const jars = await installKafka(program === "StreamsApp" ? "streams" : "kafka")
@@ -82,16 +82,13 @@ export async function installWithPom(name: string, pom: string, source: string):
   return `${classes}:${jars}/*`
 }
 
-/**
- * How a program is compiled: `quick` takes half the time until it has done something, and is what tests want; `fast` is
- * for what is measured.
- */
+/** The JVM's JIT mode. `quick` halves the startup time, and suits tests. `fast` is for measurements. */
 export type Compiled = "quick" | "fast"
 
 /** Arguments of `java` for a main class; `heapMiB` bounds the process. */
 export function javaArguments(classPath: string, heapMiB: number, compiled: Compiled = "quick"): string[] {
   const log = `-Dlog4j2.configurationFile=file:${join(kit, "log4j2.xml")}`
-  // A JVM that is short of heap must end: one that stays up and serves nothing looks like a hang of the other side.
+  // A JVM that runs out of heap must exit. If it stayed up without serving, the other side would appear to hang.
   const quick = compiled === "quick" ? ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"] : []
   return [`-Xmx${heapMiB}m`, ...quick, "-XX:+ExitOnOutOfMemoryError", log, "-cp", classPath]
 }
@@ -132,7 +129,7 @@ export function hash(files: readonly string[]): string {
   return digest.digest("hex").slice(0, 12)
 }
 
-/** The folder of that name in the cache; made whole or not at all where it is not there. */
+/** Returns the cache folder with this name. If the folder is missing, `make` builds it, and it appears atomically. */
 export async function cached(name: string, make: (target: string) => Promise<void>): Promise<string> {
   const folder = join(peerCache(), name)
   if (existsSync(folder)) return folder
@@ -142,7 +139,7 @@ export async function cached(name: string, make: (target: string) => Promise<voi
     renameSync(aside, folder)
   } catch (error) {
     rmSync(aside, { recursive: true, force: true })
-    // Somebody else made the same folder meanwhile: theirs is as good.
+    // Another process may have created the same folder in the meantime, and that one is equivalent.
     if (!existsSync(folder)) throw error
   }
   return folder

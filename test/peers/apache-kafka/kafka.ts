@@ -1,9 +1,10 @@
 /**
- * A real Apache Kafka in KRaft mode on loopback, and its command-line tools.
+ * Runs a real Apache Kafka cluster in KRaft mode on loopback, and Kafka's command-line tools.
  *
- * One process is broker and controller. Each node has a port for clients and one for controllers; brokers talk to each
- * other on the client port. A cluster that is stopped keeps its data: starting it again in the same folder goes on.
- * Invariant: a node that was started here is ended by `stop`, or with this process at the latest.
+ * Each node is one process that is both broker and controller. It has a client port, which also carries inter-broker
+ * traffic, and a controller port. A stopped cluster keeps its data, and can be restarted in the same folder.
+ *
+ * Invariant: a node that this module starts is stopped by `stop`, or at the latest when this process exits.
  */
 import { randomBytes } from "node:crypto"
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -20,7 +21,7 @@ export interface KafkaOptions {
   readonly nodes?: number
   /** The host of each node. The default is loopback. */
   readonly hosts?: readonly Host[]
-  /** Lines of server.properties; they win over what stands here. */
+  /** Entries of server.properties. They override this module's defaults. */
   readonly properties?: Readonly<Record<string, string>>
   /** System properties of the JVM. */
   readonly systemProperties?: Readonly<Record<string, string>>
@@ -80,7 +81,7 @@ export function toolClass(name: string): string {
   return main
 }
 
-/** Starts a cluster and returns when every node said that it is up. */
+/** Starts a cluster, and returns when every node has logged that it has started. */
 export async function startKafka(options: KafkaOptions): Promise<KafkaCluster> {
   const nodes = options.nodes ?? 1
   const jars = await installKafka()
@@ -116,7 +117,7 @@ async function launch(options: KafkaOptions, jars: string, node: number): Promis
   const java = javaArguments(`${jars}/*`, options.heapMiB ?? 512, options.compiled)
   const system = Object.entries(options.systemProperties ?? {}).map(([name, value]) => `-D${name}=${value}`)
   const args = [...java, ...system, toolClass("server-start"), propertiesFile(options.dir, node)]
-  // Truncated: the line that says "up" must be of this start.
+  // Truncate the log, so that `ready` does not find the startup message of an earlier run.
   writeFileSync(logFile(options.dir, node), "")
   const host = options.hosts?.[node]
   return start("java", args, { logFile: logFile(options.dir, node), ...(host && { network: host.network }) })
@@ -131,7 +132,7 @@ async function ready(dir: string, node: number, running: readonly Running[]): Pr
   })
 }
 
-/** All nodes get the same cluster id and the same first controllers, or they will not find each other. */
+/** Formats the storage. All nodes need the same cluster id and initial controllers to form a quorum. */
 async function format(options: KafkaOptions, jars: string): Promise<void> {
   const nodes = options.nodes ?? 1
   const cluster = uuid()

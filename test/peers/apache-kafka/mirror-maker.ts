@@ -1,6 +1,6 @@
 /**
- * MirrorMaker 2 as its own process (`connect-mirror-maker.sh`), which copies topics from one cluster into another under their
- * own names.
+ * Runs MirrorMaker 2 as a dedicated process (`connect-mirror-maker.sh`). It copies topics from one cluster to another
+ * without renaming them.
  */
 import { createHash } from "node:crypto"
 import { readFileSync, writeFileSync } from "node:fs"
@@ -17,7 +17,7 @@ export interface MirrorMakerOptions {
   readonly source: string
   readonly target: string
   readonly topics: ReadonlyArray<string>
-  /** Lines of its configuration; they win over what stands here. */
+  /** Entries of the MirrorMaker configuration. They override this module's defaults. */
   readonly properties?: Readonly<Record<string, string>>
 }
 

@@ -1,8 +1,7 @@
 /**
- * An Apache Kafka of the time of ZooKeeper, with one broker and its ZooKeeper on loopback: what a mirror may find as its
- * source.
+ * Runs a ZooKeeper-based Apache Kafka on loopback, with one broker, as an old source cluster for mirror tests.
  *
- * Both are ended by `stop`, or with this process at the latest.
+ * The broker and ZooKeeper are stopped by `stop`, or at the latest when this process exits.
  */
 import { createHash } from "node:crypto"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -13,7 +12,7 @@ import { until } from "../../until.ts"
 import { run, type Running, start, stop } from "../child-process.ts"
 import { cached } from "./installation.ts"
 
-/** With the Scala that each was made for. */
+/** The Kafka versions, each with the Scala version that it was built for. */
 const SCALA = { "0.11.0.3": "2.12", "2.8.2": "2.13", "3.9.1": "2.13" } as const
 export type OldVersion = keyof typeof SCALA
 export const oldVersions = Object.keys(SCALA) as ReadonlyArray<OldVersion>
@@ -21,9 +20,9 @@ export const oldVersions = Object.keys(SCALA) as ReadonlyArray<OldVersion>
 export interface OldKafkaOptions {
   readonly version: OldVersion
   readonly dir: string
-  /** The broker's; ZooKeeper takes the next one. */
+  /** The broker's port. ZooKeeper uses the next port. */
   readonly port: number
-  /** Lines of server.properties; they win over what stands here. */
+  /** Entries of server.properties. They override this module's defaults. */
   readonly properties?: Readonly<Record<string, string>>
 }
 

@@ -1,8 +1,9 @@
 /**
- * Kafka's administration tools, many calls in one JVM (ToolShell.java): the same main methods and arguments as those of
- * the shell scripts, at a tenth of the time.
+ * Runs Kafka's admin tools in one long-lived JVM (ToolShell.java). Calls use the same main methods and arguments as the
+ * shell scripts, and take a tenth of the time.
  *
- * Calls wait for each other. Invariant: a call that takes too long ends the JVM, and the next one starts another.
+ * Calls run one at a time. Invariant: a call that misses its deadline kills the JVM, and the next call starts a new
+ * one.
  */
 import { type Running, start, stop } from "../child-process.ts"
 import { type Compiled, installProgram, javaArguments } from "./installation.ts"
@@ -29,7 +30,7 @@ export class ToolShell {
     this.#logFile = logFile
   }
 
-  /** Any exit code is an answer. */
+  /** Runs a tool. A nonzero exit code is returned, not thrown. */
   async call(name: string, args: readonly string[], deadlineMs: number, input = ""): Promise<ToolAnswer> {
     const answer = this.#last.then(async () => await this.#call(name, args, deadlineMs, input))
     this.#last = answer.catch(() => undefined)
@@ -88,7 +89,7 @@ export class ToolShell {
     })
   }
 
-  /** Takes one answer off what was heard, once it is whole. */
+  /** Removes one complete response from the received bytes. Returns undefined if the response is incomplete. */
   #next(): ToolAnswer | undefined {
     const heard = this.#heard
     if (heard.length < 8) return undefined

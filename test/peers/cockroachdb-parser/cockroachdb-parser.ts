@@ -10,7 +10,7 @@ import { goMissing } from "../go.ts"
 const folder = dirname(fileURLToPath(import.meta.url))
 const buildDeadlineMs = 600_000
 const parseDeadlineMs = 60_000
-/** As go.mod says. */
+/** The minimum Go version, from go.mod. */
 const goMinorMin = 23
 
 export async function cockroachdbParserMissing(): Promise<string | undefined> {
@@ -23,7 +23,7 @@ export interface Parsed {
   readonly complaints: readonly string[]
 }
 
-/** `sql`: statements, each ended by a semicolon at a line's end. */
+/** Parses `sql`, in which each statement ends with a semicolon at the end of a line. */
 export async function parseByCockroachdb(sql: string): Promise<Parsed> {
   const program = await build()
   const { stdout } = await run(program, [], { deadlineMs: parseDeadlineMs, input: sql, exitCodes: [0, 1] })

@@ -1,7 +1,7 @@
 /**
- * Debian's python3-confluent-kafka: runs client.py with the system's Python, for which the package is installed.
+ * Runs client.py with Debian's python3-confluent-kafka.
  *
- * It must not take another Python of the PATH, which would not see Debian's modules.
+ * It must use the system's Python. Another Python on the PATH would not find Debian's modules.
  */
 import { fileURLToPath } from "node:url"
 import { isInstalled, run } from "../child-process.ts"
@@ -36,7 +36,7 @@ export async function confluentConsume(options: {
   return decodeFrames((await run(systemPython, args, { deadlineMs: options.deadlineMs })).stdout)
 }
 
-/** Creates, widens, asks and deletes a topic as an administrator; fails with what went wrong. */
+/** Uses the admin client to create a topic, add partitions, query it and delete it. Fails with the client's error. */
 export async function confluentAdmin(options: {
   readonly bootstrap: string
   readonly topic: string

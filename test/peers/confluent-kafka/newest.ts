@@ -1,4 +1,4 @@
-/** The newest confluent-kafka of PyPI, in the peer cache beside Debian's, which is years older. */
+/** Installs the newest confluent-kafka from PyPI into the peer cache. Debian's version is years older. */
 import { readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { installPythonPackages, pipMissing } from "../python-packages.ts"
@@ -9,7 +9,7 @@ const requirements = readFileSync(fileURLToPath(new URL("requirements.txt", impo
 
 export const newestConfluentMissing = pipMissing
 
-/** The folder that PYTHONPATH must name. */
+/** Returns the folder to put on PYTHONPATH. */
 export async function installNewestConfluent(): Promise<string> {
   return await installPythonPackages("confluent-kafka", requirements)
 }

@@ -1,9 +1,10 @@
 /**
- * Exactly-once applications. Each one reads an input topic, in which partition P has the numbers P, P + N, P + 2N and so on for N
- * partitions. For each input record, it writes one record to the same partition of its output topic.
+ * Exactly-once applications. Each one reads an input topic, in which partition P has the numbers P, P + N, P + 2N and
+ * so on for N partitions. For each input record, it writes one record to the same partition of its output topic.
  *
- * - A copy loop writes the number. It keeps each transaction open for a moment, so that faults hit open transactions. In its first
- *   transaction and every fifth one after that, it writes `aborted` instead, aborts, and continues at the committed offsets.
+ * - A copy loop writes the number. It keeps each transaction open for a moment, so that faults hit open transactions.
+ *   In its first transaction and every fifth one after that, it writes `aborted` instead, aborts, and continues at the
+ *   committed offsets.
  * - A counting application writes the number and its state, which is the count of the partition's records, as in `7 3`.
  * - Kafka Connect writes the number.
  *
@@ -42,13 +43,13 @@ export interface Application {
   /** The application uses its name as its group id and in its transactional ids. */
   readonly name: string
   readonly kind: "copy loop" | "counter" | "connector"
-  /** The application's client supports `transaction.version` 2, in which each transaction has its own producer epoch. */
+  /** The client supports `transaction.version` 2, in which each transaction has its own producer epoch. */
   readonly usesVersion2?: true
   /** Installs the application if necessary, and returns the function that starts it. */
   readonly install: () => Promise<Launch>
   /** Makes the application crash at a moment of its own choice. By default, a crash is a SIGKILL. */
   readonly crash?: (running: Running) => void
-  /** Returns the next input offset of each partition, if the application does not store its offsets in a consumer group. */
+  /** Returns the next input offset of each partition, for an application that does not commit to a consumer group. */
   readonly readOffsets?: (bootstrap: string) => Promise<ReadonlyMap<number, number>>
 }
 
@@ -102,8 +103,8 @@ export const streams: Application = {
   install: async () => {
     const java = javaArguments(await installProgram("StreamsApp"), 256)
     return async (assignment) => {
-      // With an empty state directory, Streams restores its state from the changelog topic. It also chooses new transactional
-      // ids, so the open transaction of a crashed process has to time out.
+      // With an empty state directory, Streams restores its state from the changelog topic. It also chooses new
+      // transactional ids, so the open transaction of a crashed process has to time out.
       const state = mkdtempSync(join(assignment.dir, "state-"))
       const args = ["numbers", assignment.bootstrap, streams.name, state, assignment.input]
       const settings = ["processing.guarantee=exactly_once_v2"]

@@ -1,8 +1,9 @@
 /**
  * The read-process-write loop of applications.ts for kafkajs. Usage: copy-loop.ts BOOTSTRAP INPUT OUTPUT ID.
  *
- * kafkajs does not look for another transaction coordinator when its connection fails. After an error, the loop therefore creates
- * a new producer, which aborts the open transaction, and uses the committed offset to find out whether the batch was copied.
+ * kafkajs does not look for another transaction coordinator when its connection fails. After an error, the loop
+ * therefore creates a new producer, which aborts the open transaction, and uses the committed offset to find out
+ * whether the batch was copied.
  */
 import { setTimeout as sleep } from "node:timers/promises"
 import { type Admin, type Batch, Kafka, logLevel, Partitioners, type Producer } from "kafkajs"
@@ -16,7 +17,7 @@ const kafka = new Kafka({ brokers: bootstrap.split(","), logLevel: logLevel.WARN
 let clients: { readonly producer: Producer; readonly admin: Admin } | undefined
 let count = 0
 
-/** Copies the records of the batch that are at or after the committed offset. Returns whether the transaction was committed. */
+/** Copies the batch's records from the committed offset on. Returns whether the transaction was committed. */
 async function tryToCopy(batch: Batch): Promise<boolean> {
   const { partition } = batch
   if (clients === undefined) {

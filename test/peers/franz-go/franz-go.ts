@@ -3,7 +3,7 @@ import { run } from "../child-process.ts"
 import { buildGoProgram, goMissing } from "../go.ts"
 import { type ConsumedRecord, type InputRecord, decodeFrames, encodeFrames } from "../record-frames.ts"
 
-/** As go.mod says. */
+/** The minimum Go version, from go.mod. */
 const goMinorMin = 26
 
 export async function franzGoMissing(): Promise<string | undefined> {
@@ -30,7 +30,7 @@ export async function franzGoConsume(options: {
   return decodeFrames((await run(await installFranzGo(), args, { deadlineMs: options.deadlineMs })).stdout)
 }
 
-/** One of scenarios.go, with names that begin with the prefix. Answers with what it printed. */
+/** Runs a scenario of scenarios.go, with resource names that start with the prefix. Returns its standard output. */
 export async function franzGoScenario(options: {
   readonly name: string
   readonly prefix: string

@@ -1,6 +1,6 @@
 /**
- * An account of AWS in moto's server, behind a proxy that can let the APIs of one region die. It takes fixed ports, so it needs a
- * network of its own (own-network.ts).
+ * An emulated AWS account in a moto server, behind a proxy that can fail the APIs of one region. It uses fixed ports,
+ * so it needs an isolated network (own-network.ts).
  */
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http"
 import { createServer as createTlsServer } from "node:https"
@@ -18,22 +18,24 @@ export const ACCOUNT = "123456789012"
 export const installMoto = (): Promise<string> => installPythonPackages("moto", ["moto[server]==5.2.7"])
 
 export interface Account {
-  /** Leads Terraform and the SDKs here. */
+  /** Environment variables that point Terraform and the SDKs at this account. */
   readonly env: Readonly<Record<string, string>>
-  /** A call of an API that speaks JSON, such as `AmazonEC2ContainerServiceV20141113.DescribeServices` of `ecs`. */
+  /**
+   * Calls a JSON API, such as the target `AmazonEC2ContainerServiceV20141113.DescribeServices` of the service `ecs`.
+   */
   readonly call: (region: string, service: string, target: string, input: object) => Promise<any>
-  /** From now on, what is signed for this region is refused. Gives how many requests were refused before. */
+  /** Starts to reject requests that are signed for this region. Returns the number rejected since the previous call. */
   readonly refuse: (region: string | undefined) => number
-  /** Answers for `BUCKET.s3.dualstack.REGION.amazonaws.com` on port 443. */
+  /** Serves `BUCKET.s3.dualstack.REGION.amazonaws.com` on port 443. */
   readonly serveBuckets: (certificate: Certificate) => void
-  /** Everything that was made, as "SERVICE NAME". */
+  /** Lists all created resources as "SERVICE NAME". */
   readonly resources: (regions: readonly string[]) => Promise<readonly string[]>
 }
 
-/** `packages` is what `installMoto` gave. */
+/** `packages` is the result of `installMoto`. */
 export async function startMoto(packages: string, logFile: string): Promise<Account> {
   const proxy = `http://127.0.0.1:${proxyPort}`
-  // S3 Control puts the account before the host's name, which only a proxy can answer for.
+  // S3 Control prefixes the host name with the account id, so its requests reach moto only through an HTTP proxy.
   const env = { AWS_ENDPOINT_URL: proxy, HTTP_PROXY: proxy, AWS_ACCESS_KEY_ID: "test", AWS_SECRET_ACCESS_KEY: "test" }
   const options = { PYTHONPATH: packages, MOTO_EC2_LOAD_DEFAULT_AMIS: "false", MOTO_IAM_LOAD_MANAGED_POLICIES: "true" }
   start("python3", [join(import.meta.dirname, "server.py"), String(motoPort)], { logFile, env: options })
@@ -49,7 +51,7 @@ export async function startMoto(packages: string, logFile: string): Promise<Acco
     const [, region] = /Credential=[^/]*\/\d+\/([^/]+)\//.exec(asked.headers.authorization ?? "") ?? []
     if (region === undefined || region !== dead) return forward(asked, answer, asked.url!, asked.headers.host!)
     refused++
-    // A 503 would be tried again for an hour.
+    // Clients would retry a 503 for an hour.
     answer.writeHead(403).end()
   }).listen(proxyPort, "127.0.0.1")
   return {

@@ -1,11 +1,14 @@
 /**
- * The clients that people run, old and new, each as a small program that writes or reads numbered records.
+ * Widely used client libraries, old and new. Each has a small program that writes or reads numbered records:
  *
- * All take the same arguments, `write BOOTSTRAP TOPIC PARTITIONS TIMEOUT_MS` or `read BOOTSTRAP TOPIC GROUP TIMEOUT_MS`,
- * and have their client's own settings but for the request timeout ("default" leaves that too). A writer sends some 25
- * records a second, idempotently, until its standard input ends. It says "ACK number partition offset milliseconds" or
- * "FAIL number reason" of each, and "END sent" at last. A reader says "READ number partition offset milliseconds" until
- * it is ended. What the client logs goes to standard error.
+ *     write BOOTSTRAP TOPIC PARTITIONS TIMEOUT_MS
+ *     read BOOTSTRAP TOPIC GROUP TIMEOUT_MS
+ *
+ * The programs use the default settings of their library, except for the request timeout. A TIMEOUT_MS of "default"
+ * keeps that too. The libraries log to standard error.
+ * - A writer sends about 25 records per second, idempotently, until its standard input closes. For each record, it
+ *   prints "ACK number partition offset milliseconds" or "FAIL number reason". Its last line is "END sent".
+ * - A reader prints "READ number partition offset milliseconds" for each record until it is stopped.
  *
  * The programs for Java, confluent-kafka and franz-go (../franz-go/numbered.go) can also move between clusters:
  * - They authenticate with SASL PLAIN if NUMBERED_USER and NUMBERED_PASSWORD are set.
@@ -24,20 +27,20 @@ import { installPythonPackages, pipMissing } from "../python-packages.ts"
 export interface NumberedClient {
   readonly name: string
   readonly missing: () => string | undefined | Promise<string | undefined>
-  /** Installed where it is not there yet. */
+  /** Installs the client if necessary, and returns its command. */
   readonly command: () => Promise<Command>
   /**
-   * How many request timeouts in a row it waits for an agent that takes its connections and does not answer, until it has
-   * found another. Some connect to the same one again first.
+   * The number of consecutive request timeouts before the client fails over from a frozen agent, which accepts
+   * connections but does not respond. Some clients first reconnect to the same agent.
    */
   readonly timeoutsWhenFrozen: number
-  /** A short request timeout. It is at least as long as the one that docs/clients.md#set-timeouts-for-failover advises. */
+  /** A short request timeout. It is at least the one that docs/clients.md#set-timeouts-for-failover recommends. */
   readonly advisedTimeoutMs: number
-  /** It may forget all agents but its bootstrap servers, so one of these has to be in another region. */
+  /** The client may forget all agents except its bootstrap servers, so one of those must be in another region. */
   readonly forgetsAgents?: true
 }
 
-/** What the arguments above follow. */
+/** The start of a command line. The caller appends the arguments that are described above. */
 export interface Command {
   readonly program: string
   readonly args: readonly string[]
@@ -46,7 +49,7 @@ export interface Command {
 
 const folder = dirname(fileURLToPath(import.meta.url))
 const installDeadlineMs = 300_000
-/** As sarama/go.mod says. */
+/** The minimum Go version, from sarama/go.mod. */
 const goMinorMin = 26
 const advisedTimeoutMs = 4_000
 export const javaVersionOldest = "2.8.2"
@@ -95,7 +98,7 @@ const javaJars = async (version: string): Promise<string> =>
     await run("mvn", args, { deadlineMs: installDeadlineMs })
   })
 
-/** Compiled against the oldest client, as an application that only exchanges its jar. */
+/** Compiles against the oldest client, like an application that upgrades by replacing only the client jar. */
 const javaClasses = async (source: string): Promise<string> =>
   await cached(`${basename(source, ".java")}-${hash([source])}`, async (target) => {
     const jars = join(await javaJars(javaVersionOldest), "*")
@@ -112,9 +115,10 @@ export const confluentOld: NumberedClient = {
 }
 export const kafkajs: NumberedClient = {
   name: "kafkajs 2.2.4",
-  // It stays with an agent as long as that takes connections.
+  // kafkajs does not fail over as long as the agent accepts connections.
   timeoutsWhenFrozen: Infinity,
-  // Above its session timeout: after a join that timed out it is a new member, which waits for the end of the old one.
+  // This exceeds the session timeout. After a join times out, kafkajs joins as a new member, which has to wait until
+  // the old member's session expires.
   advisedTimeoutMs: 8_000,
   forgetsAgents: true,
   missing: () => undefined,
@@ -150,7 +154,7 @@ export const all: readonly NumberedClient[] = [
   javaNewest,
   confluentOld,
   confluentNewest,
-  // It wants more than the shortest session timeout.
+  // This version requires a request timeout above the minimum session timeout.
   { ...kafkaPython("2.2.1", 2), advisedTimeoutMs: 6_500 },
   kafkaPython("3.0.13", 2),
   python("aiokafka 0.15.0", "with_aiokafka.py", () => installPythonPackages("aiokafka", ["aiokafka==0.15.0"]), 6),
@@ -158,7 +162,10 @@ export const all: readonly NumberedClient[] = [
   sarama
 ]
 
-/** Those that this machine can have, installed before anything runs that would wait for it. MERIDIAN_TEST_CLIENTS chooses. */
+/**
+ * Returns the clients that can run on this machine, filtered by the pattern in MERIDIAN_TEST_CLIENTS. It installs them
+ * up front, so that no test has to wait for an installation.
+ */
 export async function installed(
   clients: readonly NumberedClient[],
   say: (line: string) => void

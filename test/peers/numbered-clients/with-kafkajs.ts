@@ -6,9 +6,9 @@ const pauseMs = 40
 const [role, bootstrap = "", topic = "", last = "", timeoutMs] = process.argv.slice(2)
 const isDefault = timeoutMs === "default"
 const advised: Partial<KafkaConfig> = {
-  // Its pauses would grow to 30 s.
+  // By default, the retry backoff grows to 30 s.
   retry: { maxRetryTime: 1_000 },
-  // Its own request timeout keeps the connection on which nothing answers.
+  // Use a socket timeout, because kafkajs's own request timeout does not close an unresponsive connection.
   socketFactory: ({ host, port, onConnect }) => connect({ host, port, timeout: Number(timeoutMs) }, onConnect)
 }
 const kafka = new Kafka({
@@ -22,7 +22,7 @@ function say(...words: ReadonlyArray<string | number | undefined>): void {
   process.stdout.write(`${words.join(" ")}\n`)
 }
 
-/** One record after the other: the client keeps the order of records that are sent at once only as long as none fails. */
+/** Sends one record at a time, because kafkajs can reorder concurrent sends if one of them fails. */
 async function write(partitions: number): Promise<void> {
   let isEnding = false
   process.stdin.resume().on("end", () => void (isEnding = true))
@@ -31,8 +31,8 @@ async function write(partitions: number): Promise<void> {
   let number = 0
   for (; !isEnding; number++) {
     const partition = number % partitions
-    // A producer whose connections are all lost gives up after some attempts at its bootstrap servers alone. The next
-    // send of the same record tries the others, and is no second record: it has the same sequence number.
+    // A producer that has lost all connections tries only its bootstrap servers, and then gives up. The next send tries
+    // the other brokers. It does not duplicate the record, because it has the same sequence number.
     for (let isSent = false; !isSent;) {
       try {
         const [answer] = await producer.send({ topic, acks: -1, messages: [{ value: String(number), partition }] })
@@ -49,8 +49,8 @@ async function write(partitions: number): Promise<void> {
 }
 
 async function read(groupId: string): Promise<void> {
-  // It looks for its coordinator again after some failed fetches, each of which may wait so long. Then it is a new member,
-  // and waits for the end of the old one's session.
+  // These timeouts speed up failover. kafkajs looks up its coordinator again only after several failed fetches, each of
+  // which can take `maxWaitTimeInMs`. It then joins as a new member, and waits for the old member's session to expire.
   const short = { maxWaitTimeInMs: 1_000, sessionTimeout: 6_000, heartbeatInterval: 1_000 }
   const consumer = kafka.consumer({ groupId, ...(isDefault ? {} : short) })
   await consumer.connect()

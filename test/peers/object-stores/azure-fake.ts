@@ -1,9 +1,12 @@
 /**
- * The part of Azure's blob service that the adapter uses, in this process, and strict: what Azure would refuse it refuses.
+ * An in-process fake of the part of Azure Blob Storage that the adapter uses. It rejects what Azure would reject.
  *
- * Paths are those of an emulator: /ACCOUNT/CONTAINER/BLOB. A request must have a SharedKey signature of the account (which
- * is not computed again: the system tests do that with Azurite) or the SAS token that the fake was given.
- * Sources: learn.microsoft.com/rest/api/storageservices, blob service; errors as Azure and Azurite give them.
+ * Paths have the emulator's form: /ACCOUNT/CONTAINER/BLOB. A request needs a SharedKey signature for the account, or
+ * the configured SAS or bearer token. The fake checks only the form of a signature. The system tests verify signatures
+ * against Azurite.
+ *
+ * Sources: learn.microsoft.com/rest/api/storageservices (Blob service). Errors have the form that Azure and Azurite
+ * use.
  */
 import { createHash } from "node:crypto"
 import {
@@ -20,25 +23,25 @@ import {
 export interface AzureFakeOptions {
   readonly account: string
   readonly container: string
-  /** The `sig` of a SAS token; with it keys are not taken. */
+  /** The `sig` of a SAS token. If it is set, account keys are rejected. */
   readonly sig?: string
-  /** The token of an identity; with it neither keys nor SAS tokens are taken. */
+  /** The bearer token of an identity. If it is set, account keys and SAS tokens are rejected. */
   readonly bearer?: string
   readonly certificate?: FakeCertificate
-  /** Names that a page of a list has at most. */
+  /** The maximum number of names in one page of a listing. */
   readonly pageMax?: number
   /** Lists in the order of a hierarchical namespace. */
   readonly isHierarchical?: boolean
-  /** Deleted blobs are kept for so long. */
+  /** The number of days for which deleted blobs are retained. */
   readonly softDeleteDays?: number
 }
 
 export interface AzureFake {
   readonly http: HttpFake
-  /** Of the account's blob service. */
+  /** The URL of the account's blob service. */
   readonly url: string
   readonly objects: FakeObjects
-  /** Takes the container away, or brings it back. */
+  /** While this is false, the container does not exist. */
   isContainerThere: boolean
 }
 
@@ -118,7 +121,7 @@ const answerOf = (asked: Asked): FakeAnswer => {
   if (operation === "head")
     return { status: 200, headers: { ...headers, "content-length": String(object.body.length) } }
   const text = request.headers["x-ms-range"] ?? request.headers.range
-  // Azure knows no suffix ranges: it ignores what it does not know.
+  // Azure does not support suffix ranges, and ignores a range that it does not understand.
   const range = /^bytes=\d+-\d*$/.test(String(text)) ? parseRange(String(text), object.body.length) : undefined
   if (range === "unsatisfiable") return errorAnswer(416, "InvalidRange", operation)
   if (range === undefined) return { status: 200, headers, body: object.body }
@@ -138,7 +141,7 @@ const put = ({ request, objects, name }: Asked): FakeAnswer => {
   if (headers["content-md5"] !== md5) return errorAnswer(400, "Md5Mismatch", "put")
   const condition = headers["if-none-match"]
   if (condition !== undefined && condition !== "*") return errorAnswer(400, "UnsupportedHeader", "put")
-  // Who may create only may not overwrite.
+  // A SAS token with create permission but without write permission cannot overwrite a blob.
   const mayWrite = query.get("sp")?.includes("w") ?? true
   if (condition === undefined && objects.get(name) !== undefined && !mayWrite) {
     return errorAnswer(403, "UnauthorizedBlobOverwrite", "put")
@@ -156,7 +159,7 @@ const list = ({ request, objects, options }: Asked): FakeAnswer => {
   const marker = query.get("marker")
   const startFrom = query.get("startFrom") ?? ""
   if (startFrom.includes("\0")) return errorAnswer(400, "InvalidQueryParameterValue", "list")
-  // Opaque, as at Azure.
+  // The marker is opaque, as in Azure.
   const from = marker === null || marker === "" ? startFrom : Buffer.from(marker, "base64").toString()
   let names = objects.names(query.get("prefix") ?? "", from)
   if (options.isHierarchical === true) names = names.toSorted((a, b) => (byParts(a) < byParts(b) ? -1 : 1))

@@ -1,6 +1,6 @@
 /**
- * Azurite, Microsoft's emulator of Azure Storage: from npm, in a folder of its own in the peer cache (245 MB), not in the
- * project's node_modules. Started on a free port with its data in memory: a SIGKILL loses them.
+ * Runs Azurite, Microsoft's Azure Storage emulator. It is installed from npm into the peer cache (245 MB), not into the
+ * project's node_modules. It listens on a free port and keeps its data in memory, so a SIGKILL loses the data.
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -14,7 +14,7 @@ const installDeadlineMs = 300_000
 const startDeadlineMs = 60_000
 
 export const AZURITE_ACCOUNT = "devstoreaccount1"
-/** Published: the same in every Azurite. */
+/** The well-known account key of every Azurite. */
 export const AZURITE_KEY = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw=="
 
 const FOLDER = `azurite-${VERSION}`
@@ -25,7 +25,7 @@ export function azuriteMissing(): string | undefined {
 }
 
 export interface AzureEmulator {
-  /** Of the account's blob service. */
+  /** The URL of the account's blob service. */
   readonly endpoint: string
   readonly running: Running
   readonly stop: () => Promise<void>
@@ -35,7 +35,7 @@ export async function startAzurite(options: { readonly folder: string }): Promis
   const installed = await cached(FOLDER, install)
   const port = await freePort()
   const args = [join(installed, "node_modules/azurite/dist/src/blob/main.js"), "--silent", "--inMemoryPersistence"]
-  // The SDK is newer than Azurite and says so in each request.
+  // Skip the API version check, because the SDK's requests have a newer version than Azurite supports.
   args.push("--disableTelemetry", "--skipApiVersionCheck", "--blobHost", "127.0.0.1", "--blobPort", String(port))
   const running = start(process.execPath, args, { logFile: join(options.folder, "azurite.log"), cwd: options.folder })
   const endpoint = `http://127.0.0.1:${port}/${AZURITE_ACCOUNT}`

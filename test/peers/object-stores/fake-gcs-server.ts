@@ -1,9 +1,9 @@
 /**
- * fake-gcs-server, an emulator of Google Cloud Storage in Go (github.com/fsouza/fake-gcs-server, BSD): built once into the
- * peer cache, which takes one to two minutes, and started on a port and in a folder of its own.
+ * Runs fake-gcs-server, a Google Cloud Storage emulator in Go (github.com/fsouza/fake-gcs-server, BSD license). It is
+ * built once into the peer cache, which takes one to two minutes. Each server has its own port and folder.
  *
- * On files, not in memory: so it survives a SIGKILL. There it refuses keys below other keys, and parts of more than 255
- * bytes, as file systems do.
+ * It uses the file system backend, so its data survives a SIGKILL. Like a file system, that backend rejects keys below
+ * other keys, and path segments of more than 255 bytes.
  */
 import { existsSync, mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -17,7 +17,7 @@ const MODULE = "github.com/fsouza/fake-gcs-server"
 const VERSION = "1.56.1"
 const buildDeadlineMs = 600_000
 const startDeadlineMs = 30_000
-/** As its go.mod says. */
+/** The minimum Go version, from the module's go.mod. */
 const goMinorMin = 26
 
 export async function fakeGcsServerMissing(): Promise<string | undefined> {
@@ -30,7 +30,7 @@ export interface GcsEmulator {
   readonly stop: () => Promise<void>
 }
 
-/** With one bucket, which holds what was in it when a server in the same folder was killed. */
+/** Starts a server with one bucket. The bucket keeps the objects of an earlier server in the same folder. */
 export async function startFakeGcsServer(options: {
   readonly folder: string
   readonly bucket: string

@@ -1,18 +1,19 @@
 /**
- * What goes wrong with single requests to a fake of an object store, as data: rules that can be added and taken away at any
- * time. What a fault is, each fake says.
+ * Fault injection rules for single requests to a fake object store. Rules can be added and removed at any time. Each
+ * fake defines its own kinds of faults.
  *
- * Each request draws once, when its headers are there. The first rule that applies decides; a `delay` lets the next one
- * apply too. Nothing is random: whoever wants chance draws rules from a seed.
+ * A request calls `draw` once, when its headers have arrived. The first matching rule wins, except that a `delay` lets
+ * the next matching rule apply too. The plan is deterministic. A test that needs random faults generates rules from a
+ * seed.
  */
 
 export interface FaultRule<Fault, Operation extends string = string> {
-  /** The store's name of the operation; all where it is left out. */
+  /** The store's name for the operation. The default is all operations. */
   readonly operation?: Operation
   readonly keyPrefix?: string
-  /** Lets so many matching requests pass first. */
+  /** The number of matching requests that pass before the rule applies. */
   readonly skip?: number
-  /** Applies so often, then is gone. */
+  /** The number of times that the rule applies before it is removed. The default is unlimited. */
   readonly times?: number
   readonly fault: Fault
 }
@@ -24,7 +25,7 @@ export class FaultPlan<Fault extends { readonly kind: string }, Operation extend
     timesLeft: number
   }> = []
 
-  /** The answer takes the rule away again. */
+  /** Returns a function that removes the rule. */
   add(rule: FaultRule<Fault, Operation>): () => void {
     const active = { rule, skipLeft: rule.skip ?? 0, timesLeft: rule.times ?? Number.POSITIVE_INFINITY }
     this.#rules = [...this.#rules, active]

@@ -1,8 +1,8 @@
 /**
- * The part of Google Cloud Storage's JSON API that the adapter uses, in this process, and strict: what Google would refuse
- * it refuses, so that a request that only a lenient emulator takes fails here.
+ * An in-process fake of the part of Google Cloud Storage's JSON API that the adapter uses. It rejects what Google would
+ * reject, so it catches requests that only a lenient emulator accepts.
  *
- * Sources: cloud.google.com/storage/docs/json_api/v1; forms of errors as fake-gcs-server and Google give them.
+ * Source: cloud.google.com/storage/docs/json_api/v1. Errors have the form that fake-gcs-server and Google use.
  */
 import { crc32c } from "#core/records/crc32c.ts"
 import {
@@ -18,12 +18,12 @@ import {
 
 export interface GcsFakeOptions {
   readonly bucket: string
-  /** Requests need `Authorization: Bearer` and this; none where it is left out. */
+  /** The bearer token that requests must have. By default, none is required. */
   readonly token?: string
   readonly certificate?: FakeCertificate
-  /** Names that a page of a list has at most. */
+  /** The maximum number of names in one page of a listing. */
   readonly pageMax?: number
-  /** Deleted objects are kept: for so many days, or as versions. */
+  /** How deleted objects are retained: soft-deleted for this number of days, or as versions. */
   readonly keeps?: number | "versions"
 }
 
@@ -31,7 +31,7 @@ export interface GcsFake {
   readonly http: HttpFake
   readonly url: string
   readonly objects: FakeObjects
-  /** Takes the bucket away, or brings it back. */
+  /** While this is false, the bucket does not exist. */
   isBucketThere: boolean
 }
 
@@ -129,7 +129,7 @@ const upload = ({ query, headers, body }: FakeRequest, objects: FakeObjects): Fa
   return json({ name: metadata.name, size: String(object.body.length), generation: String(object.generation) })
 }
 
-/** Two parts, each with headers that an empty line ends. */
+/** Splits a multipart body into its two parts, without their headers. Returns undefined if the body is malformed. */
 const partsOf = (body: Buffer, boundary: string): readonly [Buffer, Buffer] | undefined => {
   const opening = `--${boundary}\r\n`
   const between = `\r\n--${boundary}\r\n`
@@ -155,7 +155,7 @@ const list = (query: URLSearchParams, objects: FakeObjects, pageMax: number): Fa
   const names = objects.names(query.get("prefix") ?? "", from)
   const items = names.slice(0, limit).map((name) => ({ name, size: String(objects.get(name)!.body.length) }))
   const next = names[limit]
-  // Like Google: no items at all where there are none.
+  // Like Google, omit `items` if the list is empty.
   return json({
     ...(items.length === 0 ? {} : { items }),
     ...(next === undefined ? {} : { nextPageToken: Buffer.from(next).toString("base64") })

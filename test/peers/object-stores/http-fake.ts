@@ -1,9 +1,9 @@
 /**
- * An HTTP server in this process that plays a cloud's object store: sockets, faults, and the objects themselves. What a
- * cloud's requests look like is in gcs-fake.ts and azure-fake.ts.
+ * An in-process HTTP server for the fakes of cloud object stores. It handles sockets, faults and object storage. Each
+ * cloud's protocol is in gcs-fake.ts and azure-fake.ts.
  *
- * Faults are data (fault-plan.ts), as in test/faulty-object-store.ts, and a step lower: they break what is on the wire. Objects are put and answered in one step each, so that of racing writes
- * exactly one wins.
+ * Faults are rules (fault-plan.ts), as in test/faulty-object-store.ts, but here they act at the HTTP level. Each
+ * request is handled in one synchronous step, so exactly one of several racing conditional writes wins.
  */
 import {
   createServer,
@@ -19,27 +19,27 @@ import { FaultPlan, type FaultRule } from "./fault-plan.ts"
 export type FakeOperation = "put" | "get" | "head" | "list" | "delete"
 
 export type WireFault =
-  /** An error of the cloud's own form; `after`: the work is done all the same. */
+  /** Responds with an error in the cloud's format. With `after`, the request still takes effect. */
   | { readonly kind: "status"; readonly when: "before" | "after"; readonly status: number; readonly code?: string }
-  /** No answer ever. */
+  /** Never responds. */
   | { readonly kind: "hang"; readonly when: "before" | "after" }
-  /** The connection is reset: as soon as the head is read, within the request's body, or in place of the answer. */
+  /** Resets the connection after the request's headers, during its body, or after the request has taken effect. */
   | { readonly kind: "cut"; readonly when: "head" | "body" | "after" }
-  /** The answer's length is promised, and after so many bytes the connection ends. */
+  /** Sends the full Content-Length, but closes the connection after `bytes` bytes of the body. */
   | { readonly kind: "truncate"; readonly bytes: number }
-  /** The answer is shorter than it should be and its length says so too. */
+  /** Cuts the response body to `bytes` bytes, with a matching Content-Length. */
   | { readonly kind: "shorten"; readonly bytes: number }
-  /** All bits of the answer's byte at `byteIndex` (modulo the length) are flipped. */
+  /** Flips all bits of the response body's byte at `byteIndex` (modulo the length). */
   | { readonly kind: "corrupt"; readonly byteIndex: number }
-  /** All bits of one byte of the request's body are flipped before the store sees it. */
+  /** Flips all bits of one byte of the request body before the store sees it. */
   | { readonly kind: "corrupt-request"; readonly byteIndex: number }
-  /** An error of the cloud's own form as soon as the head is read, and the connection is closed on the body. */
+  /** Responds with an error as soon as the headers are read, and closes the connection without reading the body. */
   | { readonly kind: "early"; readonly status: number; readonly code: string }
-  /** What is no answer of this cloud. */
+  /** Responds with status 200 and a body that is not a valid response of this cloud. */
   | { readonly kind: "nonsense"; readonly body: string }
-  /** Waits, then goes on with the next rule that applies. */
+  /** Waits, then continues with the next matching rule. */
   | { readonly kind: "delay"; readonly ms: number }
-  /** The answer's body comes in pieces with pauses. */
+  /** Sends the response body in pieces, with pauses between them. */
   | { readonly kind: "slow"; readonly pieces: number; readonly pauseMs: number }
 
 export type WireRule = FaultRule<WireFault, FakeOperation>
@@ -58,13 +58,13 @@ export interface FakeAnswer {
   readonly body?: Buffer
 }
 
-/** PEM. */
+/** A key and a certificate in PEM format. */
 export interface FakeCertificate {
   readonly key: string
   readonly cert: string
 }
 
-/** One cloud. */
+/** The protocol of one cloud. */
 export interface FakeCloud {
   readonly operationOf: (request: Omit<FakeRequest, "body">) => {
     readonly operation: FakeOperation
@@ -83,9 +83,9 @@ export interface SeenRequest {
 }
 
 export class HttpFake {
-  /** Every request, in the order of their heads. */
+  /** Every request, in the order in which the headers arrived. */
   readonly seen: Array<SeenRequest> = []
-  /** Milliseconds that the clock in its Date headers is off. */
+  /** The skew of the clock in the server's Date headers. */
   clockSkewMs = 0
   socketsMax = 0
   readonly #server: Server
@@ -94,11 +94,11 @@ export class HttpFake {
   readonly #scheme: "http" | "https"
   readonly #faults = new FaultPlan<WireFault, FakeOperation>()
 
-  /** Over TLS where there is a certificate. */
+  /** The server uses TLS if a certificate is given. */
   constructor(cloud: FakeCloud, certificate?: FakeCertificate) {
     this.#cloud = cloud
     const serve = (request: IncomingMessage, response: ServerResponse) => {
-      // The date is the fake's own.
+      // `#answer` sets the Date header, with the clock skew.
       response.sendDate = false
       void this.#serve(request, response)
     }
@@ -113,7 +113,7 @@ export class HttpFake {
     })
   }
 
-  /** Its URL, once it listens. */
+  /** Starts listening, and returns the server's URL. */
   async listen(): Promise<string> {
     await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", resolve))
     return `${this.#scheme}://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
@@ -129,7 +129,7 @@ export class HttpFake {
     return this.#sockets.size
   }
 
-  /** Adds a rule; the answer takes it away again. */
+  /** Adds a fault rule, and returns a function that removes it. */
   add(rule: WireRule): () => void {
     return this.#faults.add(rule)
   }
@@ -189,7 +189,7 @@ export class HttpFake {
   }
 }
 
-/** The whole body; undefined where the connection ended within it, which `isCut` makes it do. */
+/** Reads the request body. Returns undefined if the connection closes first, which `isCut` forces. */
 const received = (request: IncomingMessage, isCut: boolean): Promise<Buffer | undefined> =>
   new Promise((resolve) => {
     const pieces: Array<Buffer> = []
@@ -229,12 +229,12 @@ export class FakeObjects {
     return this.#objects.get(name)
   }
 
-  /** Undefined where the name is taken. */
+  /** Returns undefined if the name already exists. */
   putIfAbsent(name: string, body: Buffer): StoredObject | undefined {
     return this.#objects.has(name) ? undefined : this.put(name, body)
   }
 
-  /** In place of what is there. */
+  /** Overwrites any existing object. */
   put(name: string, body: Buffer): StoredObject {
     const object = { body, generation: this.#generation++ }
     this.#objects.set(name, object)
@@ -247,13 +247,13 @@ export class FakeObjects {
     return isThere
   }
 
-  /** Names with the prefix, from the given one on. */
+  /** Returns the sorted names that have the prefix, starting at `from` (inclusive). */
   names(prefix: string, from: string): ReadonlyArray<string> {
     return [...this.#objects.keys()].filter((name) => name.startsWith(prefix) && name >= from).sort()
   }
 }
 
-/** Of a Range header, inclusive; "unsatisfiable" or undefined where there is no proper one. */
+/** Parses a Range header into inclusive bounds. Returns undefined if the header is missing or malformed. */
 export const parseRange = (
   text: string | undefined,
   objectBytes: number

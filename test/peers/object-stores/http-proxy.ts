@@ -1,4 +1,6 @@
-/** An HTTP proxy in this process, as companies have them: tunnels for TLS, forwards the rest, and wants a login where it has one. */
+/**
+ * An in-process HTTP proxy, like a corporate one. It tunnels TLS, forwards plain HTTP, and can require authentication.
+ */
 import { createServer, request as send } from "node:http"
 import { connect, type AddressInfo, type Socket } from "node:net"
 
@@ -9,7 +11,7 @@ export interface HttpProxy {
   readonly stop: () => Promise<void>
 }
 
-/** `login`: `user:password`. Whatever the host that is asked for, it is looked for on this machine. */
+/** `login` is `user:password`. The proxy connects to loopback, whichever host a request names. */
 export const startHttpProxy = async (login?: string): Promise<HttpProxy> => {
   const seen: Array<string> = []
   const sockets = new Set<Socket>()

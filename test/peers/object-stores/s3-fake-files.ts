@@ -1,8 +1,8 @@
-/** The objects of one bucket of the S3 fake as files of one folder, each there wholly or not at all. */
+/** Stores the objects of one bucket of the S3 fake as files in one folder. Each file is written atomically. */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 
-/** The end of a file's name that no key has: there a space is escaped. */
+/** The suffix of a temporary file. It cannot collide with a key, because spaces in keys are escaped. */
 const UNFINISHED = " unfinished"
 
 export class S3FakeFiles {

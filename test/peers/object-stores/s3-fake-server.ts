@@ -1,7 +1,8 @@
 /**
- * The S3 fake (s3-fake.ts) as a process of its own, so that it can be killed: its objects lie in a folder, and are there when
- * it is started again. As a program: `node s3-fake-server.ts ADDRESS PORT FOLDER BUCKET REGION [PUT_MS]`; it answers until
- * it is killed.
+ * Runs the S3 fake (s3-fake.ts) as a separate process, so that a test can kill it. The objects are stored in a folder,
+ * and survive a restart.
+ *
+ * As a program, it serves until it is killed: `node s3-fake-server.ts ADDRESS PORT FOLDER BUCKET REGION [PUT_MS]`.
  */
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -25,7 +26,7 @@ export async function startS3FakeServer(options: {
   readonly bucket: string
   readonly region: string
   readonly port?: number
-  /** Loopback where nothing is said. */
+  /** The default is loopback. */
   readonly host?: Host
   /** The delay of every PUT. The default is 0. */
   readonly putMs?: number

@@ -1,11 +1,15 @@
 /**
- * An S3 in this process, over real HTTP: strict where real stores are, and faulty on demand (s3-faults.ts).
+ * An in-process fake of S3 over real HTTP. It is as strict as real stores, and injects faults on demand (s3-faults.ts).
  *
- * Strict: signatures, region and clock (s3-signature.ts), `If-None-Match: *` (412, and 409 to whoever races with a put that
- * is being stored), checksums of bodies, lengths, ranges, the order and paging of lists, the rules of directory buckets
- * (CreateSession first, then its token; prefixes that end in "/"; no order, no StartAfter; the SDK's double slash). What it
- * does not know it refuses. A put takes effect wholly, when its body came and was checked, or not at all.
- * Nothing is random. Nothing is kept after `stop`, unless a folder is given: then a put is answered when its file is there.
+ * The fake rejects requests that it does not implement, and enforces:
+ * - signatures, the region and the clock skew (s3-signature.ts);
+ * - `If-None-Match: *`, with 412 for an existing key and 409 for a put that races with another;
+ * - body checksums, lengths, ranges, and the order and paging of listings;
+ * - the rules of directory buckets: CreateSession and its token, prefixes that end in "/", unordered listings, no
+ *   StartAfter, and the SDK's double slash.
+ *
+ * A put takes effect atomically, after its body has arrived and passed the checks. The fake is deterministic. It keeps
+ * nothing after `stop` unless `dir` is set, in which case it responds to a put after writing the file.
  */
 import { createHash } from "node:crypto"
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, createServer } from "node:http"
@@ -23,15 +27,15 @@ export interface S3FakeOptions {
   readonly buckets: readonly string[]
   readonly region?: string
   readonly port?: number
-  /** Where it listens: loopback where nothing is said. */
+  /** The listen address. The default is loopback. */
   readonly address?: string
-  /** Objects lie there as files too, and are there again after a kill of the process. */
+  /** A folder in which objects are also stored as files, so that they survive a kill of the process. */
   readonly dir?: string
-  /** Of an Express session; an hour where nothing is said. */
+  /** The lifetime of an S3 Express session. The default is one hour. */
   readonly sessionMs?: number
-  /** Keys of one list answer, at most. */
+  /** The maximum number of keys in one page of a listing. */
   readonly pageKeys?: number
-  /** In PEM; without it, it speaks plain HTTP. */
+  /** The key and certificate in PEM format. Without them, the fake serves plain HTTP. */
   readonly tls?: { readonly key: string; readonly cert: string }
 }
 
@@ -40,21 +44,21 @@ export interface S3Fake {
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly faults: FaultPlan<S3Fault>
-  /** What came, in order, once its signature was found right. */
+  /** The requests that passed authentication and authorization, in order of arrival. */
   readonly requests: Array<{
     readonly operation: S3Operation
     readonly key: string
     readonly payload: string
     readonly headers: IncomingHttpHeaders
   }>
-  /** Changes how it behaves from now on. */
+  /** Mutable settings. A change applies to all later requests. */
   readonly settings: S3FakeSettings
   /** Objects of a bucket. */
   readonly objects: (bucket: string) => Map<string, StoredObject>
-  /** Made to it so far, and those that are open now. */
+  /** The number of connections accepted so far. `connectionsOpen` counts those that are still open. */
   readonly connections: () => number
   readonly connectionsOpen: () => number
-  /** Sessions that were given out are not known any more. */
+  /** Invalidates all S3 Express sessions. */
   readonly forgetSessions: () => void
   readonly stop: () => Promise<void>
 }
@@ -130,7 +134,7 @@ export async function startS3Fake(options: S3FakeOptions): Promise<S3Fake> {
   let connections = 0
   const answer = (request: IncomingMessage, response: ServerResponse): void => {
     response.setHeader("date", new Date(Date.now() + state.settings.clockAheadMs).toUTCString())
-    // A client that goes away in mid-request is no failure of this server.
+    // A client that disconnects during a request is not a failure of this server.
     serve(state, request, response).catch(() => response.destroy())
   }
   const settings = { keepAliveTimeout: 60_000, noDelay: true }
@@ -188,7 +192,7 @@ async function serve(state: State, request: IncomingMessage, response: ServerRes
   send(response, answer)
 }
 
-/** Whom the request is for and what it wants, or why it is refused. */
+/** Authenticates and parses a request. Returns the call, or the error response if the request is rejected. */
 function callOf(state: State, request: IncomingMessage): Call | Answer {
   const [path = "", search = ""] = (request.url ?? "").split("?", 2)
   const [, name = "", rest = ""] = /^\/([^/]*)\/?(.*)$/.exec(path) ?? []
@@ -213,7 +217,8 @@ function callOf(state: State, request: IncomingMessage): Call | Answer {
   const isCreating = request.method === "PUT" && rest === "" && search === "" && !isExpress
   const bucket = state.buckets.get(name) ?? (isCreating ? bucketOf(name, state.dir) : undefined)
   if (bucket === undefined) return error(404, "NoSuchBucket", { BucketName: name })
-  // The SDK writes `/bucket//key` where a directory bucket has an endpoint of its own; elsewhere "/" begins the key.
+  // For a directory bucket at a custom endpoint, the SDK sends `/bucket//key`. In other buckets, that slash is part of
+  // the key.
   const key = decodeURIComponent(isExpress ? rest.replace(/^\//, "") : rest)
   const operation = isSession ? "session" : isCreating ? "create" : operationOf(request, key, query)
   if (operation === undefined) return error(501, "NotImplemented")
@@ -224,7 +229,7 @@ function callOf(state: State, request: IncomingMessage): Call | Answer {
 }
 
 function operationOf(request: IncomingMessage, key: string, query: URLSearchParams): S3Operation | undefined {
-  // The SDK names its operation in every query.
+  // The SDK adds the operation's name to every query as `x-id`.
   const asked = [...query.keys()].filter((name) => name !== "x-id")
   if (key === "") {
     if (request.method === "GET" && query.get("list-type") === "2") return "list"
@@ -334,7 +339,7 @@ function list(state: State, { bucket, query }: Call): Answer {
   const placeOf = (name: string): string => (isUnordered ? `${sha256(Buffer.from(name))}${name}` : name)
   const token = query.get("continuation-token")
   const from = token === null ? "" : Buffer.from(token, "base64url").toString()
-  // What lies below the next delimiter is one name, which ends in it.
+  // All keys that are equal up to the next delimiter collapse into one common prefix.
   const delimiter = query.get("delimiter") ?? ""
   const nameOf = (key: string): string => {
     const end = delimiter === "" ? -1 : key.indexOf(delimiter, prefix.length)
@@ -389,7 +394,7 @@ function session(state: State): Answer {
   )
 }
 
-/** Whether the request ended here, with nothing done. */
+/** Applies a fault that strikes before the request takes effect. Returns whether the fault ended the request. */
 async function failedBefore(fault: S3Fault, request: IncomingMessage, response: ServerResponse): Promise<boolean> {
   switch (fault.kind) {
     case "hang":
@@ -418,7 +423,7 @@ async function failedBefore(fault: S3Fault, request: IncomingMessage, response: 
   }
 }
 
-/** Whether the request was answered here, after it took effect. */
+/** Applies a fault that strikes after the request has taken effect. Returns whether the fault replaced the response. */
 async function failedAfter(
   fault: S3Fault,
   answer: Answer,
@@ -472,7 +477,7 @@ async function bodyOf(request: IncomingMessage, fault: S3Fault | undefined): Pro
   return body
 }
 
-/** Reads the body first: who answers earlier and closes resets the connection under the client's hands. */
+/** Reads the body before responding. Closing earlier would reset the connection while the client is still sending. */
 async function refuse(request: IncomingMessage, response: ServerResponse, answer: Answer): Promise<void> {
   for await (const _ of request);
   send(response, answer)

@@ -1,19 +1,22 @@
-/** How the S3 fake can be wrong: with single requests (fault-plan.ts says when), or until it is told otherwise. */
+/**
+ * The S3 fake's faults. `S3Fault` affects single requests (see fault-plan.ts), and `S3FakeSettings` applies until
+ * changed.
+ */
 
 export type S3Operation = "put" | "get" | "head" | "list" | "delete" | "session" | "create"
 
 export type S3Fault =
-  /** Waits, then goes on. */
+  /** Waits, then continues. */
   | { readonly kind: "delay"; readonly ms: number }
-  /** Never answers, before or after the request took effect. */
+  /** Never responds. The request takes effect only with `after`. */
   | { readonly kind: "hang"; readonly when: "before" | "after" }
-  /** Ends the connection instead of answering. `after` is a lost reply. */
+  /** Closes the connection instead of responding. With `after`, this simulates a lost response. */
   | { readonly kind: "cut"; readonly when: "before" | "after" }
-  /** Ends the connection when so many bytes of the request's body came; nothing took effect. */
+  /** Closes the connection after `afterBytes` bytes of the request body. The request has no effect. */
   | { readonly kind: "cut-body"; readonly afterBytes: number }
-  /** Flips all bits of one byte of the request's body on its way. */
+  /** Flips all bits of one byte of the request body in transit. */
   | { readonly kind: "corrupt-request"; readonly byteIndex: number }
-  /** An error, before or after the request took effect. */
+  /** Responds with an error, before or after the request has taken effect. */
   | {
       readonly kind: "answer"
       readonly when: "before" | "after"
@@ -23,33 +26,33 @@ export type S3Fault =
       readonly fields?: Readonly<Record<string, string>>
       readonly headers?: Readonly<Record<string, string>>
     }
-  /** Answers with an error at once, does not read the body, and closes. */
+  /** Responds with an error at once, and closes the connection without reading the body. */
   | { readonly kind: "answer-early"; readonly status: number; readonly code: string }
-  /** A success whose body is none of the store's: a proxy's page. */
+  /** Responds with an HTML page instead of an S3 response, as a proxy might. */
   | { readonly kind: "page"; readonly status: number }
-  /** Flips all bits of one byte of the answer's body. */
+  /** Flips all bits of one byte of the response body. */
   | { readonly kind: "corrupt"; readonly byteIndex: number }
-  /** Sends the first bytes of the answer's body only, then ends the connection. */
+  /** Sends only the first `bytes` bytes of the response body, then closes the connection. */
   | { readonly kind: "truncate"; readonly bytes: number }
-  /** Answers as if the object ended after so many bytes, without a word. */
+  /** Silently cuts the response body to `bytes` bytes, with a matching Content-Length. */
   | { readonly kind: "shorten"; readonly bytes: number }
-  /** Sets or (undefined) leaves out headers of the answer. */
+  /** Sets response headers. A value of undefined removes the header. */
   | { readonly kind: "headers"; readonly headers: Readonly<Record<string, string | undefined>> }
 
 export interface S3FakeSettings {
-  /** Who may not do what; answered AccessDenied. */
+  /** Selects the requests that fail with AccessDenied. */
   isDenied: (operation: S3Operation, key: string) => boolean
   clockAheadMs: number
-  /** As stores do that do not know conditional writes: takes `If-None-Match` for any header, and overwrites. */
+  /** Ignores `If-None-Match` and overwrites, like a store without conditional writes. */
   ignoresConditions: boolean
-  /** Lists in no order, as some stores do, of plain buckets too. */
+  /** Returns unordered listings for general-purpose buckets too, as some stores do. */
   listsUnordered: boolean
   /** Secrets by access key. */
   readonly keys: Map<string, string>
-  /** Old versions are kept: each put says which one it made. */
+  /** Simulates a versioned bucket: the response to each put has a version id. */
   isVersioned: boolean
-  /** Refuses who does not say that he pays. */
+  /** Rejects requests without the header `x-amz-request-payer: requester`. */
   requesterPays: boolean
-  /** Buckets that are in another region. */
+  /** Buckets that are in another region, each with the region to which the fake redirects. */
   readonly elsewhere: Map<string, string>
 }

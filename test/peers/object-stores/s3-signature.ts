@@ -1,8 +1,9 @@
 /**
- * Checks AWS Signature Version 4 of a request as S3 does (AWS "Authenticating Requests: Using the Authorization Header").
+ * Verifies a request's AWS Signature Version 4 as S3 does (see "Authenticating Requests: Using the Authorization
+ * Header" in the AWS documentation).
  *
- * Strict: everything that is wrong is an error with S3's own code. The path is taken as it was sent, since S3 signs it
- * without normalising it.
+ * Every violation returns S3's own error code. The path is used exactly as it was sent, because S3 does not normalize
+ * it for the signature.
  */
 import { createHash, createHmac } from "node:crypto"
 import { type IncomingMessage } from "node:http"
@@ -23,7 +24,7 @@ export interface SignatureError {
 
 export interface Signature {
   readonly accessKeyId: string
-  /** As signed: a hash in hex, or that the body is not signed. */
+  /** The signed payload hash in hex, or the marker for an unsigned body. */
   readonly payload: string
 }
 

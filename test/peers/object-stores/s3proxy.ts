@@ -1,8 +1,8 @@
 /**
- * A real S3 server: S3Proxy, one jar from Maven Central, which keeps objects as files.
+ * Runs S3Proxy, a real S3 server that stores objects as files. It is one jar from Maven Central.
  *
- * It checks signatures and checksums, and its conditional writes have one winner. A server that is stopped keeps its data
- * in its folder: starting it there again goes on.
+ * It verifies signatures and checksums, and exactly one of several racing conditional writes wins. A stopped server
+ * keeps its data, and can be restarted in the same folder.
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,7 +13,7 @@ import { until } from "../../until.ts"
 
 const version = "4.1.0"
 const artifact = `org.gaul:s3proxy:${version}:jar:jar-with-dependencies`
-/** Named in full: what Maven 3.8 takes by itself is older. */
+/** The plugin version is pinned, because Maven 3.8's default is older. */
 const copyArtifact = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
 const installDeadlineMs = 300_000
 const startDeadlineMs = 60_000
@@ -27,16 +27,16 @@ export interface S3Proxy {
   readonly stop: () => Promise<void>
 }
 
-/** Why it cannot be used on this machine, in one sentence; undefined when it can. */
+/** Returns the reason why S3Proxy cannot run on this machine, or undefined if it can. */
 export async function s3ProxyMissing(): Promise<string | undefined> {
   return await javaMissing("java")
 }
 
-/** Fetches it the first time. */
+/** Starts a server, and downloads the jar if it is not cached. */
 export async function startS3Proxy(options: {
   readonly dir: string
   readonly port?: number
-  /** That it knows of its one access key. */
+  /** The secret of the server's only access key. */
   readonly secretAccessKey?: string
 }): Promise<S3Proxy> {
   const jar = await install()
@@ -50,7 +50,7 @@ export async function startS3Proxy(options: {
     "s3proxy.authorization": "aws-v2-or-v4",
     "s3proxy.identity": accessKeyId,
     "s3proxy.credential": secretAccessKey,
-    // Of the provider behind it, which is a folder and asks for none.
+    // Placeholder credentials for the file system backend, which does not check them.
     "jclouds.identity": "none",
     "jclouds.credential": "none",
     "jclouds.provider": "filesystem-nio2",
@@ -83,7 +83,7 @@ export async function startS3Proxy(options: {
 async function answers(port: number, running: Running, logFile: string): Promise<boolean> {
   if (!running.isRunning()) throw new Error(`S3Proxy ended:\n${readFileSync(logFile, "utf8").slice(-2_000)}`)
   try {
-    // Any answer will do: without a signature it is a refusal.
+    // Any response shows that the server is up. It rejects this request, which is unsigned.
     await (await fetch(`http://127.0.0.1:${port}/`)).arrayBuffer()
     return true
   } catch {

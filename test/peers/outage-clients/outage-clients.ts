@@ -1,19 +1,21 @@
 /**
  * The client libraries of the outage test (test/system/outages), each behind a small program that executes commands.
  *
- * The programs contain no workload, only calls of their library and the settings that docs/clients.md#set-timeouts-for-failover recommends. A program
- * reads lines of the form `ACTOR COMMAND ARGUMENT…`, and responds to each with `ACTOR ok` or `ACTOR error MESSAGE`. An actor is
- * one producer or consumer. Actors run concurrently, and each has one command at a time.
+ * The programs contain no workload, only calls of their library and the settings that
+ * docs/clients.md#set-timeouts-for-failover recommends. A program reads lines of the form `ACTOR COMMAND ARGUMENT…`,
+ * and responds to each with `ACTOR ok` or `ACTOR error MESSAGE`. An actor is one producer or consumer. Actors run
+ * concurrently, and each has one command at a time.
  *
  *     open BOOTSTRAP [TRANSACTIONAL_ID]       creates the actor's producer, or replaces it
  *     write TOPIC VALUE PARTITION,…           sends the value to each partition, and need not wait
  *     flush                                   fails unless all writes since the last flush are acknowledged
  *     begin, commit, abort
  *     offset GROUP TOPIC PARTITION OFFSET     adds a consumer offset to the transaction
- *     consume BOOTSTRAP GROUP TOPIC,…         prints `ACTOR read TOPIC PARTITION OFFSET VALUE` for each committed record
+ *     consume BOOTSTRAP GROUP TOPIC,…         prints `ACTOR read TOPIC PARTITION OFFSET VALUE` per committed record
  *
- * `consume` responds only if the consumer fails. The libraries log to standard error. If the environment has `UPGRADING`, a
- * program adds the settings that docs/reference/versions.md recommends while agents of 0.3.0 are running.
+ * `consume` responds only if the consumer fails. The libraries log to standard error. If the environment has
+ * `UPGRADING`, a program adds the settings that docs/reference/versions.md recommends while agents of 0.3.0 are
+ * running.
  */
 import { join } from "node:path"
 import { buildGoProgram } from "../go.ts"

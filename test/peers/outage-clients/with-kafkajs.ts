@@ -1,4 +1,7 @@
-/** kafkajs as a program of outage-clients.ts. Like most applications, it has its own client id and sends to many partitions at once. */
+/**
+ * The program of outage-clients.ts for kafkajs. Like most applications, it has its own client id and sends to many
+ * partitions at once.
+ */
 import { connect } from "node:net"
 import { createInterface } from "node:readline"
 import { Kafka, Partitioners, type Producer, type Transaction } from "kafkajs"

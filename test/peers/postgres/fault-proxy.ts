@@ -1,37 +1,41 @@
 /**
- * A TCP proxy before a database server that does what networks do: refuses, hangs, resets; the last also exactly around one
- * statement, before it reaches the server or after its answer has left it, once or time and again.
+ * A TCP proxy that injects network faults in front of a database server. It refuses, hangs or resets connections. A
+ * reset can target one statement, once or repeatedly, either before the statement reaches the server or after the
+ * server has responded.
  *
- * A statement is known by its name, which the driver sends with each execution of a prepared statement. A client is known by
- * its application_name, as soon as it has told it; connections with TLS stay unknown.
+ * The proxy recognizes a statement by its name, which the driver sends with each execution of a prepared statement. It
+ * recognizes a client by the application_name in its startup message. It cannot inspect TLS connections.
  */
 import { connect, createServer, type Server, type Socket } from "node:net"
 
 export type ProxyMode =
   | { readonly kind: "pass" }
-  /** New connections are reset; those that are there too. */
+  /** Resets new and existing connections. */
   | { readonly kind: "refuse" }
-  /** New connections are answered with this SQLSTATE, as by a server that takes none; those that are there go on. */
+  /** Rejects new connections with this SQLSTATE, like a server that accepts none. Existing connections continue. */
   | { readonly kind: "turn-away"; readonly code: string }
-  /** Nothing goes through any more, in either direction; connections are taken. */
+  /** Accepts connections, but forwards no data in either direction. */
   | { readonly kind: "hang" }
-  /** The next time the statement comes: resets. `before`: it does not reach the server. `after`: its answer is lost. */
+  /**
+   * Resets at the statement's next execution. With `before` it never reaches the server. With `after` its response is
+   * lost.
+   */
   | { readonly kind: "reset"; readonly statement: string; readonly when: "before" | "after" }
-  /** Each time the statement comes: resets with that chance, before or after. `random` gives numbers in [0, 1). */
+  /** Resets at each execution of the statement with probability `chance`, before or after. `random` returns [0, 1). */
   | { readonly kind: "resets"; readonly statement: string; readonly chance: number; readonly random: () => number }
 
 export interface FaultProxy {
   readonly port: number
-  /** Connections that are open through it. */
+  /** The number of open connections. */
   readonly connections: () => number
-  /** Connections that were answered with an error. */
+  /** The number of connections that were rejected in `turn-away` mode. */
   readonly turnedAway: () => number
-  /** Statements of that name that came by. */
+  /** The number of executions of the statement. Only the statements in `WATCHED` are counted. */
   readonly seen: (statement: string) => number
-  /** Resets around statements so far. */
+  /** The number of resets so far before and after statements. */
   readonly resets: () => { readonly before: number; readonly after: number }
   readonly set: (mode: ProxyMode) => void
-  /** For one client alone; undefined: what holds for all. */
+  /** Overrides the mode for one client. undefined removes the override. */
   readonly setFor: (application: string, mode: ProxyMode | undefined) => void
   readonly close: () => Promise<void>
 }
@@ -75,18 +79,18 @@ export async function startFaultProxy(targetPort: number): Promise<FaultProxy> {
 interface Pair {
   readonly client: Socket
   readonly upstream: Socket
-  /** As the client calls itself; undefined until it has. */
+  /** The client's application_name. It is undefined until the startup message has arrived. */
   application: string | undefined
-  /** The answer that comes next is not to be seen. */
+  /** Whether to drop the next response and reset the connection. */
   isAnswerLost: boolean
 }
 
 interface State {
   mode: ProxyMode
-  /** By application. */
+  /** The mode overrides, by application_name. */
   readonly modes: Map<string, ProxyMode>
   readonly pairs: Set<Pair>
-  /** Ends of connections whose other end went while nothing got through: they do not know it yet. */
+  /** Half-open sockets, whose other side closed during a hang. They are closed when the hang ends. */
   readonly severed: Set<Socket>
   readonly seen: Map<string, number>
   turnedAway: number
@@ -94,7 +98,7 @@ interface State {
   readonly targetPort: number
 }
 
-/** Statements of the store that tests ask about. */
+/** The metadata store's statements that `seen` counts. */
 const WATCHED = ["append", "read", "tail", "agents", "renew", "write-checkpoint-chunk"]
 
 const modeOf = (state: State, { application }: Pick<Pair, "application">): ProxyMode =>
@@ -138,7 +142,7 @@ function accept(state: State, client: Socket): void {
   }
 }
 
-/** Its startup message is answered with an ErrorResponse: a type, a length, then fields, each ended by a zero. */
+/** Responds to the startup message with an ErrorResponse: a type, a length, then zero-terminated fields. */
 function turnAway(state: State, client: Socket, code: string): void {
   state.turnedAway += 1
   const fields = Buffer.from(`SFATAL\0VFATAL\0C${code}\0Mplanned\0\0`)
@@ -165,7 +169,7 @@ function fromClient(state: State, pair: Pair, data: Buffer): void {
   pair.upstream.write(data)
 }
 
-/** Whether the connection is to be reset around what the client sends here. */
+/** Returns whether to reset the connection before or after this data, or undefined for no reset. */
 function resetOf(mode: ProxyMode, data: Buffer): "before" | "after" | undefined {
   if ((mode.kind !== "reset" && mode.kind !== "resets") || !isExecutionOf(data, mode.statement)) return undefined
   if (mode.kind === "reset") return mode.when
@@ -184,13 +188,13 @@ function fromServer(state: State, pair: Pair, data: Buffer): void {
   pair.client.write(data)
 }
 
-/** What has come is read again when things pass. */
+/** Pauses the socket and puts the data back, so that it is read again when the hang ends. */
 function hold(socket: Socket, data: Buffer): void {
   socket.pause()
   socket.unshift(data)
 }
 
-/** A Bind message: its portal has no name, and its statement this one. */
+/** Detects a Bind message with an unnamed portal and this statement name. */
 function isExecutionOf(data: Buffer, statement: string): boolean {
   return data.includes(Buffer.from(`\0${statement}\0`, "latin1"))
 }
@@ -198,7 +202,7 @@ function isExecutionOf(data: Buffer, statement: string): boolean {
 const STARTUP_VERSION = 3 << 16
 const STARTUP_HEADER_BYTES = 8
 
-/** A startup message: length, version, then names and values, each ended by a zero. */
+/** Reads application_name from a startup message: a length, a version, then zero-terminated names and values. */
 function applicationOf(data: Buffer): string | undefined {
   if (data.length < STARTUP_HEADER_BYTES || data.readInt32BE(4) !== STARTUP_VERSION) return undefined
   const words = data.toString("utf8", STARTUP_HEADER_BYTES).split("\0")

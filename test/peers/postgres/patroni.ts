@@ -1,6 +1,7 @@
 /**
- * PostgreSQL that fails over by itself: each host has a server under Patroni and a member of etcd, configured as in
- * docs/deployment.md#set-up-postgresql-with-patroni. It belongs in a network of its own (../own-network.ts), whose end stops all of these processes.
+ * A PostgreSQL cluster with automatic failover. Each host runs a server under Patroni and an etcd member, configured as
+ * in docs/deployment.md#set-up-postgresql-with-patroni. It must run in an isolated network (../own-network.ts), whose
+ * exit stops all of these processes.
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -10,7 +11,10 @@ import { type Host, isInstalled, start } from "../child-process.ts"
 import { installPythonPackages, pipMissing } from "../python-packages.ts"
 import { postgresBinaries, postgresMissing, sql } from "./postgres.ts"
 
-/** `fastest` has the lowest `ttl` that Patroni accepts. `default` has its default timing, and one named synchronous standby. */
+/**
+ * `fastest` has the lowest `ttl` that Patroni accepts. `default` has Patroni's default timing, and one named
+ * synchronous standby.
+ */
 const SETTINGS = {
   fastest: { ttl: 20, loop_wait: 2, retry_timeout: 5, synchronous_mode: "quorum" },
   default: { ttl: 30, loop_wait: 10, retry_timeout: 10, synchronous_mode: true }
@@ -21,7 +25,10 @@ const PORTS = { postgres: 5432, patroni: 8008, etcd: 2379, etcdPeers: 2380 }
 const SETTLE_DEADLINE_MS = 240_000
 const REQUEST_DEADLINE_MS = 30_000
 const POLL_MS = 500
-/** PostgreSQL refuses to run as root, and no other user can read root's Python and cache. This gives root another id. */
+/**
+ * PostgreSQL refuses to run as root, but only root can read root's Python and cache. These flags map root to the
+ * postgres user in a user namespace.
+ */
 const AS_POSTGRES = ["--map-user=postgres", "--map-group=postgres"]
 
 interface Member {

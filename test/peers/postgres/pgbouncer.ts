@@ -1,6 +1,6 @@
 /**
- * A real PgBouncer from Debian's packages before a PostgreSQL server, in a folder and on a port of its own. Each transaction gets
- * whichever of a few sessions is free, so that nothing may be left in one.
+ * Runs Debian's PgBouncer in front of a PostgreSQL server, with its own folder and port. It uses transaction pooling:
+ * each transaction gets any of a few sessions, so clients cannot rely on session state.
  */
 import { spawnSync } from "node:child_process"
 import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
@@ -15,14 +15,14 @@ const program = "/usr/sbin/pgbouncer"
 const startDeadlineMs = 30_000
 
 export interface PgBouncer {
-  /** `url`, through it. */
+  /** Rewrites a database URL to connect through PgBouncer. */
   readonly through: (url: string) => string
   readonly stop: () => Promise<void>
 }
 
 export const isPgBouncerInstalled = (): boolean => spawnSync(program, ["--version"]).status === 0
 
-/** `sessions`: how many it keeps to the server for each database. */
+/** `sessions` is the size of the server connection pool for each database. */
 export async function startPgBouncer(options: {
   readonly serverPort: number
   readonly sessions: number

@@ -1,9 +1,9 @@
 /**
- * A real PostgreSQL server from Debian's packages, in a folder and on a port of its own.
+ * Runs a real PostgreSQL server from Debian's packages, with its own folder and port.
  *
- * It runs in the foreground under its own user (PostgreSQL refuses root), so its pid is known: it can be killed with -9 and
- * started again on its data. Files are not synced: a killed server loses nothing by that, and nobody cuts the power here.
- * A standby follows a primary and takes no writes until it is promoted.
+ * The server runs in the foreground, so its pid is known, and a test can SIGKILL it and restart it on the same data. It
+ * runs as a non-root user, because PostgreSQL refuses root. fsync is off, which loses data on a power failure but not
+ * on a kill. A standby replicates from a primary, and accepts no writes until it is promoted.
  */
 import { execFileSync } from "node:child_process"
 import {
@@ -32,7 +32,7 @@ const startDeadlineMs = 30_000
 const startAttemptsMax = 40
 
 export const POSTGRES_USER = "postgres"
-/** No log and no message may hold it. */
+/** This password must never appear in a log or an error message. */
 export const POSTGRES_PASSWORD = "Pa55-of-the-test"
 
 export interface PostgresOptions {
@@ -40,38 +40,41 @@ export interface PostgresOptions {
   readonly logFile: string
   /** Settings by name, as in postgresql.conf. */
   readonly settings?: Readonly<Record<string, string>>
-  /** TLS, with a certificate for "localhost" that it has signed itself: `certificateFile`. Needs openssl. */
+  /** Enables TLS with a self-signed certificate for "localhost" (see `certificateFile`). It needs openssl. */
   readonly tls?: "self-signed"
-  /** Follow this one. */
+  /** Makes the server a standby of this primary. */
   readonly primary?: PostgresServerProcess
-  /** Folder in which its own is made; that of temporary files where nothing is said. */
+  /** The parent of the server's folder. The default is the system's temporary directory. */
   readonly parent?: string
-  /** Loopback where nothing is said. */
+  /** The default is loopback. */
   readonly host?: Host
-  /** A free one where nothing is said. */
+  /** The default is any free port. */
   readonly port?: number
 }
 
 export interface PostgresServerProcess {
   readonly port: number
   readonly folder: string
-  /** Of a database of it, with user and password. */
+  /** Returns the URL of a database on this server, including the user and password. */
   readonly url: (database?: string) => string
   readonly certificateFile: string
   readonly isRunning: () => boolean
-  /** To all its processes, which otherwise go on for a moment when the main one is killed, and altogether when it is frozen. */
+  /**
+   * Signals all of the server's processes. Otherwise the backends would keep running briefly after the main process is
+   * killed, and indefinitely while it is stopped.
+   */
   readonly signalAll: (signal: "SIGSTOP" | "SIGCONT" | "SIGKILL") => void
-  /** The server's main process; the others end when it has. */
+  /** Signals the server's main process, and waits until it exits. The other processes exit after it. */
   readonly kill: (signal: NodeJS.Signals) => Promise<void>
-  /** On the same data and port, after it has ended. */
+  /** Restarts a server that has exited, with the same data and port. */
   readonly startAgain: () => Promise<void>
-  /** Makes a standby take writes. */
+  /** Promotes a standby, so that it accepts writes. */
   readonly promote: () => Promise<void>
-  /** Ends it and deletes its data. */
+  /** Stops the server and deletes its data. */
   readonly stop: () => Promise<void>
 }
 
-/** Newest installed, or what is missing. */
+/** Returns the reason why PostgreSQL cannot run on this machine, or undefined if it can. */
 export function postgresMissing(): string | undefined {
   if (postgresBinaries() === undefined) {
     return `PostgreSQL ${versionMin} or newer is missing (${packages}/*/bin): apt-get install postgresql`
@@ -121,10 +124,10 @@ export async function startPostgres(options: PostgresOptions): Promise<PostgresS
   }
 }
 
-/** Runs statements one after another on a connection of their own, and answers with the last one's rows. */
+/** Runs statements in order on a new connection, and returns the rows of the last one. */
 export async function sql(url: string, ...statements: readonly string[]): Promise<readonly Record<string, unknown>[]> {
   const client = new pg.Client({ connectionString: url })
-  // A server that ends under it tells the statement already.
+  // If the server exits, the running statement already fails with the error.
   client.on("error", () => undefined)
   await client.connect()
   try {
@@ -139,8 +142,8 @@ export async function sql(url: string, ...statements: readonly string[]): Promis
 let databasesMade = 0
 
 /**
- * A database of its own on the server of the URL, also where that is CockroachDB; answers with its URL. `statements` are run
- * with DATABASE_NAME replaced by its name.
+ * Creates a database on the PostgreSQL or CockroachDB server at `url`, and returns the database's URL. It then runs
+ * `statements`, with DATABASE_NAME replaced by the new name.
  */
 export async function makeDatabase(url: string, ...statements: readonly string[]): Promise<string> {
   const name = `test_${process.pid}_${++databasesMade}`
@@ -152,7 +155,7 @@ export async function makeDatabase(url: string, ...statements: readonly string[]
   return databaseUrl(url, name)
 }
 
-/** `url`: as it was given to makeDatabase. */
+/** `url` is the URL that was passed to makeDatabase, and `database` is the URL that it returned. */
 export async function dropDatabase(url: string, database: string): Promise<void> {
   const name = new URL(database).pathname.slice(1)
   const [row] = await sql(url, "SELECT version() LIKE 'CockroachDB%' AS is_cockroachdb")
@@ -182,7 +185,7 @@ export function postgresBinaries(): string | undefined {
   return versions.length === 0 ? undefined : join(packages, String(Math.max(...versions)), "bin")
 }
 
-/** Root runs it as `postgres`, everyone else as themselves. */
+/** Returns the user that runs the server: `postgres` if this process is root, and otherwise the current user. */
 export function serverUser(): User | "self" | "missing" {
   if (process.getuid?.() !== 0) return "self"
   try {
@@ -211,7 +214,7 @@ async function initialize(
   const flags = ["-D", data, "-U", POSTGRES_USER, "-A", "scram-sha-256", `--pwfile=${passwordFile}`]
   flags.push("-E", "UTF8", "--locale=C", "--no-sync")
   await run(join(bin, "initdb"), flags, { deadlineMs: startDeadlineMs, cwd: folder, ...asUser(user) })
-  // Wherever it listens: that is loopback, or a network of the test's own.
+  // Allowing every address is safe with `host`, because the server then listens only in the test's isolated network.
   const from = options.host === undefined ? `${loopback}/32` : "0.0.0.0/0"
   writeFileSync(join(data, "pg_hba.conf"), `host all,replication all ${from} scram-sha-256\n`, { flag: "a" })
 }
@@ -280,7 +283,7 @@ async function launch(server: Server): Promise<void> {
 
 function signalAll({ running }: Server, signal: NodeJS.Signals): void {
   if (running === undefined || !running.isRunning()) return
-  // Or it would start others meanwhile. They have groups of their own.
+  // Stop the main process first, so that it starts no new children. Each child has its own process group.
   running.kill("SIGSTOP")
   const children = readFileSync(`/proc/${running.pid}/task/${running.pid}/children`, "utf8").trim().split(" ")
   for (const pid of children.map(Number)) if (pid > 0) process.kill(pid, signal)

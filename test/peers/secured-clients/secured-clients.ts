@@ -1,9 +1,10 @@
 /**
  * Five client libraries, each as one process that runs many small applications with different security settings.
  *
- * A program takes `CA_FILE USER`, and starts an application for each line `NAME BOOTSTRAP METHOD SECRET` of its input. That
- * writes 0, 1, 2, … to the topic NAME, idempotently, five records a second, and reads them in the group NAME. It prints
- * `NAME ACK number`, `NAME READ number offset`, and `NAME ERROR text` for each error that the library hands to it.
+ * A program takes the arguments `CA_FILE USER`, and starts an application for each input line `NAME BOOTSTRAP METHOD
+ * SECRET`. The application writes 0, 1, 2, … to the topic NAME, idempotently, at five records per second, and reads
+ * them in the group NAME. It prints `NAME ACK number`, `NAME READ number offset`, and `NAME ERROR text` for each error
+ * that the library reports.
  */
 import { join } from "node:path"
 import { type Mechanism } from "../../compat/security/credentials.ts"
@@ -19,16 +20,18 @@ export interface ApplicationPlan {
   readonly name: string
   readonly bootstrap: string
   readonly method: Method
-  /** A password; for mTLS a file with key and certificate; for OAUTHBEARER the URL of a token endpoint. */
+  /**
+   * A password. For mTLS it is a file with the key and certificate, and for OAUTHBEARER the URL of a token endpoint.
+   */
   readonly secret: string
 }
 
 export interface Application extends ApplicationPlan {
   readonly library: Library
-  /** Counts of records from 0 on, without a gap. */
+  /** `acknowledged` and `read` count consecutive records, starting at number 0. */
   acknowledged: number
   read: number
-  /** Also records that were lost, doubled or out of order. */
+  /** The library's errors, and any records that were lost, duplicated or reordered. */
   readonly errors: string[]
 }
 

@@ -1,4 +1,4 @@
-/** An OAuth issuer on loopback: its keys, and token endpoints that grant whoever asks a token of one user. */
+/** An OAuth issuer on loopback. It serves its public keys, and grants a token for one fixed user to any client. */
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { type AddressInfo } from "node:net"
@@ -7,7 +7,7 @@ import { type Credentials } from "../../compat/security/credentials.ts"
 export interface TokenIssuer {
   readonly jwksUrl: string
   readonly tokenUrl: string
-  /** Its tokens are meant for another audience. */
+  /** An endpoint whose tokens have a different audience. */
   readonly foreignTokenUrl: string
   readonly stop: () => Promise<void>
 }

@@ -1,4 +1,6 @@
-/** kafkajs or @platformatic/kafka, by its first argument, as a program of secured-clients.ts, which describes the rest. */
+/**
+ * The program of secured-clients.ts for kafkajs and @platformatic/kafka. An extra first argument selects the library.
+ */
 import { readFileSync } from "node:fs"
 import { createInterface } from "node:readline"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -25,7 +27,8 @@ async function withKafkajs({ name, bootstrap, tls, mechanism, secret }: Applicat
     brokers: [bootstrap],
     ssl: tls ?? false,
     ...(mechanism === undefined ? {} : { sasl }),
-    // Its defaults: one second for a handshake on a busy machine, and a margin that is longer than the tests' sessions.
+    // The defaults do not fit the tests. One second is too short for a handshake on a busy machine, and the default
+    // reauthentication margin is longer than the tests' sessions.
     connectionTimeout: 10_000,
     reauthenticationThreshold: 2_000,
     retry: { retries: 30, maxRetryTime: 1_000 },
@@ -45,7 +48,7 @@ async function withKafkajs({ name, bootstrap, tls, mechanism, secret }: Applicat
 }
 
 async function withPlatformatic({ name, bootstrap, tls, mechanism, secret }: Application): Promise<void> {
-  // Without a validator it takes the broker's refusal of a token for a success.
+  // Without a validator, the client treats the broker's rejection of a token as a success.
   const authBytesValidator = (refusal: Buffer, done: (error: Error | null, bytes: Buffer) => void): void =>
     done(refusal.length > 0 ? new Error(refusal.toString()) : null, refusal)
   const login =
@@ -58,7 +61,7 @@ async function withPlatformatic({ name, bootstrap, tls, mechanism, secret }: App
     ...(tls === undefined ? {} : { tls }),
     ...(mechanism === undefined ? {} : { sasl: { mechanism, ...login } })
   }
-  // It retries a refused login like any other failure, so the first one is tried alone.
+  // The client retries failed authentication like any other error, so first probe without retries to get the error.
   const probe = new Producer({ ...options, retries: 0 })
   await probe.metadata({ topics: [] }).finally(() => probe.close())
   const producer = new Producer({ ...options, idempotent: true, serializers: stringSerializers })

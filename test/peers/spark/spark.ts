@@ -13,7 +13,7 @@ export interface SparkRecord {
 }
 
 export interface Spark {
-  /** Runs a batch query with these options of the Kafka source. The records are sorted by topic, partition and offset. */
+  /** Runs a batch query with these Kafka source options. The records are sorted by topic, partition and offset. */
   readonly read: (options: Readonly<Record<string, string>>) => Promise<ReadonlyArray<SparkRecord>>
   readonly stop: () => Promise<void>
 }

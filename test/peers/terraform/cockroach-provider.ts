@@ -1,7 +1,8 @@
 /**
- * Stands in for the provider cockroachdb/cockroach, which no package registry has. It knows the attributes that the modules use, as
- * the documentation of version 1.22.0 has them, and makes nothing: enough for `validate`, for `mock_provider`, and for a cluster with
- * a database of its own. Terraform starts it, and speaks version 6 of its plugin protocol without TLS.
+ * A stub of the Terraform provider cockroachdb/cockroach, which no package registry offers. It declares the attributes
+ * that the modules use, as documented for version 1.22.0, and creates no resources. That is enough for `validate`, for
+ * `mock_provider`, and for a cluster that brings its own database. Terraform starts the stub, and uses version 6 of the
+ * plugin protocol without TLS.
  */
 import { Server, ServerCredentials, type ServiceDefinition } from "@grpc/grpc-js"
 import { fromJSON } from "@grpc/proto-loader"
@@ -57,7 +58,7 @@ const schemas = {
   dataSources: { cockroach_cluster_cert: schemaOf({ id: required, cert: computed }) }
 }
 
-/** Calls that need no answer but an empty one. */
+/** The calls for which an empty response is enough. */
 const trivial = [
   "ValidateProviderConfig",
   "ValidateResourceConfig",

@@ -1,6 +1,6 @@
 /**
- * Terraform and the real providers from conda-forge, without any registry. It works on a copy of `terraform/`, so that the clone
- * gets no lock files and no states.
+ * Runs Terraform and the real providers from conda-forge, without a Terraform registry. It works on a copy of
+ * `terraform/`, so that no lock files or state files end up in the clone.
  */
 import { cpSync, mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -31,11 +31,11 @@ export interface Terraform {
   readonly root: string
   /** Runs Terraform in a folder of the copy. */
   readonly run: (folder: string, args: readonly string[], options?: Options) => Promise<Finished>
-  /** The same for tflint, terraform-docs and trivy. */
+  /** Runs tflint, terraform-docs or trivy in the same way. */
   readonly tool: (name: string, folder: string, args: readonly string[], options?: Options) => Promise<Finished>
 }
 
-/** `programs` is what `installTerraform` gave; `env` holds for every run. */
+/** `programs` is the result of `installTerraform`. `env` applies to every run. */
 export function prepareTerraform(programs: string, dir: string, env: Options["env"] = {}): Terraform {
   const root = join(dir, "terraform")
   cpSync(terraformSources, root, { recursive: true, filter: (path) => !/\.terraform(?!-docs)|\.tfstate/.test(path) })
@@ -61,7 +61,7 @@ export function prepareTerraform(programs: string, dir: string, env: Options["en
   return { root, tool, run: (folder, args, options) => tool("terraform", folder, args, options) }
 }
 
-/** What Terraform has said, without its line breaks. */
+/** Returns Terraform's stdout and stderr as one line. */
 export const wordsOf = ({ stdout, stderr }: Finished): string => `${stdout.toString()} ${stderr}`.replace(/\s+/g, " ")
 
 function makeStandIn(mirror: string): string {

@@ -1,8 +1,8 @@
 /**
- * Places with a distance between them, each a network namespace of Linux: what runs in one reaches the others after the
- * delay of the way. `router.py` carries the packets, because not every kernel can delay them.
+ * Simulates a wide-area network. Each place is a Linux network namespace, and packets between places are delayed by the
+ * latency between their sites. `router.py` forwards the packets, because not every kernel can delay them.
  *
- * The process that makes it is at the place HERE, which is near to all. It must run in a network of its own
+ * The calling process is at the place HERE, which has no added latency to any place. It must run in an isolated network
  * (own-network.ts).
  */
 import { join } from "node:path"
@@ -11,9 +11,9 @@ import { eachLine, run, start, stop } from "../child-process.ts"
 import { systemPython } from "../confluent-kafka/confluent-kafka.ts"
 
 export interface Place {
-  /** Also the name of its network namespace, for `start` and `run` (child-process.ts). */
+  /** The name of the place and of its network namespace, for `start` and `run` (child-process.ts). */
   readonly name: string
-  /** Places of one site are next to each other. */
+  /** There is no added latency between places of the same site. */
   readonly site: string
 }
 

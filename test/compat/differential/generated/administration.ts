@@ -1,4 +1,7 @@
-/** Sequences of an operator: topics that come, change and go, settings of all kinds, and what is not to be had here. */
+/**
+ * Generates an operator's sequences: creating, changing and deleting topics, changing configs and quotas, and requests
+ * that have no effect in Meridian, such as leader elections.
+ */
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
@@ -18,12 +21,12 @@ const timeoutMs = 30_000
 const TOPIC = 2
 const GROUP = 32
 
-/** On resources that need not be made first: groups and clients. */
+/** Reads and changes group configs and client quotas. These resources do not have to be created first. */
 export function settings(random: Random): ReadonlyArray<Step> {
   return Array.from({ length: random.between(2, 8) }, () => random.pick(changes)(random))
 }
 
-/** Around one topic, which is deleted at last. */
+/** Creates a topic, sends random requests about it, and deletes it. */
 export function topics(random: Random): ReadonlyArray<Step> {
   const moves = Array.from({ length: random.between(1, 6) }, () => random.pick(aroundTopics)(random))
   return [create(random), ...moves, remove(random)]
@@ -124,7 +127,7 @@ function create(random: Random): Step {
   const numPartitions = random.mostly(random.between(1, 3), [0, -1, -2])
   const configs = random.chance(0.3) ? [entry(random, TOPIC)] : []
   const topics = [{ name, numPartitions, replicationFactor: random.mostly(1, [-1, 0]), assignments: [], configs }]
-  // The newest tells the topic's id.
+  // Only version 7 returns the topic's id.
   const version = random.chance(0.7) ? 7 : random.between(CreateTopics.versionMin, CreateTopics.versionMax)
   return { api: CreateTopics, version, body: { topics, timeoutMs, validateOnly: random.chance(0.1) } }
 }
@@ -144,7 +147,7 @@ const aroundTopics: ReadonlyArray<Move> = [
   alterSome(TOPIC),
   (random) => {
     const topics = [{ name: topic(random.mostly("t", ["absent"])) }]
-    // Older ones create what they ask for.
+    // Versions below 4 always create the requested topics automatically.
     const version = random.between(4, Metadata.versionMax)
     return { api: Metadata, version, body: { topics, allowAutoTopicCreation: false } }
   },

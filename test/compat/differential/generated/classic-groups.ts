@@ -1,7 +1,8 @@
 /**
- * Sequences over one classic group: members that join, sync, commit, leave and forget what they were told.
+ * Generates sequences for one classic group. Members join, sync, commit and leave, and sometimes send a wrong member id
+ * or generation.
  *
- * Half of the moves are those of an orderly member, so that groups get somewhere; the others are anything.
+ * Half of the moves follow the join protocol, so that groups make progress. The other moves are arbitrary requests.
  */
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
@@ -27,12 +28,13 @@ export function classicGroup(random: Random): ReadonlyArray<Step> {
     if (random.chance(0.5)) steps.push(...enter(random, slot))
     else steps.push(random.pick(anything)(random, slot))
   }
-  // Refused. If the group is new Kafka keeps it all the same, and all that followed would differ.
+  // A join without protocols is rejected, so it must be the last step. Kafka still creates the group if it is new,
+  // which would make all later responses differ.
   if (random.chance(0.1)) steps.push(join(random, random.between(0, SLOTS - 1), "", []))
   return steps
 }
 
-/** What a client does to become a member. The version is the same for both joins, as it is with any client. */
+/** The requests with which a client becomes a member. As in real clients, both joins use the same version. */
 function enter(random: Random, slot: number): ReadonlyArray<Step> {
   const first = join(random, slot, random.chance(0.8) ? "" : member(slot))
   const again = { ...first, body: { ...first.body, memberId: member(slot) } }
@@ -60,7 +62,7 @@ function join(random: Random, slot: number, memberId: unknown, names = someProto
   return { api: JoinGroup, version, body, mayWait: true }
 }
 
-/** The third is always a static member, where the version has them. */
+/** The member in slot 2 is usually a static member, if the request version supports that. */
 const instanceOf = (random: Random, slot: number): string | null =>
   slot === 2 ? random.mostly("static", [null, "other"], 0.95) : random.mostly(null, ["static"], 0.98)
 
@@ -94,7 +96,8 @@ const offsetsOf = (random: Random) => {
     const committedOffset = random.mostly(random.between(0, 50), [-1, 2 ** 40, -5], 0.95)
     const committedLeaderEpoch = random.pick([-1, 0, 7])
     const metadata = random.mostly<string | null>("m", ["", null, longest, `${longest}x`], 0.8)
-    // Where nothing is taken Kafka keeps the group all the same, if it is new, and all that followed would differ.
+    // The first partition never has oversized metadata. Kafka creates a new group even if it rejects every offset,
+    // which would make all later responses differ.
     const committedMetadata = place === 0 ? (metadata?.slice(0, metadataBytesMax) ?? null) : metadata
     return { partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata }
   }

@@ -1,4 +1,6 @@
-/** Sequences over one group of KIP-848: heartbeats of members that join, own, give up and leave, and their offsets. */
+/**
+ * Generates sequences for one KIP-848 group. Members join, acquire and release partitions, commit offsets, and leave.
+ */
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
@@ -24,11 +26,11 @@ export function consumerGroup(random: Random): ReadonlyArray<Step> {
 const instanceOf = (slot: number): string | null => (slot === 2 ? "static" : null)
 
 /**
- * From version 1 on a member chooses its id. Kafka's hash tables give these in their order, which is ours: who comes first matters
- * to what it is assigned.
+ * From version 1, a member chooses its own id. The order of members affects the assignment, so the ids are chosen to
+ * have the same order in Kafka's hash tables as in Meridian.
  *
- * Only the first one may join without topics: who joins so just after others have left makes Kafka assign as if all members had the
- * same topics, and then it may take everybody's partitions away (core/groups/consumer/README.md).
+ * Only the first step may join without topics. If a member does so just after others have left, Kafka assigns as if all
+ * members had the same subscription, and may revoke every member's partitions (core/groups/consumer/README.md).
  */
 function join(random: Random, slot: number, isFirst: boolean): Step {
   const none = isFirst ? [[]] : []
@@ -42,7 +44,7 @@ function join(random: Random, slot: number, isFirst: boolean): Step {
     rackId: null,
     rebalanceTimeoutMs: random.mostly(300_000, [-1, 0], 0.95),
     subscribedTopicNames: pattern ? null : names,
-    // No sound pattern: Kafka finds its topics some time after it has answered.
+    // The pattern is invalid or empty, because Kafka resolves a valid pattern some time after it has responded.
     subscribedTopicRegex: pattern ? (isFirst ? random.pick(["(", ""]) : "(") : null,
     serverAssignor: random.mostly<string | null>(null, ["uniform", "range", "none"], 0.7),
     topicPartitions: random.mostly<unknown>([], [null, [{ topicId: sharedId("r1"), partitions: [0] }]], 0.95),

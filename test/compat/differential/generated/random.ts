@@ -1,4 +1,4 @@
-/** Choices that a seed repeats. */
+/** A seeded random number generator. The same seed gives the same choices. */
 export class Random {
   #state: number
 
@@ -6,7 +6,7 @@ export class Random {
     this.#state = seed >>> 0
   }
 
-  /** mulberry32: small, and the same everywhere. In [0, 1). */
+  /** Returns a number in [0, 1). The algorithm is mulberry32, which is small and the same on every platform. */
   next(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1)
@@ -14,7 +14,7 @@ export class Random {
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32
   }
 
-  /** Both ends count. */
+  /** Both bounds are inclusive. */
   between(first: number, last: number): number {
     return first + Math.floor(this.next() * (last - first + 1))
   }
@@ -27,7 +27,7 @@ export class Random {
     return values[this.between(0, values.length - 1)]!
   }
 
-  /** The usual value most of the time, else one of the odd ones. */
+  /** Returns `usual` with probability `share`, and otherwise one of the `odd` values. */
   mostly<T>(usual: T, odd: ReadonlyArray<T>, share = 0.9): T {
     return this.chance(share) ? usual : this.pick(odd)
   }
@@ -36,7 +36,7 @@ export class Random {
     return values.filter(() => this.chance(0.5))
   }
 
-  /** At least one of them. */
+  /** Returns a random subset with at least one value. */
   any<T>(values: ReadonlyArray<T>): ReadonlyArray<T> {
     const chosen = this.some(values)
     return chosen.length > 0 ? chosen : [this.pick(values)]

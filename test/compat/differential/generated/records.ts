@@ -1,6 +1,7 @@
 /**
- * Sequences of a reader: fetch sessions, offsets by time and epoch, on topics that hold the same on both sides; and those of
- * a writer, who fills a topic of its own and cuts off its beginning.
+ * Generates sequences that read or write records. A reading sequence uses fetch sessions and looks up offsets by time
+ * and by epoch, on shared topics that have the same records in both clusters. A writing sequence produces to its own
+ * topic and deletes records from the start of the log.
  */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -13,7 +14,7 @@ import { type Random } from "./random.ts"
 import { type Step, session, sessionEpoch, shared, sharedId, step, topic, topicId } from "../step.ts"
 
 export function reading(random: Random): ReadonlyArray<Step> {
-  // A client keeps to one version: its sessions depend on it.
+  // A client uses one Fetch version throughout, because its fetch sessions depend on the version.
   const version = random.between(Fetch.versionMin, Fetch.versionMax)
   return Array.from({ length: random.between(2, 8) }, (_, index) =>
     random.chance(0.65) ? fetch(random, version, index === 0) : random.pick(questions)(random)
@@ -70,7 +71,7 @@ const questions: ReadonlyArray<(random: Random) => Step> = [
     }))
     return step(random, OffsetForLeaderEpoch, { replicaId: -1, topics: [{ topic: shared("r1"), partitions }] })
   },
-  // Deletes nothing: what is deleted is gone for all other sequences.
+  // These offsets delete nothing, because other sequences read the same topics.
   (random) => {
     const partitions = [{ partitionIndex: random.pick([0, 1, 7]), offset: random.pick([0, 10_000, -2]) }]
     return step(random, DeleteRecords, {
@@ -82,7 +83,7 @@ const questions: ReadonlyArray<(random: Random) => Step> = [
 
 const timeoutMs = 30_000
 
-/** Around one topic with one partition, which is deleted at last. */
+/** Creates a topic with one partition, writes, reads and deletes records in it, and deletes the topic. */
 export function writing(random: Random): ReadonlyArray<Step> {
   const kind = random.mostly<ReadonlyArray<string>>(
     [],
@@ -124,7 +125,7 @@ const aroundRecords: ReadonlyArray<(random: Random) => Step> = [
     return step(random, DeleteRecords, { topics: [{ name: topic("t"), partitions }], timeoutMs })
   },
   (random) => {
-    // Not -3: Kafka remembers the largest time of records that are gone.
+    // Timestamp -3 (the largest timestamp) is omitted, because Kafka also considers deleted records.
     const partitions = [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: random.pick([-1, -2, 0]) }]
     return step(random, ListOffsets, {
       replicaId: -1,

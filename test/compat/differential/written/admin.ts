@@ -1,4 +1,7 @@
-/** Quotas of clients, elections, reassignments, producers, features, and ACLs, for which neither broker has an authorizer. */
+/**
+ * Covers client quotas, leader elections, reassignments, DescribeProducers, features and ACLs. Neither broker has an
+ * authorizer.
+ */
 import { DescribeAcls } from "#core/protocol/api/29-describe-acls.ts"
 import { CreateAcls } from "#core/protocol/api/30-create-acls.ts"
 import { DeleteAcls } from "#core/protocol/api/31-delete-acls.ts"

@@ -1,4 +1,4 @@
-/** What clients ask about the cluster as a whole, and about topics by name or id (Metadata). */
+/** Covers requests about the cluster as a whole, and Metadata requests for topics by name or id. */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -30,7 +30,7 @@ const versions = (version: number): Steps => {
   const from = (clientSoftwareName: string) => ({ clientSoftwareName, clientSoftwareVersion: "1.0" })
   const names = version < 3 ? [] : ["", "-x", "x-", "a b", "é", "x"]
   return [
-    // Only of what we serve.
+    // Compare only the APIs that Meridian serves.
     ...ask(ApiVersions, version, { plain: from("diff-1.x") }, ({ apiKeys, ...rest }) => ({
       ...rest,
       apiKeys: apiKeys.filter(({ apiKey }) => servedApis.some(({ key }) => key === apiKey))
@@ -88,7 +88,7 @@ const metadata = (version: number): Steps => {
   const byId = (...topics: ReadonlyArray<Body>) => version >= 10 && of(...topics)
   const [m1, m2] = [{ name: topic("m1") }, { name: topic("m2") }]
   const id = topicId("m1")
-  // Older ones create what they ask for.
+  // Versions below 4 always create the requested topics automatically.
   const names = version < 4 ? [] : ["", ".", "..", "a b", "é", "x".repeat(250)]
   const operations = { includeTopicAuthorizedOperations: true, includeClusterAuthorizedOperations: true }
   return [
@@ -112,7 +112,7 @@ const metadata = (version: number): Steps => {
   ]
 }
 
-/** Kafka makes the topic after it answered; what comes of it is compared. */
+/** Kafka creates the topic after it has responded, so a second request compares the created topic. */
 const automaticTopics = (version: number): Steps => {
   const name = topic(`auto_${version}`)
   const topics = [{ name }]

@@ -1,4 +1,4 @@
-/** Changing and listing configs of topics, brokers and groups, with everything that can be wrong about it. */
+/** Covers changing and listing the configs of topics, brokers and groups, with valid and invalid input. */
 import { dynamicConfigByName } from "#core/config/broker-config.ts"
 import { LISTENER_CONFIGS } from "#core/config/kept-broker-configs.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
@@ -40,7 +40,7 @@ const changed = (resourceType: number, resourceName: unknown, ...changes: Readon
 const validated = (...resources: ReadonlyArray<Body>): Body => ({ resources, validateOnly: true })
 const done = (...resources: ReadonlyArray<Body>): Body => ({ resources, validateOnly: false })
 
-/** What a resource has of its own. */
+/** Describes the dynamic configs of a resource, without static configs and built-in defaults. */
 const configured = (what: string, resourceType: number, resourceName: unknown): Steps =>
   ask(
     DescribeConfigs,
@@ -49,7 +49,7 @@ const configured = (what: string, resourceType: number, resourceName: unknown): 
     ({ results }) =>
       results[0]!.configs
         .filter(({ configSource }) => configSource < 4 || configSource === 8)
-        // Kafka keeps this one for the whole cluster from the beginning.
+        // Kafka sets this one as a cluster-wide dynamic config from the start.
         .filter(({ name }) => name !== "min.insync.replicas")
   )
 
@@ -78,7 +78,8 @@ const replacements = (version: number): Steps => {
         replaced(TOPIC, ""),
         replaced(TOPIC, "a b")
       ),
-      // Each with a name of its own: to a Kafka that answers with an error they are the same, and then it never answers.
+      // Each resource needs its own name. Otherwise Kafka's error handling treats them as duplicates, and never
+      // responds.
       "of other types": done(...[0, 1, 3, 99].map((type) => replaced(type, `x${type}`))),
       "of a broker's loggers": done(replaced(8, brokerName)),
       "good and bad together": done(of({ "retention.ms": "99" }), replaced(TOPIC, topic("absent")))
@@ -147,7 +148,7 @@ const changes = (version: number): Steps => {
   ]
 }
 
-/** All that is changed here is changed back: other sequences see the same brokers. */
+/** These steps undo all their changes, because other sequences use the same brokers. */
 const brokers = (): Steps => {
   const all = (...list: ReadonlyArray<Change>) => changed(BROKER, "", ...list)
   const one = (...list: ReadonlyArray<Change>) => changed(BROKER, brokerName, ...list)
@@ -191,7 +192,10 @@ const brokers = (): Steps => {
   ]
 }
 
-/** Every config of brokers that is not a topic's default, for all of them and for one: what is taken, and what is said of the rest. */
+/**
+ * Validates each broker config that is not a topic default, cluster-wide and for one broker. The steps compare which
+ * values are accepted, and the errors for the others.
+ */
 const decided = (): Steps => {
   const set = (what: string, name: string, value: string, broker: unknown): Steps =>
     ask(IncrementalAlterConfigs, 1, {

@@ -1,4 +1,6 @@
-/** DeleteRecords and what other answers say of a log start; sizes and pages of descriptions. */
+/**
+ * Covers DeleteRecords, the log start offset in other responses, DescribeLogDirs, and DescribeTopicPartitions paging.
+ */
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
@@ -37,7 +39,7 @@ const batchOf = (nowMs: number, batch: number): Buffer =>
     records: Array.from({ length: recordsPerBatch }, (_, record) => ({
       key: Buffer.from(`key ${record}`),
       value: Buffer.alloc(100, "v"),
-      // The latest records are the first ones.
+      // Timestamps decrease with the offset, so the first record has the largest one.
       timestampMs: nowMs - 1_000 * (batch * recordsPerBatch + record)
     })),
     codec: batch
@@ -80,7 +82,7 @@ const deletion = (nowMs: number, version: number): Steps => {
   ]
 }
 
-/** What others say of the log start of x1-0. */
+/** Sends the other requests whose responses depend on the log start offset of x1-0. */
 function starts(nowMs: number, when: string): Steps {
   const listed = (timestamp: number) => ({
     replicaId: -1,

@@ -1,4 +1,4 @@
-/** Fetch, every version. */
+/** Covers every version of Fetch. */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
@@ -12,7 +12,7 @@ const FETCH_IDS = 13
 const valueBytes = 1_000
 const batches = 5
 const recordsPerBatch = 3
-/** Longer than all of this takes: what waits so long is never answered. */
+/** Longer than the whole test, so a fetch that waits this long counts as unanswered. */
 const longWaitMs = 600_000
 const end = batches * recordsPerBatch
 
@@ -125,13 +125,13 @@ const epochs = (version: number): Questions => ({
   "last epoch 0, current 0": version >= 12 && f2({ lastFetchedEpoch: 0, currentLeaderEpoch: 0 })
 })
 
-/** A consumer's ids are -1 and, for debugging, -2; brokers fetch otherwise. */
+/** A consumer's replica id is -1, or -2 for debugging. Fetches from brokers are not covered. */
 const replicas = each([-2, -3], (replicaId) => [
   `replica ${replicaId}`,
   { ...f2(), replicaId, replicaState: { replicaId, replicaEpoch: -1 } }
 ])
 
-/** A long poll whose topic is deleted meanwhile ends at once. */
+/** A long poll completes at once if its topic is deleted while it waits. */
 const deletion = (version: number): Steps => {
   const name = `f-deleted-v${version}`
   const waiting = { ...request(of(name, from(0)), of("f2", from(end))), maxWaitMs: longWaitMs }

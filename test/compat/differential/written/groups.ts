@@ -1,4 +1,7 @@
-/** Classic groups and their offsets, by every version of every API. Each group has one member, whose slot is the group's name. */
+/**
+ * Covers classic groups and their offsets, in every version of every API. Each group has one member, whose slot is the
+ * group's name.
+ */
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { JoinGroup } from "#core/protocol/api/11-join-group.ts"
@@ -53,7 +56,7 @@ export const joinOf = (name: string, more: Body = {}): Body => ({
   ...more
 })
 
-/** The group's only member, Stable. Who has no instance id is told its member id first. */
+/** Creates a stable group with one member. A member without an instance id joins twice, first to get its member id. */
 export function joined(name: string, more: Body = {}): Steps {
   const { groupInstanceId = null } = more
   const first = { api: JoinGroup, version: 5, body: joinOf(name, { slot: name, ...more }) }

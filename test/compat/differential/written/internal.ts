@@ -1,4 +1,4 @@
-/** Kafka's internal topics, as tools find them once groups are in use. */
+/** Covers Kafka's internal topics, as tools see them once groups are in use. */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -11,7 +11,7 @@ import { buildBatch } from "../../../build-batch.ts"
 import { type Steps, ask } from "../step.ts"
 import { timeoutMs } from "./set-up.ts"
 
-/** Both clusters are told how many partitions it has. */
+/** pair.ts configures the same partition count for this topic in both clusters. */
 const OFFSETS = "__consumer_offsets"
 
 export const internalTopics = (nowMs: number): Steps => {

@@ -1,4 +1,4 @@
-/** ListOffsets and OffsetForLeaderEpoch, over batches of all codecs. */
+/** Covers ListOffsets and OffsetForLeaderEpoch, with batches of every codec. */
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
 import { buildBatch } from "../../../build-batch.ts"
@@ -11,7 +11,7 @@ const special = [-1, -2, -3, -4, -5, -6, -7, -100]
 export const offsets = (nowMs: number): Steps => [
   make("o-codecs"),
   ...codecs.map((codec) => produce("o-codecs", 0, batchOf(nowMs, codec))),
-  // One batch: two could get the same time or not.
+  // Only one batch is written, because two batches might or might not get the same append time.
   make("o-append", 1, { "message.timestamp.type": "LogAppendTime" }),
   produce("o-append", 0, batchOf(nowMs, 1)),
   make("o-empty"),
@@ -19,7 +19,7 @@ export const offsets = (nowMs: number): Steps => [
   ...versionsOf(OffsetForLeaderEpoch).flatMap(epochs)
 ]
 
-/** Times of the records of batch n, n hours before the run and some minutes; not in order, some equal. */
+/** The record timestamps of a batch, about `10 - batch` hours before the run. They are unordered, and two are equal. */
 const timesOf = (nowMs: number, batch: number): ReadonlyArray<number> =>
   [0, 20, 10, 20].map((minutes) => nowMs - (10 - batch) * 3_600_000 + minutes * 60_000)
 

@@ -1,4 +1,4 @@
-/** Produce, every version, good and bad; and what a fetch then finds. */
+/** Covers every version of Produce with valid and invalid input, and fetches what was stored. */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
@@ -53,7 +53,8 @@ const basics = (nowMs: number, version: number): Steps => {
     "of two topics": request(-1, to("p1", one(2), one(0)), to("p2", one(0))),
     "of absent partitions": request(-1, to("p1", one(0), one(3), one(-1), one(INT32_MAX))),
     "of absent topics": request(-1, ...absent, to("p1", one(1))),
-    // Not asked: records of null, which Kafka never answers (its error handling fails on them); we say INVALID_RECORD.
+    // Null records are not covered. Kafka's error handling fails on them, so it never responds. Meridian returns
+    // INVALID_RECORD.
     "of no bytes": request(-1, to("p1", { index: 0, records: Buffer.alloc(0) }, one(1))),
     "of a partition twice": request(-1, to("p3", one(0, "first"), one(0, "second"))),
     "of a topic twice": request(-1, to("p3", one(1, "first")), to("p3", one(2, "second"))),
@@ -66,17 +67,17 @@ const basics = (nowMs: number, version: number): Steps => {
   })
 }
 
-/** Bytes on which Kafka fails the whole request; we refuse their partition alone. They are sent alone. */
+/** For these cases Kafka fails the whole request, and Meridian only the partition. They are therefore sent alone. */
 const harmsOthers = /^batch length (13|0|-1|2147483647)|^magic (3|-1)$|transactional/
 
 /**
- * What we refuse and Kafka takes, or fails on with -1 (core/records/validate-batch.ts says why). In topics of their
- * own, so that the offsets of the others stay the same.
+ * Cases that Meridian rejects, and that Kafka accepts or fails with UNKNOWN_SERVER_ERROR. The reasons are in
+ * core/records/validate-batch.ts. These cases use separate topics, so that the offsets of the other cases stay equal.
  */
 const areWeStricter =
   /^record: (length|offset delta)|^offset delta 1 into|^producer with epoch -1|^compressed: gzip followed by 4 bytes/
 
-/** Each of the goldens' batches in a request beside good ones, by versions on both sides of each change. */
+/** Sends each batch of the goldens next to valid batches, in the versions before and after each change in behavior. */
 const results = (nowMs: number): Steps => {
   const good = { index: 0, records: batchOf(nowMs, "good beside") }
   const cases = verdictCases(nowMs).flatMap(({ name, topic, apiVersion, records }) => {
@@ -99,7 +100,7 @@ const results = (nowMs: number): Steps => {
   ]
 }
 
-/** Everything that is stored in a partition. */
+/** Fetches all records of a partition. */
 const readAll = (name: string, partition: number): Steps => {
   const partitions = [{ partition, fetchOffset: 0, partitionMaxBytes: 50_000_000 }]
   const topics = [{ topic: topic(name), partitions }]
@@ -108,7 +109,7 @@ const readAll = (name: string, partition: number): Steps => {
 
 type Sent = readonly [what: string, producerId: number, epoch: number, sequence: number, count?: number]
 
-/** Idempotent producers; a producer id need not have been given out, so both brokers get the same bytes. */
+/** Batches of idempotent producers. A producer id need not have been assigned, so both brokers get the same bytes. */
 const sent: ReadonlyArray<Sent> = [
   ["first", 900, 0, 0],
   ["second, of two", 900, 0, 1, 2],

@@ -1,4 +1,4 @@
-/** The sequences that are written by hand: every API in every version that we serve, and what can be wrong about each. */
+/** The written sequences. They cover every API in every version that Meridian serves, with valid and invalid input. */
 import { type Sequence } from "../step.ts"
 import { admin } from "./admin.ts"
 import { cluster } from "./cluster.ts"
@@ -34,7 +34,7 @@ const all = {
   transactionalCommits
 }
 
-/** Both get the same bytes: times are relative to that of the run. */
+/** Timestamps are relative to the start of the run, so both clusters get the same bytes. */
 export const written = (nowMs: number): ReadonlyArray<Sequence> =>
   Object.entries(all).map(([name, steps]) => ({ name, steps: steps(nowMs) }))
 

@@ -1,6 +1,7 @@
 /**
- * Fetch sessions (KIP-227). Each question goes on where the one before ended, so what is compared is a conversation: epochs,
- * what is left out of answers, what is forgotten, and who comes first where there is no room for all.
+ * Covers fetch sessions (KIP-227). Each request continues the session of the previous one. The steps compare session
+ * epochs, the partitions that incremental responses omit, forgotten partitions, and the order of partitions when the
+ * size limit does not allow data for all of them.
  */
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
@@ -65,7 +66,7 @@ function conversation(nowMs: number, version: number): Steps {
     make(gone.name),
     ...indexes.flatMap((index) => put(index, 3)),
 
-    // What the consumer knows is not said again.
+    // An incremental response omits what the consumer already knows.
     ...next("all from the beginning", [of(a, ...all(0)), of(b, at(0, 0))]),
     ...next("again, not having moved"),
     ...next("all from the end", [of(a, ...all(3))]),
@@ -103,7 +104,7 @@ function conversation(nowMs: number, version: number): Steps {
     ...next("it is still gone"),
     ...next("forgotten as well", [], forgetting(gone, 0)),
 
-    // Where there is room for one only, each has its turn.
+    // If only one partition fits in a response, the partitions take turns.
     ...indexes.flatMap((index) => put(index, 2)),
     ...next("room for one", [of(a, ...all(2))], { maxBytes: 1 }),
     ...[1, 2, 3, 4, 5, 6].flatMap((turn) => next(`room for one, turn ${turn}`, [], { maxBytes: 1 })),

@@ -1,4 +1,4 @@
-/** Steps that others rest on. */
+/** Setup steps that other steps depend on. */
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { type Reference, type Step, topic } from "../step.ts"

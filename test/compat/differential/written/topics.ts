@@ -1,4 +1,4 @@
-/** Making, growing, describing and deleting topics, with everything that can be wrong about it. */
+/** Covers creating, describing and deleting topics and adding partitions, with valid and invalid input. */
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
@@ -28,7 +28,7 @@ const creation = (version: number, validateOnly: boolean): Steps => {
   return ask(CreateTopics, version, asked)
 }
 
-/** Topics by what is asked. */
+/** Returns the topic lists of CreateTopics requests, by title. */
 function creations(suffix: string): Readonly<Record<string, ReadonlyArray<Body>>> {
   const make = (what: string, more: Body = {}): Body => ({
     name: topic(`${what}-${suffix}`),

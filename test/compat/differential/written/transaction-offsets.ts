@@ -143,7 +143,10 @@ function consumerMembers(): Steps {
   ]
 }
 
-/** Partition 0 has a committed and a pending offset, partition 1 only a pending one, and partition 2 only a committed one. */
+/**
+ * Partition 0 has a committed and a pending offset, partition 1 only a pending one, and partition 2 only a committed
+ * one.
+ */
 function pending(): Steps {
   const producer = new TransactionalProducer("x", 2)
   const fetchAll = (what: string, name: string, versions: ReadonlyArray<number>): Steps =>

@@ -57,8 +57,8 @@ const withEachEpoch = (title: string, request: Action): ReadonlyArray<Attempt> =
 const produceAttempts = withEachEpoch("produce", (producer, partition) => [producer.produce(partition)])
 
 /**
- * Only the last attempt of a case may change the state. InitProducerId can do so with any epoch. In Kafka, so can a batch
- * with the next epoch: it is rejected, but the partition then expects sequence 0.
+ * Only the last attempt of a case may change the state. InitProducerId can do so with any epoch. In Kafka, so can a
+ * batch with the next epoch: it is rejected, but the partition then expects sequence 0.
  */
 const cases: ReadonlyArray<ReadonlyArray<Attempt>> = [
   [["new instance", (producer) => [producer.init()]]],

@@ -221,7 +221,9 @@ function fencing(generation: Generation): Steps {
   ]
 }
 
-/** After an abortable error, a client of generation 1 requests a new epoch, possibly with its transaction still open. */
+/**
+ * After an abortable error, a client of generation 1 requests a new epoch, possibly with its transaction still open.
+ */
 function recovering(generation: Generation): Steps {
   const producer = new TransactionalProducer("x", generation)
   const lostResponse = changed(producer.bumpEpoch(), { slot: "lost" })
