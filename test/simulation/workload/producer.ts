@@ -109,7 +109,6 @@ interface State {
   /** The session that the last request was sent on. */
   session: Session | undefined
   readonly requestOrder: RequestOrder
-  news: number
 }
 
 export const produce = Effect.fnUntraced(function* (actor: Actor, planned: ProducerOptions) {
@@ -128,8 +127,7 @@ export const produce = Effect.fnUntraced(function* (actor: Actor, planned: Produ
     old: new OldBatches(),
     inFlight: 0,
     session: undefined,
-    requestOrder: new RequestOrder(),
-    news: 0
+    requestOrder: new RequestOrder()
   }
   if (options.isIdempotent) state.producerId = yield* initProducerId(actor)
   let nextBatchMs = 0
