@@ -99,6 +99,7 @@ const completeRead = (
 const NO_RECORDS = { records: [], bytes: 0, offsetCount: 0, nextOffset: -1 }
 
 interface CommittedRead {
+  /** No chunk is empty, because `withEndMarker` reads the last batch of the last one. */
   readonly records: ReadonlyArray<Buffer>
   readonly aborted: ReadonlyArray<AbortedTransaction>
   /** Set if the response ends early. */
@@ -133,7 +134,8 @@ export const listAborted = (
       let current = dropping.get(producerId)
       if (current !== undefined && offset > current.lastOffset) {
         const nextOffset = batchHeader.baseOffset(chunk, at)
-        return { records: [...records.slice(0, index), chunk.subarray(0, at)], aborted, nextOffset }
+        const head = at === 0 ? [] : [chunk.subarray(0, at)]
+        return { records: [...records.slice(0, index), ...head], aborted, nextOffset }
       }
       if (current === undefined) {
         current = takeTransactionAt(pending.get(producerId), offset)

@@ -285,6 +285,11 @@ describe("the list of aborted transactions in a response", () => {
     assertDelivered(response, [1])
   })
 
+  it("leaves no empty chunk if the response ends where a chunk starts", () => {
+    const chunks = [recordAt(0, 7), recordAt(2, 7)]
+    assert.deepEqual(listAborted(chunks, [{ producerId: 7, firstOffset: 0, lastOffset: 1 }]).records, [chunks[0]])
+  })
+
   it("follows the order of the records, not of the markers or the first offsets", () => {
     const candidates = [7, 8].map((producerId, index) => ({ producerId, firstOffset: index, lastOffset: 12 + index }))
     const records = [recordAt(10, 8), recordAt(11, 7), abortMarkerAt(12, 7), abortMarkerAt(13, 8), recordAt(14, 7)]
