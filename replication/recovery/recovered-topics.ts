@@ -133,10 +133,14 @@ export const restoreTopic = Effect.fnUntraced(function* (
 })
 
 /**
- * A move can have started this much later than the log says, because 0.3.0 did not record the time of a new placement.
- * A merge or compaction from that period may still have used the former bucket set, so it must not unpin the topic.
+ * A move can have started later than the log says, because 0.3.0 did not record the time of a new placement. A merge or
+ * compaction from that period may still have written to all regions, so it must not unpin the topic. An output in a local
+ * set gets no such allowance, because a missed pin would expose records.
  */
-const MOVE_START_LAG_MS = logLimits.timeNotedMs + logLimits.clockWrongMs
+const lagFor = ({ bucketSet, segmentId }: SegmentAddress): number =>
+  regionOfLocalSet(bucketSet) !== undefined || isMovedOutId(segmentId)
+    ? 0
+    : logLimits.timeNotedMs + logLimits.clockWrongMs
 
 /**
  * Returns whether the output of a rewrite shows the placement that the topic had in the lost log. A deleted topic
@@ -144,7 +148,7 @@ const MOVE_START_LAG_MS = logLimits.timeNotedMs + logLimits.clockWrongMs
  */
 export const showsPlacement = (state: MutableLogState, topicId: Uuid, output: SegmentAddress): boolean =>
   !isPurged(state, topicId) &&
-  !isOldCopy(state, topicId, output, isMovedOutId(output.segmentId) ? 0 : MOVE_START_LAG_MS) &&
+  !isOldCopy(state, topicId, output, lagFor(output)) &&
   output.createdAtMs >= (state.keptTopics.get(topicId)?.deletedAtMs ?? 0)
 
 /**
