@@ -40,6 +40,8 @@ const PartitionReport = Schema.Struct({
    * so since this agent was assigned the partition.
    */
   lastContactAtMs: Schema.optional(Count),
+  /** For how long this agent has waited for its first contact. Older agents omit it. */
+  awaitedMs: Schema.optional(Count),
   trouble: Schema.optional(Schema.String),
   /**
    * The number of records that are not copied yet, of those that the source had when this agent started to copy. Older

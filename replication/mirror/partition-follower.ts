@@ -93,6 +93,8 @@ export interface Follower {
   sourceStart: number
   /** The monotonic time when the source last confirmed the end offset (source-contact.ts). */
   contactAtMs: number
+  /** The monotonic time when this agent was assigned the partition. */
+  readonly assignedAtMs: number
   /**
    * The source's last leader epoch in which the mirror verified that the source's log still matches the mirror
    * partition.
@@ -128,6 +130,7 @@ export const newFollower = (following: Following, state: PartitionState, startOf
     reportedStart: 0,
     sourceStart: 0,
     contactAtMs: -Infinity,
+    assignedAtMs: monotonicMsOf(following.clock),
     checkedEpoch: undefined
   }
   return follower
@@ -272,7 +275,7 @@ export const handleProblem = Effect.fnUntraced(function* (
 })
 
 export const reportOf = (following: Following, follower: Follower): PartitionReport => {
-  const { log, document } = following
+  const { log, document, clock } = following
   const { topic, partition, highWatermark } = follower.state
   const [nowMs, silentMs] = [log.databaseMs(), updateContact(following, follower)]
   // The lag is unknown after a divergence, because the offsets of two different histories cannot be compared.
@@ -288,6 +291,7 @@ export const reportOf = (following: Following, follower: Follower): PartitionRep
     copied: nextOffset - Math.max(follower.state.logStartOffset, follower.startOffset),
     direct: follower.direct.report(nowMs),
     lastContactAtMs: Number.isFinite(silentMs) ? Math.round(nowMs - silentMs) : undefined,
+    awaitedMs: Number.isFinite(silentMs) ? undefined : Math.round(monotonicMsOf(clock) - follower.assignedAtMs),
     trouble: isStopped ? divergedText(document.name, topic.name) : (follower.problem ?? unverified)
   }
 }

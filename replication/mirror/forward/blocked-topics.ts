@@ -22,15 +22,22 @@ export const findBlockedTopics = (
     all.flatMap(({ partitions }) => partitions),
     placeText
   )
-  const hasLastingProblem = all.some(({ problem }) => problem !== undefined)
+  // A problem alone proves nothing, because an agent that cannot read new secrets continues with its old ones.
+  const isCutOff =
+    all.some(({ problem }) => problem !== undefined) &&
+    all.every(({ partitions }) => partitions.every(({ lastContactAtMs }) => lastContactAtMs === undefined))
   const isBlocked = ({ topic, partition }: PartitionState): boolean => {
     if (isPaused || divergedOf(topic).includes(partition)) return true
     // An agent that is cut off may still report a partition that another agent has taken over.
     const reported = byPlace.get(placeText({ topic: topic.name, partition })) ?? []
     const contacts = reported.flatMap(({ lastContactAtMs }) => lastContactAtMs ?? [])
     if (contacts.length > 0) return atMs - Math.max(...contacts) >= forwardLimits.forwardBlockedMs
-    // A partition has no contact for a moment whenever it changes its agent, so that alone proves nothing.
-    return hasLastingProblem || reported.some(({ trouble }) => trouble === goneText(mirror, topic.name))
+    // A partition has no contact for a moment whenever it changes its agent.
+    const gone = goneText(mirror, topic.name)
+    return (
+      isCutOff ||
+      reported.some(({ awaitedMs = 0, trouble }) => awaitedMs >= forwardLimits.forwardBlockedMs || trouble === gone)
+    )
   }
   const topics = topicsOfMirror(state, mirror).flatMap(({ name, partitions }) =>
     partitions.some(isBlocked) ? name : []

@@ -73,6 +73,12 @@ describe("the status of forwarded topics", () => {
     assert.deepEqual(watch(m, 40), [FINE, BLOCKED])
   })
 
+  it("reports a partition that has had no leader since its copier started", () => {
+    const { m, orders } = setUp()
+    m.whilePaused(() => Object.defineProperty(orders, "leader", { get: () => -1, set: () => {} }))
+    assert.deepEqual(watch(m, 40).slice(-2), [FINE, BLOCKED])
+  })
+
   it("stays healthy while the mirror is paused, but does not call its topics writable", () => {
     const { m } = setUp()
     m.ask("pause")
