@@ -82,15 +82,23 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
   request: ClusterRequest
 ): Effect.fn.Return<unknown, CommandFailed> {
   const failures: Array<AgentFailure> = []
+  const unanswered = new Set<Address>()
   let hasResponse = false
   const attempts = request.addresses.map((address) =>
-    sendToAgent(request, address).pipe(
+    sendToAgent(request, address, () => unanswered.add(address)).pipe(
       Effect.flatMap((response) => {
         hasResponse = true
+        unanswered.delete(address)
         if (FINAL.has(response.errorCode)) return Effect.succeed(response)
-        return Effect.fail<Failure>({ why: `reports: ${response.errorMessage ?? `error ${response.errorCode}`}` })
+        const report = response.errorMessage ?? `error ${response.errorCode}`
+        return Effect.fail<Failure>({ why: `reports: ${report}`, mayHaveRun: report.includes(UNFINISHED) })
       }),
-      Effect.tapError((failure) => Effect.sync(() => failures.push({ address, ...failure })))
+      Effect.tapError((failure) =>
+        Effect.sync(() => {
+          unanswered.delete(address)
+          failures.push({ address, ...failure })
+        })
+      )
     )
   )
   const { errorCode, errorMessage, result } = yield* Effect.mapError(
@@ -99,7 +107,10 @@ export const sendClusterCommand = Effect.fnUntraced(function* (
   )
   if (errorCode === errorCodes.INVALID_REQUEST || errorCode === errorCodes.POLICY_VIOLATION) {
     // The refusal may be the result of an earlier attempt that has succeeded.
-    const earlier = failures.filter(({ mayHaveRun }) => mayHaveRun)
+    const earlier = [
+      ...failures.filter(({ mayHaveRun }) => mayHaveRun),
+      ...Array.from(unanswered, (address) => ({ address, why: "has not responded", mayHaveRun: true }))
+    ]
     const refusal = errorMessage ?? "the agent refused the command"
     return yield* invalid(earlier.length === 0 ? refusal : `${refusal}\nBefore that, ${failuresText(earlier)}`)
   }
@@ -123,6 +134,9 @@ interface AgentFailure extends Failure {
 }
 
 const UNREACHABLE = "cannot be reached"
+
+/** An agent reports the timeout of a command with these words, because the timeout has no error code of its own. */
+const UNFINISHED = "did not finish within"
 
 const UNKNOWN_OUTCOME =
   "If the command makes a change, it may have taken effect: check the result or run it again, with a running agent in --bootstrap-server"
@@ -157,7 +171,7 @@ const FINAL: ReadonlySet<number> = new Set([
   errorCodes.CLUSTER_AUTHORIZATION_FAILED
 ])
 
-const sendToAgent = (request: ClusterRequest, address: Address) =>
+const sendToAgent = (request: ClusterRequest, address: Address, onSend: () => void) =>
   Effect.suspend(() => {
     const { command, arguments: args = {}, timeoutMs, security } = request
     let mayHaveRun = false
@@ -166,6 +180,7 @@ const sendToAgent = (request: ClusterRequest, address: Address) =>
         why: connectText(error, security)
       }))
       mayHaveRun = true
+      onSend()
       return yield* Effect.catch(
         connection.request(ClusterCommand, 0, { command, arguments: JSON.stringify(args) }),
         (error) => Effect.flatMap(diagnose(request, address, error), Effect.fail)

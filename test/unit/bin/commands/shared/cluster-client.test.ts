@@ -111,6 +111,20 @@ it.effect("says that a command that timed out may have taken effect", () =>
   }).pipe(Effect.scoped)
 )
 
+it.effect("says that a command may have taken effect if an agent has not finished it", () =>
+  Effect.gen(function* () {
+    const errorMessage = "mirror did not finish within 10 ms"
+    const slow = yield* agentThat({ errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, errorMessage })
+    assert.match(yield* failureAt(slow), /did not finish .*may have taken effect/)
+    let isAsked = false
+    const servers = [yield* serverThat(() => (isAsked = true)), yield* serverThat((_, respond) => respond())]
+    const asking = yield* Effect.forkChild(failureAt(...servers))
+    yield* untilEffect("the first agent has the command", () => isAsked)
+    yield* TestClock.adjust(programLimits.commandNextAgentMs)
+    assert.match(yield* Fiber.join(asking), /^refused.*has not responded.*may have taken effect/s)
+  }).pipe(Effect.scoped)
+)
+
 it("suggests --bootstrap-server if no agent responds at the default addresses", () => {
   const addresses = [9092, 9192, 9292].map((port) => ({ host: "127.0.0.1", port }))
   const failures = addresses.map((address) => ({ address, why: "does not respond like a Kafka broker" }))
