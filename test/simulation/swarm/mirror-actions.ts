@@ -43,6 +43,23 @@ export const createSourceTopic = ({ source, staging, model, topics, world }: Swa
   }
 }
 
+/**
+ * Sends a deletion of the mirror or a file with a wrong source, unless a command of the other kind may still take effect.
+ * If the file arrived after the deletion, it would create a new mirror, whose source no check can recognize as wrong.
+ */
+const sendApart = Effect.fnUntraced(function* <Kind extends "delete" | "apply">(
+  user: SwarmUser,
+  kind: Kind,
+  args = {}
+) {
+  const { unanswered } = user.swarm
+  if (unanswered[kind === "delete" ? "apply" : "delete"] > 0) return undefined
+  unanswered[kind]++
+  const response = yield* sendMirror(user, kind, args, () => unanswered[kind]--)
+  if (response !== undefined) unanswered[kind]--
+  return response
+})
+
 /** Applies the correct mirror file, or a variant with other fields. Returns whether it is accepted. */
 export const applyFile = Effect.fnUntraced(function* (user: SwarmUser, fields: object = {}) {
   const { swarm } = user
@@ -60,7 +77,8 @@ export const applyFile = Effect.fnUntraced(function* (user: SwarmUser, fields: o
   }
   // The operator confirms the placement of the correct file, but not that of a file which is applied by mistake.
   const allowsUnpin = Object.keys(fields).length === 0
-  return (yield* sendMirror(user, "apply", { document, allowsUnpin }))?.applied !== undefined
+  const sendFile = "source" in fields ? sendApart : sendMirror
+  return (yield* sendFile(user, "apply", { document, allowsUnpin }))?.applied !== undefined
 })
 
 /** The operator notices the mistake after some seconds, and applies the correct file. */
@@ -69,7 +87,7 @@ const applyWrongFile = Effect.fnUntraced(function* (
   mistake: "wrong-source" | "older-file",
   fields: object
 ) {
-  if (!user.swarm.model.hasMirror) return
+  if (!user.swarm.model.hasMirror || (mistake === "wrong-source" && user.swarm.unanswered.delete > 0)) return
   const isAccepted = yield* applyFile(user, fields)
   // A refusal is the best response to a mistake, so it counts too.
   user.swarm.coverage.observe(mistake)
@@ -144,7 +162,7 @@ const endFeed: Action = Effect.fnUntraced(function* (user, topic) {
 })
 
 const deleteMirror: Action = Effect.fnUntraced(function* (user) {
-  if (yield* sendMirror(user, "delete")) user.swarm.coverage.observe("delete-mirror")
+  if (yield* sendApart(user, "delete")) user.swarm.coverage.observe("delete-mirror")
 })
 
 /** The operator takes these steps if the status or the plan prints them. They are no consent to the loss of a record. */

@@ -170,8 +170,12 @@ export const send = Effect.fnUntraced(function* <A>(
   return JSON.parse(text) as A
 })
 
-export const sendMirror = <Action extends keyof MirrorResponses>(user: SwarmUser, action: Action, args: object = {}) =>
-  send<MirrorResponses[Action]>(user, `mirror ${action}`, { name: MIRROR_NAME, ...args })
+export const sendMirror = <Action extends keyof MirrorResponses>(
+  user: SwarmUser,
+  action: Action,
+  args: object = {},
+  onRefusal?: (message: string) => void
+) => send<MirrorResponses[Action]>(user, `mirror ${action}`, { name: MIRROR_NAME, ...args }, onRefusal)
 
 const REPEAT_MS = 1_000
 

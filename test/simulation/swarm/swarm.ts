@@ -48,6 +48,8 @@ export class Swarm {
   recordsRead = 0
   /** The topic configs in the current mirror file. */
   mirrorSettings: Readonly<Record<string, string>>
+  /** The number of these mirror commands that have no response yet, and may therefore still take effect. */
+  readonly unanswered = { delete: 0, apply: 0 }
   /** If true, operators take no random actions, and applications slow down to save CPU time. */
   isQuiet = false
   /** If true, applications and operators complete their current step and start no other. */
