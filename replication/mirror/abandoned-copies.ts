@@ -20,13 +20,17 @@ import { hasNewId, offsetsByPlace, placeText } from "./mirrored-topic.ts"
 import { topicsOfMirror } from "./mirrors-in-log.ts"
 import { sharedEndOf, toSourceRanges } from "./offsets/translation.ts"
 import { hasDiverged, sourceTopicOf, syncedTopicsOf } from "./offsets/two-way-topics.ts"
+import { findSourceGaps } from "./ownership/deleted-at-source.ts"
 import { COPY_ADVICE } from "./problems.ts"
-import { listSourceTopics } from "./source-cluster.ts"
+import { findAbsentTopics, listSourceTopics } from "./source-cluster.ts"
+import { isIncluded, isSelected } from "./topic-patterns.ts"
 
 export interface AbandonedCopy {
   readonly topic: string
   /** The first step that recovers the records. `copy` needs another mirror, because the topic has no way back. */
   readonly fix: "restart" | "rollback" | "copy"
+  /** Whether a check has shown that the mirror can copy all intact records again. If not, the advice is always a copy. */
+  readonly isReplaceable: boolean
 }
 
 /** Returns the abandoned ranges between the log start offset and `nextOffset`. */
@@ -44,7 +48,8 @@ export const abandonedCopiesOf = (
   check: Observed["abandoned"]
 ): ReadonlyArray<AbandonedCopy> => {
   if (log.abandoned.all.length === 0) return []
-  const gone = new Set(check?.abandonments === log.abandoned.all.length ? check.goneTopicIds : [])
+  const current = check?.abandonments === log.abandoned.all.length ? check : undefined
+  const [gone, replaceable] = [new Set(current?.goneTopicIds), new Set(current?.replaceableTopicIds)]
   const mirrored = topicsOfMirror(log, mirror).filter((topic) => lacksSharedRecords(log, topic))
   const promoted = promotedTopicsOf(log, mirror).flatMap(({ topic, promoted: { copiedOffsets } }) => {
     const promotion = promotionOf(log, topic)
@@ -54,7 +59,7 @@ export const abandonedCopiesOf = (
   })
   return [...mirrored, ...promoted]
     .filter(({ topicId }) => !gone.has(topicId))
-    .map((topic) => ({ topic: topic.name, fix: fixOf(log, topic) }))
+    .map((topic) => ({ topic: topic.name, fix: fixOf(log, topic), isReplaceable: replaceable.has(topic.topicId) }))
 }
 
 const fixOf = (log: LogState, topic: TopicState): AbandonedCopy["fix"] => {
@@ -64,20 +69,23 @@ const fixOf = (log: LogState, topic: TopicState): AbandonedCopy["fix"] => {
 }
 
 /**
- * Returns those of the mirror topics and fed-back topics whose abandoned offsets the source still has. It sends no request
- * unless a topic has abandoned offsets.
+ * Finds those of the mirror topics and fed-back topics whose abandoned offsets the source may still have, and those among
+ * them that a restart would copy again completely. It sends no request unless a topic has abandoned offsets.
  */
 export const findRecoverable = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>
-): Effect.fn.Return<ReadonlySet<TopicState>, Failure> {
-  const { log, source } = mirror
-  const recoverable = new Set<TopicState>()
+): Effect.fn.Return<Record<"recoverable" | "replaceable", ReadonlySet<TopicState>>, Failure> {
+  const { log, source, document } = mirror
   const affected = topics.filter((topic) => lacksSharedRecords(log.state, topic))
-  if (affected.length === 0) return recoverable
+  if (affected.length === 0) return { recoverable: new Set(), replaceable: new Set() }
+  const nameOf = (topic: TopicState): string => sourceTopicOf(log.state, topic)
   const there = new Map((yield* listSourceTopics(source)).map((each) => [each.name, each]))
+  const unlisted = affected.filter((topic) => !there.has(nameOf(topic)))
+  const absent = new Set(yield* findAbsentTopics(source, unlisted.map(nameOf)))
+  const recoverable = new Set(unlisted.filter((topic) => !absent.has(nameOf(topic))))
   const places = affected.flatMap((topic) => {
-    const original = there.get(sourceTopicOf(log.state, topic))
+    const original = there.get(nameOf(topic))
     const knownId = (linkOf(topic) ?? promotionOf(log.state, topic))?.sourceTopicId
     if (original === undefined || hasNewId(knownId, original.topicId)) return []
     const shared = topic.partitions.slice(0, original.partitions)
@@ -93,31 +101,54 @@ export const findRecoverable = Effect.fnUntraced(function* (
       carriedOffset > start && lost.some(({ baseOffset }) => baseOffset < (detours.at(-1)?.offset ?? 0))
     if (mayBeCarried || (yield* toSourceRanges(mirror, state, lost)).some(isKept)) recoverable.add(state.topic)
   }
-  return recoverable
+  const copied = [...recoverable].filter(
+    (topic) =>
+      isIncluded(document.topics, nameOf(topic)) &&
+      (there.get(nameOf(topic))?.partitions ?? 0) >= topic.partitions.length
+  )
+  const gaps = yield* findSourceGaps(mirror, copied)
+  return { recoverable, replaceable: new Set(copied.filter((topic) => !gaps.has(topic))) }
 })
 
-/** Reports the topics whose abandoned records the source lacks too. */
+/** Reports the topics whose abandoned records the source lacks too, and those that a restart can replace. */
 export const observeAbandoned = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<Observed, Failure> {
   const { state } = mirror.log
   const abandonments = state.abandoned.all.length
   if (abandonments === 0) return {}
   const affected = syncedTopicsOf(state, mirror.document.name).filter((topic) => lacksSharedRecords(state, topic))
-  const recoverable = yield* findRecoverable(mirror, affected)
+  const { recoverable, replaceable } = yield* findRecoverable(mirror, affected)
   const goneTopicIds = affected.filter((topic) => !recoverable.has(topic)).map(({ topicId }) => topicId)
-  return { abandoned: { abandonments, goneTopicIds } }
+  const replaceableTopicIds = Array.from(replaceable, ({ topicId }) => topicId)
+  return { abandoned: { abandonments, goneTopicIds, replaceableTopicIds } }
 })
+
+export const LACKS_ABANDONED = "it lacks abandoned records that the source may still have"
 
 /** Describes the problem and its fix, without the topic's name as a prefix. */
 export const abandonedCopyText = (
   { name, start }: Pick<MirrorDocument, "name" | "start">,
-  { topic, fix }: AbandonedCopy
+  { topic, fix, isReplaceable }: AbandonedCopy
 ): string => {
-  const restart = `\`meridian mirror restart ${name} --topic ${topic}\``
-  const replace = `to replace the topic with the source's records, ${start === "latest" ? "apply the mirror file with `start: earliest`, and " : ""}run`
-  const advice = {
-    restart: `${replace} ${restart}, or accept the loss with \`meridian mirror promote ${name} --without-source --topic ${topic}\``,
-    rollback: `${replace} \`meridian mirror rollback ${name} --topic ${topic}\` and then ${restart}, which is impossible once its feed has ended`,
-    copy: COPY_ADVICE
-  }
-  return `it lacks abandoned records that the source may still have: ${advice[fix]}`
+  if (fix === "copy") return `${LACKS_ABANDONED}: ${COPY_ADVICE}`
+  const command = (action: string, flag = ""): string => `\`meridian mirror ${action} ${name}${flag} --topic ${topic}\``
+  const steps = [
+    ...(start === "latest" ? ["apply the mirror file with `start: earliest`"] : []),
+    ...(fix === "rollback" ? [`run ${command("rollback")}`] : []),
+    `run ${command("restart")}`
+  ]
+  const recovery = isReplaceable
+    ? `to replace the topic with the source's records, ${steps.join(" and then ")}, which also deletes its committed offsets in this cluster`
+    : `a restart may delete the last copy of other records, so ${COPY_ADVICE}`
+  const proceed = command(fix === "restart" ? "promote" : "end-feed", " --allow-abandoned")
+  return `${LACKS_ABANDONED}: ${recovery}. To leave the gap in this topic, run ${proceed}`
 }
+
+/** Returns a refusal for each selected topic that would lose its way back to abandoned records. */
+export const endFeedRefusals = (
+  document: MirrorDocument,
+  { abandonedCopies = [] }: { readonly abandonedCopies?: ReadonlyArray<AbandonedCopy> },
+  patterns: ReadonlyArray<string>
+): ReadonlyArray<string> =>
+  abandonedCopies
+    .filter(({ topic, fix }) => fix === "rollback" && isSelected(patterns, topic))
+    .map((copy) => `topic ${copy.topic}: ${abandonedCopyText(document, copy)}`)

@@ -27,6 +27,7 @@ import {
   unconfirmedProblem
 } from "#core/log/state/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
+import { endFeedRefusals } from "./abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./collected-reports.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
@@ -245,6 +246,9 @@ const pausing = (state: "paused" | "running"): Act<MirrorSummary> =>
 
 const isSince = Schema.is(Schema.UndefinedOr(Schema.Union([Schema.Literal("now"), Baseline])))
 
+/** Older programs have no `--allow-abandoned`. They omit the argument, and are not refused. */
+const allowsAbandoned = (args: CommandArguments): boolean => args["allowsAbandoned"] !== false
+
 const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args) {
   const { document, isPaused } = yield* findMirror(cluster, args)
   const { since } = args
@@ -254,6 +258,7 @@ const promoteTopics: Act<Promotion> = Effect.fnUntraced(function* (cluster, args
     since,
     querySwitched: Effect.map(collectReports(cluster, document.name), ({ reports }) => findSwitched(reports)),
     allowsActiveClients: args["allowsActiveClients"] === true,
+    allowsAbandoned: allowsAbandoned(args),
     allowsTransactional: args["allowsTransactional"] === true,
     isDryRun: args["isDryRun"] === true
   }
@@ -286,8 +291,13 @@ const topicNamesOf = ({ log: { state } }: Cluster, mirror: string): ReadonlyArra
 ]
 
 const endFeed: Act<MirrorResponses["end-feed"]> = Effect.fnUntraced(function* (cluster, args) {
-  const { name } = (yield* findMirror(cluster, args)).document
+  const { document } = yield* findMirror(cluster, args)
+  const { name } = document
   const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
+  if (!allowsAbandoned(args)) {
+    const refusals = endFeedRefusals(document, yield* status(cluster, args), patterns)
+    if (refusals.length > 0) return yield* invalid(refusals.join("\n"))
+  }
   const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
   const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
   yield* endFeeds(cluster.log, chosen)

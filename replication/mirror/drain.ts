@@ -11,7 +11,7 @@ import { Effect } from "effect"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isSwitching } from "#core/log/state/topic-ownership.ts"
-import { abandonedCopyText, findRecoverable } from "./abandoned-copies.ts"
+import { abandonedCopyText, findRecoverable, LACKS_ABANDONED } from "./abandoned-copies.ts"
 import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
 import { type Failure, failureText } from "./mirror-error.ts"
@@ -52,6 +52,7 @@ export interface DrainOptions extends TransactionOptions {
   /** Topic patterns. An empty list selects all topics of the mirror. */
   readonly topics: ReadonlyArray<string>
   readonly allowsActiveClients: boolean
+  readonly allowsAbandoned: boolean
   readonly isDryRun: boolean
   /** The summary of the source's offsets that the previous response returned, or `now` to start the quiet period. */
   readonly since: Baseline | "now"
@@ -98,7 +99,7 @@ export const drain = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Drained, Failure> {
   const isForwarding = mirror.document.forward === true
   if (mayChange && !isForwarding) yield* holdProducers(mirror, unsealedOf(mirror, options.topics))
-  const checked = yield* checkTopics(mirror, options.topics, mayChange)
+  const checked = yield* checkTopics(mirror, options, mayChange)
   const { topics, comparable, ends } = checked
   const { behind, direct } = isForwarding
     ? yield* watchForwarded(mirror, options, checked)
@@ -218,7 +219,7 @@ const holdProducers = ({ log }: OpenMirror, topics: ReadonlyArray<TopicState>): 
  */
 const checkTopics = Effect.fnUntraced(function* (
   mirror: OpenMirror,
-  patterns: ReadonlyArray<string>,
+  { topics: patterns, allowsAbandoned }: DrainOptions,
   mayChange: boolean
 ) {
   const { name } = mirror.document
@@ -233,18 +234,20 @@ const checkTopics = Effect.fnUntraced(function* (
   const comparable = topics.filter((topic) => !reasons.has(topic.name))
   const unwritable = yield* checkFeedPermissions(mirror, comparable)
   const { ends, behind, ahead } = yield* compareEnds(mirror, comparable)
-  const recoverable = yield* findRecoverable(mirror, comparable)
+  const { recoverable, replaceable } = yield* findRecoverable(mirror, comparable)
   for (const topic of comparable) {
     if (ahead.has(topic)) reasons.set(topic.name, divergedText(name, topic.name))
-    else if (recoverable.has(topic))
-      reasons.set(topic.name, abandonedCopyText(mirror.document, { topic: topic.name, fix: "restart" }))
-    else if (isUnverified(topic)) reasons.set(topic.name, missedTombstonesText(name, topic.name))
+    else if (recoverable.has(topic) && !allowsAbandoned) {
+      const copy = { topic: topic.name, fix: "restart", isReplaceable: replaceable.has(topic) } as const
+      reasons.set(topic.name, abandonedCopyText(mirror.document, copy))
+    } else if (isUnverified(topic)) reasons.set(topic.name, missedTombstonesText(name, topic.name))
   }
   const incomplete = mayChange ? [] : uncopiedOf(name, survey).filter(({ topic }) => !reasons.has(topic))
   const linesOf = (all: Iterable<readonly [string, string]>): ReadonlyArray<string> =>
     [...all].flatMap(([topic, why]) => (isSelected(patterns, topic) ? [`topic ${topic}: ${why}`] : []))
   const warnings = [
     ...untrackedProducerWarnings(comparable),
+    ...(allowsAbandoned ? linesOf(Array.from(recoverable, (topic) => [topic.name, LACKS_ABANDONED])) : []),
     ...linesOf(incomplete.map(({ topic, why }) => [topic, `${why}, so its lag is unknown`]))
   ]
   const incompleteNames = new Set(incomplete.map(({ topic }) => topic))

@@ -106,8 +106,8 @@ const Observed = Schema.Struct({
     Schema.Struct({ atMs: Count, topics: Schema.Array(Schema.Struct({ topic: Schema.String, refusals: Texts })) })
   ),
   lateWrites: Schema.optional(Schema.Struct({ atMs: Count })),
-  /** The topics whose abandoned records the source lacks too, as of this number of abandonments. */
-  abandoned: Schema.optional(Schema.Struct({ abandonments: Count, goneTopicIds: Texts }))
+  /** The topics whose abandoned records the source lacks too, and those that a restart can replace, as of this number of abandonments. */
+  abandoned: Schema.optional(Schema.Struct({ abandonments: Count, goneTopicIds: Texts, replaceableTopicIds: Texts }))
 })
 export type Observed = typeof Observed.Type
 

@@ -57,7 +57,7 @@ export const abandonedCopyLines = (
 }
 
 export const COPY_ADVICE =
-  "if you need those records, copy them with another mirror and topics.rename before you retire the source"
+  "if you need those records, copy them with another mirror before you retire the source, and give that mirror topics.rename and the topic's meridian.placement under `settings`"
 
 export const contactText = (lastContactAtMs: number | undefined, nowMs: number): string =>
   lastContactAtMs === undefined

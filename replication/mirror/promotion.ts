@@ -14,7 +14,7 @@
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/state/topic-ownership.ts"
-import { lacksSharedRecords } from "./abandoned-copies.ts"
+import { LACKS_ABANDONED, lacksSharedRecords } from "./abandoned-copies.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
 import { type Failure, MirrorError } from "./mirror-error.ts"
@@ -165,7 +165,7 @@ const undrained = ({ log, document }: Mirror, topics: ReadonlyArray<TopicState>)
     .concat(
       topics
         .filter((topic) => lacksSharedRecords(log.state, topic))
-        .map(({ name }) => `topic ${name}: it lacks abandoned records that the source may still have`)
+        .map(({ name }) => `topic ${name}: ${LACKS_ABANDONED}`)
     )
     .concat(uncheckedTransactionWarnings(topics))
     .concat(topics.length > 0 && document.forward === true ? [WITHOUT_SOURCE.forward] : [])

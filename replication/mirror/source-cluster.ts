@@ -19,31 +19,43 @@ export interface SourceTopic {
   readonly isInternal: boolean
 }
 
-/** Lists all topics, or those of `names` that exist. */
-export const listSourceTopics = (
-  cluster: Cluster,
-  names?: ReadonlyArray<string>
-): Effect.Effect<ReadonlyArray<SourceTopic>, ClusterError> => {
+const readMetadata = (cluster: Cluster, names: ReadonlyArray<string> | undefined) => {
   const operation = names === undefined ? "Metadata of all topics" : "Metadata"
   const body = { topics: names?.map((name) => ({ name })) ?? null, allowAutoTopicCreation: false }
   const request = { api: Metadata, body, items: "all" } as const
-  return Effect.map(
-    retrying(cluster, { operation, timeoutMs: mirrorLimits.mirrorQueryMs }, ({ from }) =>
-      Effect.mapError(cluster.request(from, request), (error) => toClusterError(operation, error))
-    ),
-    ({ topics }) =>
-      topics
-        .filter(({ errorCode, name }) => errorCode === errorCodes.NONE && name !== null)
-        .map(({ name, topicId, partitions, isInternal }) => ({
-          name: name!,
-          topicId,
-          partitions: partitions.length,
-          replicas: Math.max(1, partitions[0]?.replicaNodes.length ?? 1),
-          isInternal
-        }))
-        .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+  return retrying(cluster, { operation, timeoutMs: mirrorLimits.mirrorQueryMs }, ({ from }) =>
+    Effect.mapError(cluster.request(from, request), (error) => toClusterError(operation, error))
   )
 }
+
+/** Lists all topics, or those of `names` that exist. It omits topics that the source hides or reports with an error. */
+export const listSourceTopics = (
+  cluster: Cluster,
+  names?: ReadonlyArray<string>
+): Effect.Effect<ReadonlyArray<SourceTopic>, ClusterError> =>
+  Effect.map(readMetadata(cluster, names), ({ topics }) =>
+    topics
+      .filter(({ errorCode, name }) => errorCode === errorCodes.NONE && name !== null)
+      .map(({ name, topicId, partitions, isInternal }) => ({
+        name: name!,
+        topicId,
+        partitions: partitions.length,
+        replicas: Math.max(1, partitions[0]?.replicaNodes.length ?? 1),
+        isInternal
+      }))
+      .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+  )
+
+/** Returns those of `names` for which the source confirms that it has no topic. */
+export const findAbsentTopics = (
+  cluster: Cluster,
+  names: ReadonlyArray<string>
+): Effect.Effect<ReadonlyArray<string>, ClusterError> =>
+  names.length === 0
+    ? Effect.succeed([])
+    : Effect.map(readMetadata(cluster, names), ({ topics }) =>
+        topics.filter(({ errorCode }) => errorCode === errorCodes.UNKNOWN_TOPIC_OR_PARTITION).map(({ name }) => name!)
+      )
 
 /** Returns undefined if the source does not support DescribeConfigs. */
 export const readSourceConfigs = (

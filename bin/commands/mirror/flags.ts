@@ -63,6 +63,11 @@ const changing = (action: "pause" | "resume", description: string) =>
     lazily(async () => (await load()).change({ action, ...flags }))
   )
 
+const allowAbandoned = toggle(
+  "allow-abandoned",
+  "Continue even if topics lack abandoned records that the source may still have"
+)
+
 const promote = command(
   "promote",
   "Waits until the source is quiet and everything is copied, then makes the mirror topics writable",
@@ -82,6 +87,7 @@ const promote = command(
       "allow-active-clients",
       "Skip the quiet period, and promote even if producers or groups still use the source"
     ),
+    allowAbandoned,
     dryRun: toggle("dry-run", "Show what the promotion would wait for or refuse, without changing anything"),
     verbose,
     ...clusterFlags
@@ -106,7 +112,7 @@ const rollback = command(
 const endFeed = command(
   "end-feed",
   "Permanently stops feeding promoted topics back to the source, after which they cannot be rolled back",
-  { name, topics: requiredTopics, excludedTopics, ...clusterFlags },
+  { name, topics: requiredTopics, excludedTopics, allowAbandoned, ...clusterFlags },
   (flags) => lazily(async () => (await load()).endFeed(flags))
 )
 

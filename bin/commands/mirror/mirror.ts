@@ -20,7 +20,7 @@ import {
   namesText,
   problemsOf
 } from "#replication/mirror/problems.ts"
-import { EXCLUDING } from "#replication/mirror/topic-patterns.ts"
+import { EXCLUDING, isSelected } from "#replication/mirror/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/read-text-file.ts"
@@ -189,17 +189,28 @@ export const restart = ({ name, ...flags }: TopicFlags & DiscardFlags) =>
         )
       )
 
-export const endFeed = ({ name, ...flags }: TopicFlags) =>
+interface EndFeedFlags {
+  readonly allowAbandoned: boolean
+}
+
+export const endFeed = ({ name, ...flags }: TopicFlags & EndFeedFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
     ? invalid("--topic: name the topics whose feed ends, or write '*' for all")
-    : withCluster(flags, (send) => endFeeds(send, name, patternsOf(flags)))
+    : withCluster(flags, (send) => endFeeds(send, name, patternsOf(flags), flags))
 
-export const endFeeds = Effect.fnUntraced(function* (send: Send, name: string, patterns: ReadonlyArray<string>) {
+export const endFeeds = Effect.fnUntraced(function* (
+  send: Send,
+  name: string,
+  patterns: ReadonlyArray<string>,
+  { allowAbandoned }: EndFeedFlags
+) {
   const last = yield* send("status", { name })
-  const topics = yield* send("end-feed", { name, topics: patterns })
+  yield* printWarnings(
+    abandonedCopyLines(last, (topic) => last.promoted.includes(topic) && isSelected(patterns, topic))
+  )
+  const topics = yield* send("end-feed", { name, topics: patterns, allowsAbandoned: allowAbandoned })
   if (topics.length === 0) return yield* print("none of the selected topics is fed back\n")
   yield* print(linesText(topics.map((topic) => `topic ${topic} is no longer fed back, and cannot be rolled back`)))
-  yield* printWarnings(abandonedCopyLines(last, (topic) => topics.includes(topic)))
 })
 
 const CONFIRMED = {

@@ -15,6 +15,7 @@ export interface PromoteFlags extends Pick<TopicFlags, "name" | "topics" | "excl
   readonly withoutSource: boolean
   readonly allowTransactional: boolean
   readonly allowActiveClients: boolean
+  readonly allowAbandoned: boolean
   readonly dryRun: boolean
   readonly verbose: boolean
 }
@@ -29,6 +30,7 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
     isWithoutSource: flags.withoutSource,
     allowsTransactional: flags.allowTransactional,
     allowsActiveClients: flags.allowActiveClients,
+    allowsAbandoned: flags.allowAbandoned,
     isDryRun: dryRun
   }
   // With `--without-source`, the mirror's last status is the only information about the source.

@@ -23,10 +23,19 @@ interface Gap {
 }
 
 /** Returns a warning for each affected topic. The source must have all partitions of the topics. */
-export const findDeletedAtSource = Effect.fnUntraced(function* (
+export const findDeletedAtSource = (
   mirror: OpenMirror,
   topics: ReadonlyArray<TopicState>
-): Effect.fn.Return<ReadonlyArray<string>, Failure> {
+): Effect.Effect<ReadonlyArray<string>, Failure> =>
+  Effect.map(findSourceGaps(mirror, topics), (gaps) =>
+    Array.from(gaps, ([topic, some]) => warningOf(mirror, topic, some))
+  )
+
+/** Returns the gaps of each affected topic. The source must have all partitions of the topics. */
+export const findSourceGaps = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  topics: ReadonlyArray<TopicState>
+): Effect.fn.Return<ReadonlyMap<TopicState, ReadonlyArray<Gap>>, Failure> {
   const { log, source } = mirror
   const places = topics.flatMap((topic) =>
     topic.partitions.map((state) => ({ topic: sourceTopicOf(log.state, topic), partition: state.partition, state }))
@@ -39,8 +48,7 @@ export const findDeletedAtSource = Effect.fnUntraced(function* (
     const nextOffset = Math.min(yield* toLocalOffset(mirror, state, start), sharedEndOf(log.state, state))
     if (nextOffset > state.logStartOffset) gaps.push({ state, nextOffset })
   }
-  const byTopic = Map.groupBy(gaps, ({ state }) => state.topic)
-  return Array.from(byTopic, ([topic, some]) => warningOf(mirror, topic, some))
+  return Map.groupBy(gaps, ({ state }) => state.topic)
 })
 
 const warningOf = ({ log }: OpenMirror, { name, topicId }: TopicState, gaps: ReadonlyArray<Gap>): string => {

@@ -117,7 +117,7 @@ const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptio
     writers: byTopic([...input.reports.values()].flatMap(({ forwarded }) => forwarded?.writers ?? [])),
     isSwitched: findSwitched(input.reports),
     promoted: promotedOf(input.state, mirror.document.name),
-    recoverable: new Set(status.abandonedCopies?.filter(({ fix }) => fix !== "copy").map(({ topic }) => topic)),
+    abandoned: byTopic(status.abandonedCopies ?? []),
     readers: readersByTopic(input.state),
     activeGroups: activeGroups && new Map(activeGroups.map((each) => [each.group, each])),
     wayBack: byTopic(ifFresh(observed?.wayBack)?.topics ?? []),
@@ -269,8 +269,8 @@ const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
       ? null
       : sourceGroupsOf(readers, activeGroups, groupsWithMembers)
   const movedGroups = groupsWithMembers === undefined ? null : movedGroupsOf(topic, readers, groupsWithMembers)
-  const isRecoverable = facts.recoverable.has(topic.name)
-  const situation = { document, atMs, stage, sourceProducers, sourceGroups, isRecoverable }
+  const abandoned = facts.abandoned.get(topic.name)?.[0]
+  const situation = { document, atMs, stage, sourceProducers, sourceGroups, abandoned }
   const { blockers, step } = conclude(facts.isPaused ? [PAUSED] : given.findingsOf(situation))
   const shortened = <Item>(items: ReadonlyArray<Item> | null) => items && shortenedTo(items, facts.options.clientsMax)
   return {

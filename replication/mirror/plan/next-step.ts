@@ -8,6 +8,7 @@ import { type TopicState } from "#core/log/state/log-state.ts"
 import { type SourceGroup, type SourceProducer, type Stage, type Step, STEPS } from "#regions/status/mirror-plan.ts"
 import { durationText, isoTime } from "#regions/status/words.ts"
 import { mirrorLimits } from "../limits.ts"
+import { type AbandonedCopy } from "../abandoned-copies.ts"
 import { type MirrorDocument } from "../mirror-document.ts"
 import { type TopicStatus } from "../mirror-status.ts"
 import { divergedOf } from "../mirrored-topic.ts"
@@ -31,8 +32,8 @@ export interface Situation {
   /** Null if unknown. */
   readonly sourceProducers: ReadonlyArray<SourceProducer> | null
   readonly sourceGroups: ReadonlyArray<SourceGroup> | null
-  /** Whether the topic lacks abandoned records that this mirror may still recover (abandoned-copies.ts). */
-  readonly isRecoverable: boolean
+  /** Present if the topic lacks abandoned records that the source may still have. */
+  readonly abandoned: AbandonedCopy | undefined
 }
 
 export const conclude = (findings: ReadonlyArray<Finding>): { readonly blockers: Lines; readonly step: Step } => ({
@@ -48,7 +49,8 @@ export const promotionFindings = (
   { topic, status, problems }: { readonly topic: TopicState; readonly status: TopicStatus; readonly problems: Lines }
 ): ReadonlyArray<Finding> => {
   // A restart deletes the intact records too, so the mirror must be able to copy them again.
-  const recovers = situation.isRecoverable && status.lag !== undefined && situation.document.start !== "latest"
+  const recovers =
+    situation.abandoned?.isReplaceable === true && status.lag !== undefined && situation.document.start !== "latest"
   const fix = divergedOf(topic).length > 0 || recovers ? "restart" : isUnverified(topic) ? "verify" : "inspect"
   const allProblems = [...problems, ...status.partitions.flatMap(({ trouble }) => trouble ?? [])]
   return [
@@ -102,7 +104,7 @@ const lateWriterFindings = (producers: Situation["sourceProducers"]): ReadonlyAr
 
 /** `refusals` is the result of the controller's check of the source, or undefined if there is no recent result. */
 export const rollbackFindings = (
-  { stage, sourceProducers, sourceGroups, isRecoverable }: Situation,
+  { stage, sourceProducers, sourceGroups, abandoned }: Situation,
   { partitions }: FedTopicStatus,
   refusals: Lines | undefined
 ): ReadonlyArray<Finding> => [
@@ -112,8 +114,8 @@ export const rollbackFindings = (
   ...blocking("inspect", refusals ?? [UNCHECKED_SOURCE]),
   ...(stage === "rolling-back" ? [{ step: "finish-rollback" } as const] : []),
   ...(partitions.some(({ stop }) => stop === "diverged") ? [] : lateWriterFindings(sourceProducers)),
-  // The status advises a rollback and a restart, which need the feed.
-  ...(isRecoverable ? [{ step: "inspect" } as const] : []),
+  // The status describes the recovery, and `end-feed` would refuse the topic.
+  ...(abandoned?.fix === "rollback" ? [{ step: "inspect" } as const] : []),
   // Ending the feed would leave these groups without new records.
   { step: sourceGroups === null ? "inspect" : sourceGroups.length > 0 ? "move-groups" : "end-feed" }
 ]

@@ -15,6 +15,7 @@ import { AT_ONCE, promote, rollBack, setUp, verify } from "./two-way-mirror.ts"
 /** Commands go to an agent of the first region, and writes to one of the last. */
 const [commandRegion, , clientRegion] = REGIONS
 const LACKS = /lacks? abandoned records that the source may still have/
+const ADVISES_COPY = /another mirror.*meridian.placement under `settings`/
 
 const setUpPinned = ({ fields = {}, configs = {}, region = commandRegion } = {}) =>
   setUp({ configs, fields: { settings: { [PLACEMENT_CONFIG]: `local:${region}` }, ...fields } })
@@ -42,11 +43,15 @@ const setUpPromoted = (options = {}) => {
   return made
 }
 
+const endFeed = (m: ScriptedMirror, allowAbandoned: boolean) =>
+  m.command((send) => endFeeds(send, "old", ["orders"], { allowAbandoned }))
+
 const problems = (m: ScriptedMirror): string => problemsOf(m.ask("status")).join("\n")
 const planned = (m: ScriptedMirror) => m.ask("plan").topics.shown[0]
 
 const assertRestartRecovers = (m: ScriptedMirror): void => {
   assert.match(problems(m), /topic orders: it lacks abandoned .* run `meridian mirror restart old --topic orders`/)
+  assert.include(problems(m), "committed offsets")
   assert.strictEqual(planned(m).step, "restart")
   assert.match(planned(m).blockers.join(), LACKS)
   for (const dryRun of [true, false]) {
@@ -59,6 +64,14 @@ const assertRestartRecovers = (m: ScriptedMirror): void => {
   assert.notMatch(m.statusText(), LACKS)
   assert.match(verify(m).output, /orders: equal \(3 records/)
   assert.strictEqual(promote(m).exitCode, 0)
+}
+
+const assertAdvisesCopy = (m: ScriptedMirror): void => {
+  for (const text of [problems(m), promote(m).output]) {
+    assert.match(text, ADVISES_COPY)
+    assert.notInclude(text, "mirror restart")
+  }
+  assert.strictEqual(planned(m).step, "inspect")
 }
 
 it("verify does not mistake an abandoned batch for a stale write", () => {
@@ -74,6 +87,48 @@ it("promote refuses a topic with abandoned records until it is copied again", ()
   assertRestartRecovers(abandon(setUpPinned().m))
 })
 
+it("accepting the loss does not skip the records that are not copied yet", () => {
+  const { m, orders } = setUpPinned()
+  assert.match(promote(abandon(m)).output, /promote old --allow-abandoned --topic orders/)
+  m.write(orders, 2)
+  const { exitCode, output } = promote(m, { allowAbandoned: true })
+  assert.strictEqual(exitCode, 0)
+  assert.match(output, LACKS)
+  assert.strictEqual(m.endOf("orders"), 5)
+})
+
+it("an older program, which has no --allow-abandoned, gets a warning", () => {
+  const m = abandon(setUpPinned().m)
+  assert.match(m.ask("promote", AT_ONCE).warnings.join(), LACKS)
+  assert.deepEqual(m.ask("end-feed"), ["orders"])
+})
+
+it("no restart is advised for a topic that no longer matches", () => {
+  const { m } = setUpPinned()
+  m.topic("other")
+  const settings = { [PLACEMENT_CONFIG]: `local:${commandRegion}` }
+  assert.exists(m.apply({ forward: true, reverse: true, settings, topics: { include: ["other"] } }).applied)
+  assertAdvisesCopy(abandon(m))
+})
+
+it("no restart is advised if the source has deleted intact records", () => {
+  const { m, orders } = setUpPromoted()
+  orders.deleteBefore(1)
+  m.source.changed()
+  assert.match(problems(abandon(m, 2)), ADVISES_COPY)
+  assert.strictEqual(rollBack(m).exitCode, 0)
+  m.pass(3_000)
+  assertAdvisesCopy(m)
+})
+
+it("a topic that the source hides does not count as gone", () => {
+  const m = abandon(setUpPromoted().m)
+  m.source.hidden.add("orders")
+  m.source.changed()
+  m.pass(5_000)
+  assert.match(problems(m), LACKS)
+})
+
 it("the plan advises no restart that would copy nothing", () => {
   const { m, orders } = setUpPinned({ fields: { start: "latest" } })
   m.write(orders, 1)
@@ -85,7 +140,7 @@ it("the plan advises no restart that would copy nothing", () => {
 
 it("the plan advises a rollback and a restart, and not the end of the feed", () => {
   const m = abandon(setUpPromoted().m)
-  assert.match(problems(m), /rollback old --topic orders` and then `meridian mirror restart/)
+  assert.match(problems(m), /rollback old --topic orders` and then run `meridian mirror restart/)
   assert.match(m.ask("plan").problems.join(), LACKS)
   assert.deepInclude(planned(m), { step: "inspect", blockers: [] })
   assert.strictEqual(rollBack(m).exitCode, 0)
@@ -140,10 +195,12 @@ it("a forced promotion, the plan and the deletion of the mirror warn of the reco
   assert.match(m.command((send) => deleteMirror(send, "old", { deleteTopics: false })).output, LACKS)
 })
 
-it("end-feed warns of the records even while the mirror is paused, and the warning stays", () => {
+it("end-feed needs --allow-abandoned even while the mirror is paused, and the warning stays", () => {
   const m = abandon(setUpPromoted().m)
   m.ask("pause")
-  assert.match(m.command((send) => endFeeds(send, "old", ["orders"])).output, LACKS)
+  assert.notStrictEqual(endFeed(m, false).exitCode, 0)
+  assert.lengthOf(m.ask("status").fedBack, 1)
+  assert.match(endFeed(m, true).output, /lack abandoned [^]*no longer fed back/)
   assert.match(m.ask("status").warnings.join(), /lacks abandoned .* another mirror/)
 })
 

@@ -22,6 +22,7 @@ const NO_FLAGS = {
   withoutSource: false,
   allowTransactional: false,
   allowActiveClients: false,
+  allowAbandoned: false,
   dryRun: false,
   verbose: false
 }

@@ -5,7 +5,7 @@ import { rollBackTopics } from "../../../bin/commands/mirror/rollback.ts"
 import { verifyTopics } from "../../../bin/commands/mirror/verify.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
-const FLAGS = { name: "old", topics: [], excludedTopics: [], dryRun: false, verbose: false }
+const FLAGS = { name: "old", topics: [], excludedTopics: [], allowAbandoned: false, dryRun: false, verbose: false }
 export const AT_ONCE = { allowsActiveClients: true }
 
 /** The topic "orders" has three records in both clusters. */
