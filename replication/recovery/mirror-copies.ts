@@ -25,6 +25,7 @@ import { abortMarkers, buildCopy } from "../mirror/copied-batches.ts"
 import { type BackupFacts } from "./backup-facts.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { listedAs } from "../mirror/forward/copied-sequences.ts"
+import { clientProducerIdOf } from "../mirror/source-producer-ids.ts"
 import { recoveryLimits } from "./limits.ts"
 import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./found-segment.ts"
 import { type OffsetRange, type PartsAt } from "./index-walk.ts"
@@ -58,7 +59,7 @@ type Copying<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | Recover
  * Decides the author of a segment that either producers or a mirror may have written. A mirror wrote it if each run is
  * the first batch of its partition, or a repetition of that batch. A topic that is not a mirror topic now may have been
  * promoted, or this recovery may have just recreated it. In that case the log or another segment must prove that a
- * mirror wrote to the topic, because a producer can send the same bytes twice.
+ * mirror wrote to the topic, because a producer can send the same bytes twice. A forwarded write is proof enough.
  */
 export const resolveAuthor = Effect.fnUntraced(function* (
   parts: CopyParts,
@@ -70,9 +71,9 @@ export const resolveAuthor = Effect.fnUntraced(function* (
   for (const [index, partition] of partitions.entries()) {
     if (partition?.highWatermark === 0) firstCrcs.set(partition, segment.firstCrcs[index])
   }
-  if (segment.author === "mirror") {
+  if (segment.author === "mirror" || hasForwardedWrite(state, segment)) {
     for (const { topicId } of segment.runs) copiedTopics.add(topicId)
-    return segment
+    return segment.author === "mirror" ? segment : asFirstCopies(segment)
   }
   // Below format level 5, only a mirror writes transactional batches.
   const isTransactional = segment.runs.some(({ batches }) => batches[0]!.transaction !== undefined)
@@ -88,9 +89,19 @@ export const resolveAuthor = Effect.fnUntraced(function* (
       isMirrored(partition.topic) ||
       (partition.highWatermark > 0 && (copiedTopics.has(topicId) || order.isAnyCopyOf(topicId)))
   }
-  return isCopy
-    ? { ...segment, author: "mirror", runs: segment.runs.map(asFirstCopy) }
-    : { ...segment, author: "producers" }
+  return isCopy ? asFirstCopies(segment) : { ...segment, author: "producers" }
+})
+
+/** Only a mirror brings back the producer ids under which this cluster forwards writes. A new topic is in term 0. */
+const hasForwardedWrite = ({ clusterId }: MutableLogState, { forwarded }: FoundSegment): boolean =>
+  forwarded
+    .flat()
+    .some(({ producerId }) => clientProducerIdOf({ clusterId: clusterId!, term: 0 }, producerId) !== undefined)
+
+const asFirstCopies = (segment: FoundSegment): FoundSegment => ({
+  ...segment,
+  author: "mirror",
+  runs: segment.runs.map(asFirstCopy)
 })
 
 /** Returns whether the topic is or was a mirror topic, or is so new that this recovery may have created it for a mirror's copies. */

@@ -259,6 +259,26 @@ it.live("an overtaken copy is kept if another producer with the same id has used
   })
 )
 
+it.live.each(["before", "after"])(
+  "a forwarded first record is restored once if its failed retry comes %s it",
+  (order) =>
+    Effect.gen(function* () {
+      const { backup, put, recover, read } = yield* makeRecoveryWorld()
+      yield* backup.settle([{ kind: "raise-format", level: 6 }])
+      yield* backup.settle([{ kind: "allocate-producer-ids" }])
+      const clientId = backup.state.nextProducerId - 1
+      const producerId = forwardedIdOf({ clusterId: backup.clusterId, term: 0 }, clientId)
+      const batches = [
+        sequenced("source 0", 0, { producerId: clientId }),
+        copied(0, 0, { producerId, producerEpoch: 0, baseSequence: 0 })
+      ]
+      for (const [index, batch] of (order === "before" ? batches : batches.toReversed()).entries())
+        yield* put(1 + index, [batch])
+      assert.include(yield* recover(ACCEPT), "agents can start now")
+      assert.deepEqual(yield* read(), ["0 source 0"])
+    })
+)
+
 const [OWN, RETRY] = [produced("own"), sequenced("source 2", 0)]
 const IN_TRANSACTION = { isTransactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
 
