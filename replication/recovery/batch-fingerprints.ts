@@ -42,6 +42,10 @@ export class MovedBatches {
   readonly #counts = new Map<string, number>()
   #hasCompacted = false
 
+  get hasCompacted(): boolean {
+    return this.#hasCompacted
+  }
+
   add(bytes: Buffer, at: number): void {
     const fingerprint = fingerprintOf(bytes, at)
     this.#counts.set(fingerprint, (this.#counts.get(fingerprint) ?? 0) + 1)

@@ -78,6 +78,10 @@ interface Moved extends TopicPartition {
   readonly originals: Map<string | number, Array<number>>
   /** The last offset that is known to have a mirror's batch. An output does not show who wrote its batches. */
   copiedOffset: number
+  /** The last offset of a mirror's batch that cannot be compared, because the move has not copied that offset. */
+  uncomparedOffset: number
+  /** Whether the move has another batch in the place of a mirror's. A promotion has then refused that copy and the later ones. */
+  hasRefusedCopy: boolean
 }
 
 /** Consecutive batches of an output. */
@@ -159,7 +163,8 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
     const later = yield* readCoveringRuns(search, runs, [range])
     if (later.length === 0) continue
     const sources = sourcesOf(later, range)
-    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), copiedOffset: -1 })
+    const copies = { copiedOffset: -1, uncomparedOffset: -1, hasRefusedCopy: false }
+    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), ...copies })
   }
   return moved
 })
@@ -209,18 +214,32 @@ const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): v
   batchHeader.walkBatches(bytes, (at) => {
     if (isPack && batchHeader.isControl(bytes, at)) return
     const offset = isPack ? 0 : batchHeader.baseOffset(bytes, at)
-    if (offset > 0) moved.copiedOffset = Math.max(moved.copiedOffset, offset)
-    const key = offset > 0 ? offset : moved.batches.match(bytes, at)
-    if (key === undefined || (offset > 0 && !moved.sources.some((each) => each.run && endsIn(each, bytes, at)))) return
+    const key = offset > 0 ? matchCopy(moved, bytes, at) : moved.batches.match(bytes, at)
+    if (key === undefined) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address
     moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
   })
 }
 
-const draftStandIns = Effect.fnUntraced(function* (
-  parts: StandInParts,
-  { sources, originals, copiedOffset }: Moved
-): Reading<ReadonlyArray<Draft>> {
+/** Returns the offset of a mirror's batch if the move has that batch too. The buckets also have the copies that the log refused. */
+const matchCopy = (moved: Moved, bytes: Buffer, at: number): number | undefined => {
+  const offset = batchHeader.baseOffset(bytes, at)
+  if (!moved.sources.some((each) => each.run && endsIn(each, bytes, at))) {
+    moved.uncomparedOffset = Math.max(moved.uncomparedOffset, offset)
+    return undefined
+  }
+  if (!moved.batches.has(bytes, at)) {
+    // Compaction may have removed the whole batch.
+    moved.hasRefusedCopy ||= !moved.batches.hasCompacted
+    return undefined
+  }
+  moved.copiedOffset = Math.max(moved.copiedOffset, offset)
+  return offset
+}
+
+const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<ReadonlyArray<Draft>> {
+  const { sources, originals } = moved
+  const copiedOffset = Math.max(moved.copiedOffset, moved.hasRefusedCopy ? -1 : moved.uncomparedOffset)
   const drafts: Array<Draft> = []
   let createdAtMs = parts.state.timeMs
   let isAfterHole = false

@@ -167,6 +167,18 @@ it.live("a moved mirror topic keeps the offsets of its source, and stays a mirro
   })
 )
 
+it.live("a moved record comes back although a copy that the promotion refused has its offset", () =>
+  Effect.gen(function* () {
+    const world = yield* makeWorld([])
+    yield* world.configure({ [PLACEMENT_CONFIG]: "local:b2", [MIRROR_CONFIG]: "old" })
+    yield* world.put(1, [copied(0, 1)])
+    yield* world.put(2, [copied(2, 3)])
+    yield* world.putMoved(0, [copied(0, 0), copied(1, 1), produced("own")])
+    assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
+    assert.deepEqual((yield* world.read()).slice(0, 3), ["0 source 0", "1 source 1", "2 own"])
+  })
+)
+
 it.live("a resumed recovery does not replace the records that it has restored at other offsets", () =>
   Effect.gen(function* () {
     const world = yield* makeWorld([])
