@@ -101,7 +101,9 @@ export const promote = Effect.fnUntraced(function* (user: SwarmUser, topic: stri
   const { model, coverage } = user.swarm
   const configs = model.state.topicByName(topic)?.configs
   const isCopying = configs?.has(MIRROR_CONFIG) === true && !configs.has(MIRROR_SEALED_CONFIG)
-  const atSource = model.recordsOf(topic).filter(({ acknowledgedBy }) => acknowledgedBy === "source")
+  const atSource = model
+    .recordsOf(topic)
+    .filter((record) => record.acknowledgedBy === "source" && !record.isDeletedAtSource)
   const isAlone = model.runningPromotions++ === 0
   const allowsActiveClients = user.swarm.has("late-writer")
   let response: Promotion | undefined
