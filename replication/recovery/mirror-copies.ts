@@ -59,7 +59,7 @@ type Copying<A> = Effect.fn.Return<A, MetadataError | ObjectStoreError | Recover
  * Decides the author of a segment that either producers or a mirror may have written. A mirror wrote it if each run is
  * the first batch of its partition, or a repetition of that batch. A topic that is not a mirror topic now may have been
  * promoted, or this recovery may have just recreated it. In that case the log or another segment must prove that a
- * mirror wrote to the topic, because a producer can send the same bytes twice. A forwarded write is proof enough.
+ * mirror wrote to the topic, because a producer can send the same bytes twice.
  */
 export const resolveAuthor = Effect.fnUntraced(function* (
   parts: CopyParts,
@@ -71,9 +71,9 @@ export const resolveAuthor = Effect.fnUntraced(function* (
   for (const [index, partition] of partitions.entries()) {
     if (partition?.highWatermark === 0) firstCrcs.set(partition, segment.firstCrcs[index])
   }
-  if (segment.author === "mirror" || hasForwardedWrite(state, segment)) {
+  if (segment.author === "mirror") {
     for (const { topicId } of segment.runs) copiedTopics.add(topicId)
-    return segment.author === "mirror" ? segment : asFirstCopies(segment)
+    return segment
   }
   // Below format level 5, only a mirror writes transactional batches.
   const isTransactional = segment.runs.some(({ batches }) => batches[0]!.transaction !== undefined)
@@ -91,6 +91,10 @@ export const resolveAuthor = Effect.fnUntraced(function* (
   }
   return isCopy ? asFirstCopies(segment) : { ...segment, author: "producers" }
 })
+
+/** Decides the author if the segment itself proves it. That must precede the search for overtaken copies (overtaken-copies.ts). */
+export const withProvenAuthor = (state: MutableLogState, segment: FoundSegment): FoundSegment =>
+  segment.author === "either" && hasForwardedWrite(state, segment) ? asFirstCopies(segment) : segment
 
 /** Only a mirror brings back the producer ids under which this cluster forwards writes. A new topic is in term 0. */
 const hasForwardedWrite = ({ clusterId }: MutableLogState, { forwarded }: FoundSegment): boolean =>

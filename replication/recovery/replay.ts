@@ -56,7 +56,8 @@ import {
   findDisplacedOffsets,
   fitCopies,
   promotedTopicIdsOf,
-  resolveAuthor
+  resolveAuthor,
+  withProvenAuthor
 } from "./mirror-copies.ts"
 import { carryOvertakenCopies } from "./overtaken-copies.ts"
 import { ProducerHistory } from "./producer-history.ts"
@@ -256,7 +257,7 @@ const reportUncompared = Effect.fnUntraced(function* (replay: Replay, found: Fou
   const { state, replaced, hasEarlierGaps, passedGaps } = replay
   if (!hasEarlierGaps) return
   const uncompared = replaced === undefined ? [] : yield* replaced.findUncompared(found)
-  const mayBeCopy = found.author === "either" && isInGap(passedGaps, found.stored.address)
+  const mayBeCopy = withProvenAuthor(state, found).author === "either" && isInGap(passedGaps, found.stored.address)
   for (const run of mayBeCopy ? found.runs : uncompared) {
     const partition = partitionOf(replay, run)
     if (partition === undefined) continue
@@ -285,7 +286,7 @@ const commitDue = Effect.fnUntraced(function* (replay: Replay, addedBeforeMs: nu
 const commit = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying {
   // The listing can include a remainder that has been committed since.
   if (found.lateRanges !== undefined && replay.state.segments.has(found.segmentId)) return replay.retries.remove(found)
-  const { remainders, segment } = yield* planCarriedSteps(replay, found)
+  const { remainders, segment } = yield* planCarriedSteps(replay, withProvenAuthor(replay.state, found))
   const commitRemainder = (remainder: FoundSegment) => commitPlanned(replay, remainder, remainder)
   for (const remainder of remainders) yield* commitRemainder(remainder)
   const isLate = isInGap(replay.passedGaps, found.stored.address)

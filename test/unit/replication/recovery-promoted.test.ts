@@ -279,6 +279,24 @@ it.live.each(["before", "after"])(
     })
 )
 
+it.live.each(["first", "second"])(
+  "a %s recovery keeps a forwarded first record that a producer has overtaken",
+  (which) =>
+    Effect.gen(function* () {
+      const { backup, put, recover, read } = yield* mirroredWorld
+      yield* backup.settle([{ kind: "raise-format", level: 6 }])
+      yield* backup.settle([{ kind: "allocate-producer-ids" }])
+      const producerId = forwardedIdOf({ clusterId: backup.clusterId, term: 0 }, backup.state.nextProducerId - 1)
+      yield* put(which === "first" ? 2 : 1, [copied(0, 0, { producerId, producerEpoch: 0, baseSequence: 0 })], ONLY_B2)
+      yield* put(which === "first" ? 1 : 2, [produced("own")])
+      if (which === "second") yield* recover({ ...ACCEPT, unavailable: ["b2"] })
+      const report = yield* recover({ ...CONSENT, searchAgain: true })
+      assert.deepEqual(yield* read(), ["0 own", "1 source 0"])
+      assert.include(report, "source offsets 0 to 0 are carried over")
+      assert.notInclude(report, "would repeat")
+    })
+)
+
 const [OWN, RETRY] = [produced("own"), sequenced("source 2", 0)]
 const IN_TRANSACTION = { isTransactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
 
