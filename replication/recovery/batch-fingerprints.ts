@@ -40,15 +40,13 @@ export class MovedBatchBudget {
 /** The moved batches of one partition. */
 export class MovedBatches {
   readonly #counts = new Map<string, number>()
+  readonly #byOffset = new Map<number, string>()
   #hasCompacted = false
-
-  get hasCompacted(): boolean {
-    return this.#hasCompacted
-  }
 
   add(bytes: Buffer, at: number): void {
     const fingerprint = fingerprintOf(bytes, at)
     this.#counts.set(fingerprint, (this.#counts.get(fingerprint) ?? 0) + 1)
+    this.#byOffset.set(batchHeader.baseOffset(bytes, at), fingerprint)
     this.#hasCompacted ||= isCompacted(bytes, at)
   }
 
@@ -66,6 +64,12 @@ export class MovedBatches {
   /** Like `match`, but a moved batch matches any number of times. */
   has(bytes: Buffer, at: number): boolean {
     return this.#candidatesOf(bytes, at).some((each) => this.#counts.has(each))
+  }
+
+  /** Like `has`, for a mirror's copy. An equal batch at another offset does not match, because it may be a producer's retry. */
+  hasAtOffset(bytes: Buffer, at: number): boolean {
+    const moved = this.#byOffset.get(batchHeader.baseOffset(bytes, at))
+    return moved !== undefined && this.#candidatesOf(bytes, at).includes(moved)
   }
 
   #candidatesOf(bytes: Buffer, at: number): ReadonlyArray<string> {

@@ -43,7 +43,7 @@ import { buildCopy } from "../mirror/copied-batches.ts"
 import { fingerprintOf, MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
 import { offsetsText } from "./doubts.ts"
 import { bytesOfRun } from "./found-segment.ts"
-import { type OffsetRange } from "./index-walk.ts"
+import { type OffsetRange, overlap } from "./index-walk.ts"
 import { readRunBytes, type RunPlace } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
 import { locateAll, type OutputSearch, readCoveringRuns, type Source, sourcesOf } from "./output-search.ts"
@@ -80,8 +80,10 @@ interface Moved extends TopicPartition {
   copiedOffset: number
   /** The last offset of a mirror's batch that cannot be compared, because the move has not copied that offset. */
   uncomparedOffset: number
-  /** Whether the move has another batch in the place of a mirror's. A promotion has then refused that copy and the later ones. */
-  hasRefusedCopy: boolean
+  /** The creation time of the newest segment with such a batch. */
+  uncomparedMs: number
+  /** Whether the moved batches suggest a promotion, which may have refused the copies that cannot be compared. */
+  mayBePromoted: boolean
 }
 
 /** Consecutive batches of an output. */
@@ -115,6 +117,7 @@ export const findStandIns = Effect.fnUntraced(function* (
   for (const partition of moved.values()) {
     const drafts = yield* draftStandIns(parts, partition)
     for (const draft of drafts) standIns.push(standInOf(parts, partition, draft))
+    yield* reportAssumedCopies(parts, partition, drafts)
     yield* reportUnknownAuthor(parts, partition, drafts)
   }
   return standIns
@@ -128,6 +131,20 @@ const reportUnknownAuthor = ({ state, report }: StandInParts, moved: Moved, draf
   return report(
     `${topic.name}/${moved.partition} ${offsets} come back from a move as records of producers. ` +
       "If the mirror had copied them, their transactions are aborted, and a carry-over would repeat the others\n"
+  )
+}
+
+/** A later copy is no proof, but treating these batches as those of producers would promote every moved mirror topic. */
+const reportAssumedCopies = ({ state, report }: StandInParts, moved: Moved, drafts: ReadonlyArray<Draft>) => {
+  const [topic, first] = [state.topicById(moved.topicId), drafts[0]]
+  if (topic === undefined || !isMirrored(topic) || first?.isCopy !== true || moved.mayBePromoted) return Effect.void
+  const last = moved.sources.findLast(({ run, baseOffset }) => run && baseOffset < moved.uncomparedOffset)
+  const fromOffset = Math.max(first.baseOffset, moved.copiedOffset + 1)
+  const nextOffset = Math.min(last?.nextOffset ?? 0, drafts.find(({ isCopy }) => !isCopy)?.baseOffset ?? Infinity)
+  if (nextOffset <= fromOffset) return Effect.void
+  return report(
+    `${topic.name}/${moved.partition} ${offsetsText(fromOffset, nextOffset)} come back from a move as the mirror's copies. ` +
+      "If a promotion with --without-source followed the backup, producers may have written them: repeat that promotion\n"
   )
 }
 
@@ -163,7 +180,7 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
     const later = yield* readCoveringRuns(search, runs, [range])
     if (later.length === 0) continue
     const sources = sourcesOf(later, range)
-    const copies = { copiedOffset: -1, uncomparedOffset: -1, hasRefusedCopy: false }
+    const copies = { copiedOffset: -1, uncomparedOffset: -1, uncomparedMs: 0, mayBePromoted: false }
     moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), ...copies })
   }
   return moved
@@ -181,9 +198,11 @@ const addMovedBatches = Effect.fnUntraced(function* (
     batchHeader.walkBatches(bytes, (at) => {
       if (!endsIn(range, bytes, at)) return
       if (budget.take()) moved.batches.add(bytes, at)
+      const kind = hasOwnRange(state) && producerIdKindOf(state, batchHeader.producerId(bytes, at))
+      moved.mayBePromoted ||= kind === "own"
       // Only a mirror writes the transactions of another cluster's producers.
-      const isForeign = hasOwnRange(state) && producerIdKindOf(state, batchHeader.producerId(bytes, at)) === "foreign"
-      if (isForeign && batchHeader.isTransactional(bytes, at)) moved.copiedOffset = batchHeader.baseOffset(bytes, at)
+      if (kind === "foreign" && batchHeader.isTransactional(bytes, at))
+        moved.copiedOffset = batchHeader.nextOffset(bytes, at) - 1
     })
   }
 })
@@ -211,35 +230,37 @@ const addOriginals = Effect.fnUntraced(function* (
 
 const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): void => {
   const isPack = isPackId(address.segmentId)
+  let isCopy = false
+  batchHeader.walkBatches(bytes, (at) => {
+    isCopy ||= !isPack && batchHeader.baseOffset(bytes, at) > 0
+  })
   batchHeader.walkBatches(bytes, (at) => {
     if (isPack && batchHeader.isControl(bytes, at)) return
-    const offset = isPack ? 0 : batchHeader.baseOffset(bytes, at)
-    const key = offset > 0 ? matchCopy(moved, bytes, at) : moved.batches.match(bytes, at)
-    if (key === undefined) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address
-    moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
+    const key = isCopy ? matchCopy(moved, bytes, at, createdAtMs) : moved.batches.match(bytes, at)
+    if (key !== undefined) moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
   })
 }
 
 /** Returns the offset of a mirror's batch if the move has that batch too. The buckets also have the copies that the log refused. */
-const matchCopy = (moved: Moved, bytes: Buffer, at: number): number | undefined => {
-  const offset = batchHeader.baseOffset(bytes, at)
-  if (!moved.sources.some((each) => each.run && endsIn(each, bytes, at))) {
-    moved.uncomparedOffset = Math.max(moved.uncomparedOffset, offset)
-    return undefined
+const matchCopy = (moved: Moved, bytes: Buffer, at: number, createdAtMs: number): number | undefined => {
+  const copy = { baseOffset: batchHeader.baseOffset(bytes, at), nextOffset: batchHeader.nextOffset(bytes, at) }
+  if (!moved.sources.some((each) => each.run && overlap(each, copy))) {
+    moved.uncomparedOffset = Math.max(moved.uncomparedOffset, copy.baseOffset)
+    moved.uncomparedMs = Math.max(moved.uncomparedMs, createdAtMs)
+  } else if (moved.batches.hasAtOffset(bytes, at)) {
+    moved.copiedOffset = Math.max(moved.copiedOffset, copy.nextOffset - 1)
+    return copy.baseOffset
+  } else {
+    // The copy was refused, or compaction has removed it. Agents compact a mirror topic only after its promotion.
+    moved.mayBePromoted = true
   }
-  if (!moved.batches.has(bytes, at)) {
-    // Compaction may have removed the whole batch.
-    moved.hasRefusedCopy ||= !moved.batches.hasCompacted
-    return undefined
-  }
-  moved.copiedOffset = Math.max(moved.copiedOffset, offset)
-  return offset
+  return undefined
 }
 
 const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<ReadonlyArray<Draft>> {
-  const { sources, originals } = moved
-  const copiedOffset = Math.max(moved.copiedOffset, moved.hasRefusedCopy ? -1 : moved.uncomparedOffset)
+  const { sources, originals, copiedOffset, uncomparedMs } = moved
+  const uncomparedOffset = moved.mayBePromoted ? -1 : moved.uncomparedOffset
   const drafts: Array<Draft> = []
   let createdAtMs = parts.state.timeMs
   let isAfterHole = false
@@ -253,7 +274,11 @@ const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: M
     batchHeader.walkBatches(bytes, (at, length) => {
       const [offset, nextOffset] = [batchHeader.baseOffset(bytes, at), batchHeader.nextOffset(bytes, at)]
       if (!endsIn(range, bytes, at)) return
-      const isCopy = offset <= copiedOffset
+      const timestampMs = batchHeader.maxTimestamp(bytes, at)
+      const datedMs =
+        isAfterHole && timestampMs < segment.createdAtMs ? Math.max(createdAtMs, timestampMs) : createdAtMs
+      // A batch that is newer than a copy with a higher offset may have followed the refusal of that copy.
+      const isCopy = offset <= copiedOffset || (offset <= uncomparedOffset && datedMs <= uncomparedMs)
       const passedMs =
         (originals.get(offset) ?? originals.get(fingerprintOf(bytes, at)))?.shift() ??
         (isCopy ? undefined : timeOfRecordless(bytes, at))
@@ -261,8 +286,7 @@ const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: M
       const isAlone = passedMs !== undefined || isCarriedBatch(bytes, at)
       if (isAlone || open?.isCopy !== isCopy || open.batchCount === limits.segmentBatchesMax) open = undefined
       if (passedMs === undefined) {
-        const timestampMs = batchHeader.maxTimestamp(bytes, at)
-        if (isAfterHole && timestampMs < segment.createdAtMs) createdAtMs = Math.max(createdAtMs, timestampMs)
+        createdAtMs = datedMs
         open ??= { segment, byteOffset: run.byteOffset + at, createdAtMs, baseOffset, isCopy, ...EMPTY }
         if (open.batchCount++ === 0) drafts.push(open)
         open.byteLength += length

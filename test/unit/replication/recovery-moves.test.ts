@@ -4,8 +4,10 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { rewriteBatch } from "#core/compaction/rewrite-batch.ts"
+import { emptiedBatch, rewriteBatch } from "#core/compaction/rewrite-batch.ts"
 import { movedOutIdOf, outputIdOf } from "#core/log/format/rewrite.ts"
+import { buildMoveToBase } from "#core/log/state/producer-id-ranges.ts"
+import { isMirrored } from "#core/log/state/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
@@ -44,6 +46,7 @@ const makeWorld = Effect.fnUntraced(function* (values: ReadonlyArray<string>) {
 })
 
 const plain = (...values: ReadonlyArray<string>) => values.map((value) => produced(value))
+const valuesOf = (records: ReadonlyArray<string>) => records.map((record) => record.replace(/^\d+ /, ""))
 
 for (const fate of ["unavailable", "removed", "recreated"]) {
   it.live(`moved records come back if the bucket of their former region is ${fate}`, () =>
@@ -176,6 +179,100 @@ it.live("a moved record comes back although a copy that the promotion refused ha
     yield* world.putMoved(0, [copied(0, 0), copied(1, 1), produced("own")])
     assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
     assert.deepEqual((yield* world.read()).slice(0, 3), ["0 source 0", "1 source 1", "2 own"])
+  })
+)
+
+const makeMirroredWorld = Effect.tap(makeWorld([]), ({ backup, configure }) =>
+  Effect.andThen(
+    backup.settle([{ kind: "raise-format", level: 6 }]),
+    configure({ [PLACEMENT_CONFIG]: "local:b2", [MIRROR_CONFIG]: "old" })
+  )
+)
+
+const emptied = (original: SegmentBatch): SegmentBatch => ({ ...original, batch: emptiedBatch(original.batch, -1) })
+const [OWN, SOURCE_0, SOURCE_1] = [produced("own"), copied(0, 0), copied(1, 1)]
+const TWO_RECORDS = ["source 2", "source 3"].map((value) => ({ key: null, value: Buffer.from(value) }))
+
+for (const [name, copies, moved, values] of [
+  [
+    "the topic is compacted",
+    [copied(2, 4), copied(0, 1)],
+    [SOURCE_0, emptied(SOURCE_1), OWN],
+    ["own", "source 2", "source 3", "source 4"]
+  ],
+  [
+    "compaction has removed the batch at its offset",
+    [copied(0, 1), copied(2, 2), copied(4, 4)],
+    [SOURCE_0, SOURCE_1, emptied(OWN), OWN],
+    ["own", "source 2"]
+  ],
+  [
+    "it ends beyond the moved offsets",
+    [copied(2, 2, { records: TWO_RECORDS }), copied(0, 1)],
+    [SOURCE_0, SOURCE_1, OWN],
+    ["own", "source 2", "source 3"]
+  ],
+  [
+    "a retry of it has another offset",
+    [copied(0, 1), copied(2, 3)],
+    [SOURCE_0, SOURCE_1, produced("source 3"), OWN],
+    ["own", "source 2", "source 3"]
+  ],
+  ["it is the partition's first copy", [copied(0, 1)], [OWN], ["own", "source 0", "source 1"]]
+] as const) {
+  it.live(`a refused copy does not make a moved record a mirror's if ${name}`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeMirroredWorld
+      for (const [index, copy] of copies.entries()) yield* world.put(1 + index, [copy])
+      yield* world.putMoved(0, moved)
+      const report = yield* world.recover(WITHOUT_B2)
+      assert.includeMembers(valuesOf(yield* world.read()), [...values])
+      assert.isFalse(isMirrored((yield* world.state).topicById(TOPIC)))
+      assert.match(report, /come back from a move as records of producers[^]*agents can start now/)
+    })
+  )
+}
+
+it.live("accepted copies come back if compaction has removed one of them before the move", () =>
+  Effect.gen(function* () {
+    const world = yield* makeMirroredWorld
+    yield* world.put(1, [copied(0, 1)])
+    yield* world.put(3, [copied(4, 4)])
+    yield* world.putMoved(0, [SOURCE_0, emptied(SOURCE_1), emptied(copied(2, 2)), copied(3, 3)])
+    assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
+    assert.deepEqual(valuesOf(yield* world.read()), ["source 0", "source 1", "source 3", "source 4"])
+  })
+)
+
+for (const proof of ["producer id", "timestamp", "predecessor"]) {
+  it.live(`a moved record's ${proof} shows that a copy beyond the moved offsets was refused`, () =>
+    Effect.gen(function* () {
+      const world = yield* makeMirroredWorld
+      const producerId = buildMoveToBase({ clusterId: world.backup.clusterId, nextProducerId: 0 }).base
+      yield* world.put(1, [copied(5, 5)])
+      if (proof === "producer id") yield* world.putMoved(0, [sequenced("own", 0, { producerId })])
+      else if (proof === "timestamp")
+        yield* world.putMoved(1, [produced("own", { timestampMs: world.backupMs + 400_000 })], { second: 500 })
+      else {
+        yield* world.put(400, plain("earlier"))
+        yield* world.putMoved(0, plain("earlier", "own"), { second: 500 })
+      }
+      assert.include(yield* world.recover(WITHOUT_B2), "agents can start now")
+      assert.includeMembers(valuesOf(yield* world.read()), ["own", "source 5"])
+      assert.isFalse(isMirrored((yield* world.state).topicById(TOPIC)))
+    })
+  )
+}
+
+it.live("moved records are listed if only a copy beyond them suggests that they are a mirror's", () =>
+  Effect.gen(function* () {
+    const world = yield* makeMirroredWorld
+    yield* world.put(1, [copied(0, 1)])
+    yield* world.put(2, [copied(3, 3)])
+    yield* world.putMoved(0, [SOURCE_0, SOURCE_1, OWN])
+    const report = yield* world.recover(WITHOUT_B2)
+    assert.deepEqual(yield* world.read(), ["0 source 0", "1 source 1", "2 own", "3 source 3"])
+    assert.include(report, "orders/0 offsets 2 to 2 come back from a move as the mirror's copies")
   })
 )
 
