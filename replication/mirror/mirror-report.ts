@@ -184,6 +184,8 @@ export const MirrorReport = Schema.Struct({
   mirror: Schema.String,
   /** The reason why this agent cannot authenticate to the source or read from it. */
   problem: Schema.optional(Schema.String),
+  /** Set if the problem keeps the mirror from running on this agent, which then reports none of its partitions. */
+  isStopped: Schema.optional(Schema.Boolean),
   partitions: Schema.Array(PartitionReport),
   /** The bytes copied since the mirror started on this agent. */
   bytesCopied: Count,

@@ -70,6 +70,7 @@ interface Running {
 }
 
 const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
+const STOPPED = { ...NOT_RUNNING, isStopped: true }
 
 const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: PlacementCheck) {
   const services: MirrorServices = {
@@ -107,6 +108,7 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
       yield* logEvent("mirror.login_unavailable", { mirror: document.name, why })
     }
     running.loginProblem = why
+    if (running.fiber === undefined && why !== undefined) running.report = () => STOPPED
     if (login._tag === "Failure") return
     const key = clientKeyOf(document, login.success, sourceClusterIdOf(services.log.state, document.name))
     if (running.key === key) return
@@ -168,7 +170,7 @@ const run = (
     Effect.scoped,
     Effect.catchDefect((defect) => {
       const why = String(defect)
-      running.report = () => ({ ...NOT_RUNNING, problem: `the mirror has failed and will restart: ${why}` })
+      running.report = () => ({ ...STOPPED, problem: `the mirror has failed and will restart: ${why}` })
       return Effect.andThen(logEvent("mirror.internal_error", { why }), Effect.sleep(mirrorLimits.mirrorRetryMsMax))
     })
   )

@@ -26,12 +26,14 @@ export const findBlockedTopics = (
   const isCutOff =
     all.some(({ problem }) => problem !== undefined) &&
     all.every(({ partitions }) => partitions.every(({ lastContactAtMs }) => lastContactAtMs === undefined))
+  const hasStoppedAgent = all.some(({ isStopped }) => isStopped === true)
   const isBlocked = ({ topic, partition }: PartitionState): boolean => {
     if (isPaused || divergedOf(topic).includes(partition)) return true
     // An agent that is cut off may still report a partition that another agent has taken over.
     const reported = byPlace.get(placeText({ topic: topic.name, partition })) ?? []
     const contacts = reported.flatMap(({ lastContactAtMs }) => lastContactAtMs ?? [])
     if (contacts.length > 0) return atMs - Math.max(...contacts) >= forwardLimits.forwardBlockedMs
+    if (reported.length === 0 && hasStoppedAgent) return true
     // A partition has no contact for a moment whenever it changes its agent.
     const gone = goneText(mirror, topic.name)
     return (

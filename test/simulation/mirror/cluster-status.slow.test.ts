@@ -4,7 +4,9 @@
  */
 import { assert, describe, it } from "vitest"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
+import { changeConfigs } from "#core/log/change-configs.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { mirrorConfigs, mirrorResource, storedDocumentOf } from "#replication/mirror/mirrors-in-log.ts"
 import { statusText } from "../../../bin/commands/status/text.ts"
 import { storageText } from "../../../bin/commands/storage/text.ts"
 import { PINNED, restart } from "./name-steps.ts"
@@ -77,6 +79,18 @@ describe("the status of forwarded topics", () => {
     const { m, orders } = setUp()
     m.whilePaused(() => Object.defineProperty(orders, "leader", { get: () => -1, set: () => {} }))
     assert.deepEqual(watch(m, 40).slice(-2), [FINE, BLOCKED])
+  })
+
+  it("reports the partitions of an agent that has started without the secrets", () => {
+    const { m } = setUp({ partitions: 12, cluster: { isExpected: (event) => event === "mirror.login_unavailable" } })
+    // Simulated agents cannot resolve `security`, so they continue with their old credentials until they restart.
+    const source = { bootstrap: m.source.bootstrap, security: { protocol: "PLAINTEXT" } }
+    const document = { ...storedDocumentOf(m.state, "old"), source }
+    m.run(changeConfigs(m.agent, mirrorResource("old"), (current) => mirrorConfigs(document, undefined, current)))
+    assert.deepEqual(watch(m, 10), [FINE])
+    m.cluster.agents[2].kill("reset")()
+    assert.strictEqual(watch(m, 50).at(-1), BLOCKED)
+    assert.notEqual(m.produce("orders").error, "NONE")
   })
 
   it("stays healthy while the mirror is paused, but does not call its topics writable", () => {
