@@ -41,12 +41,14 @@ export class MovedBatchBudget {
 export class MovedBatches {
   readonly #counts = new Map<string, number>()
   readonly #byOffset = new Map<number, string>()
+  readonly #emptyOffsets = new Set<number>()
   #hasCompacted = false
 
   add(bytes: Buffer, at: number): void {
     const fingerprint = fingerprintOf(bytes, at)
     this.#counts.set(fingerprint, (this.#counts.get(fingerprint) ?? 0) + 1)
     this.#byOffset.set(batchHeader.baseOffset(bytes, at), fingerprint)
+    if (batchHeader.recordCount(bytes, at) === 0) this.#emptyOffsets.add(batchHeader.baseOffset(bytes, at))
     this.#hasCompacted ||= isCompacted(bytes, at)
   }
 
@@ -70,6 +72,10 @@ export class MovedBatches {
   hasAtOffset(bytes: Buffer, at: number): boolean {
     const moved = this.#byOffset.get(batchHeader.baseOffset(bytes, at))
     return moved !== undefined && this.#candidatesOf(bytes, at).includes(moved)
+  }
+
+  hasRecordsAt(baseOffset: number): boolean {
+    return this.#byOffset.has(baseOffset) && !this.#emptyOffsets.has(baseOffset)
   }
 
   #candidatesOf(bytes: Buffer, at: number): ReadonlyArray<string> {

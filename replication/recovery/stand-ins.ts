@@ -84,6 +84,8 @@ interface Moved extends TopicPartition {
   uncomparedMs: number
   /** Whether the moved batches suggest a promotion, which may have refused the copies that cannot be compared. */
   mayBePromoted: boolean
+  /** The first offset at which the move has other records than a mirror's batch. A later match may be a producer's retry. */
+  refusedOffset: number
 }
 
 /** Consecutive batches of an output. */
@@ -161,6 +163,14 @@ export const writeStandIns = Effect.fnUntraced(function* (
   }
 })
 
+const NO_COPIES = {
+  copiedOffset: -1,
+  uncomparedOffset: -1,
+  uncomparedMs: 0,
+  mayBePromoted: false,
+  refusedOffset: Infinity
+}
+
 const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, report }: StandInParts, fromMs: number) {
   const outputs: Array<SegmentAddress> = []
   yield* listSegments(buckets, { fromMs, untilMs: Infinity }, (some) =>
@@ -180,8 +190,7 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
     const later = yield* readCoveringRuns(search, runs, [range])
     if (later.length === 0) continue
     const sources = sourcesOf(later, range)
-    const copies = { copiedOffset: -1, uncomparedOffset: -1, uncomparedMs: 0, mayBePromoted: false }
-    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), ...copies })
+    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), ...NO_COPIES })
   }
   return moved
 })
@@ -254,12 +263,15 @@ const matchCopy = (moved: Moved, bytes: Buffer, at: number, createdAtMs: number)
   } else {
     // The copy was refused, or compaction has removed it. Agents compact a mirror topic only after its promotion.
     moved.mayBePromoted = true
+    if (moved.batches.hasRecordsAt(copy.baseOffset))
+      moved.refusedOffset = Math.min(moved.refusedOffset, copy.baseOffset)
   }
   return undefined
 }
 
 const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<ReadonlyArray<Draft>> {
-  const { sources, originals, copiedOffset, uncomparedMs } = moved
+  const { sources, originals, uncomparedMs } = moved
+  const copiedOffset = Math.min(moved.copiedOffset, moved.refusedOffset - 1)
   const uncomparedOffset = moved.mayBePromoted ? -1 : moved.uncomparedOffset
   const drafts: Array<Draft> = []
   let createdAtMs = parts.state.timeMs

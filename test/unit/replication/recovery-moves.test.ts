@@ -218,6 +218,12 @@ for (const [name, copies, moved, values] of [
     [SOURCE_0, SOURCE_1, produced("source 3"), OWN],
     ["own", "source 2", "source 3"]
   ],
+  [
+    "a retry of a later one has the same offset",
+    [copied(0, 1), copied(2, 3)],
+    [SOURCE_0, SOURCE_1, OWN, produced("source 3")],
+    ["own", "source 2", "source 3"]
+  ],
   ["it is the partition's first copy", [copied(0, 1)], [OWN], ["own", "source 0", "source 1"]]
 ] as const) {
   it.live(`a refused copy does not make a moved record a mirror's if ${name}`, () =>
