@@ -11,6 +11,7 @@
  * too short.
  */
 import { Effect } from "effect"
+import { READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Transport } from "#core/ports/network.ts"
@@ -152,19 +153,6 @@ const bytesOf = (chunks: ReadonlyArray<Uint8Array>): number => chunks.reduce((su
 
 type Store = MetadataStore["Service"]
 
-const READS: ReadonlySet<string> = new Set<keyof Store>([
-  "read",
-  "tail",
-  "checkpoints",
-  "readCheckpointChunk",
-  "findIndexPage",
-  "readIndexPages",
-  "shardNotes",
-  "agents",
-  "missingCopies",
-  "damagedCopies"
-])
-
 export interface StoreDelays {
   /** The one-way delay to the database's home region. */
   readonly oneWayMs: number
@@ -175,7 +163,7 @@ export interface StoreDelays {
 /** Delays each call by one round trip, including the few calls that run several statements. */
 export const delayedStore = (store: Store, { oneWayMs, quorumMs }: StoreDelays): Store => {
   const delayed = <A>(operation: string, call: Effect.Effect<A, MetadataError>): Effect.Effect<A, MetadataError> => {
-    const beforeMs = READS.has(operation) ? oneWayMs : oneWayMs + quorumMs
+    const beforeMs = READ_OPERATIONS.has(operation) ? oneWayMs : oneWayMs + quorumMs
     return Effect.exit(Effect.andThen(pause(beforeMs), call)).pipe(Effect.tap(pause(oneWayMs)), Effect.flatten)
   }
   const operations = (Object.entries(store) as Array<[string, Call]>).map(([operation, call]) => [
