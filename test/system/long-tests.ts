@@ -4,6 +4,8 @@ import { runVitest, type VitestRun } from "./vitest-run.ts"
 
 const config = "test/vitest.config.ts"
 const testsDeadlineMs = 3_600_000
+/** Ten seeds of every scenario run on one core, and take about half an hour on an idle machine. */
+const randomDeadlineMs = 7_200_000
 
 /**
  * The slow tests that CI omits to stay within its time limit. Tests in CI cover the normal operation of the same code.
@@ -58,7 +60,7 @@ export const randomTests: SystemTest = {
   name: "random tests: ten times as many cases",
   needs: [],
   runsTestFiles: true,
-  deadlineMs: testsDeadlineMs + 60_000,
+  deadlineMs: randomDeadlineMs + 60_000,
   run: async (context) =>
     await runVitest(context, {
       config,
@@ -72,6 +74,6 @@ export const randomTests: SystemTest = {
         "command-bytes"
       ],
       env: { MERIDIAN_TEST_SCALE: "10" },
-      deadlineMs: testsDeadlineMs
+      deadlineMs: randomDeadlineMs
     })
 }
