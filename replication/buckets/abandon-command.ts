@@ -315,8 +315,11 @@ const responseOf = (
   const unverifiedOldCopies = [...(loss.verification?.skipped ?? [])]
   const moved = [...recorded, ...pending]
     .flatMap(({ topics }) => topics)
-    .filter((topic) => mayHaveOldCopies(state, region, topic))
-    .filter(({ name, topicId }) => loss.partlyUsable.has(topicId) || !restored.some((each) => each.name === name))
+    .filter(
+      (topic) =>
+        loss.partlyUsable.has(topic.topicId) ||
+        (mayHaveOldCopies(state, region, topic) && !restored.some(({ name }) => name === topic.name))
+    )
     .map(({ name }) => name)
   const deletedTopics = deletedTopicsOf(state, restorable)
   const isResponding = loss.buckets.some((bucket) => bucket.region === region)

@@ -38,7 +38,7 @@ export interface Loss {
   readonly buckets: ReadonlyArray<Bucket>
   /** Caches whether an old segment still exists, because many partitions share one. */
   readonly existing: BoundedMap<Uuid, boolean>
-  /** Collects the topics whose old copies have transactional batches that cannot be restored. */
+  /** Collects the topics that may have old copies which cannot be restored. */
   readonly partlyUsable: Set<Uuid>
   /** Only a dry run has it, because a restore reads the records anyway. */
   readonly verification: Verification | undefined
@@ -127,7 +127,10 @@ export const findOldCopies = Effect.fnUntraced(function* (
   const copies: Array<RunRef> = []
   for (const run of yield* Effect.mapError(readOldRuns(source.store, partition, lost), unavailable)) {
     if (run.baseOffset < (copies.at(-1)?.nextOffset ?? 0) || run.nextOffset <= partition.logStartOffset) continue
+    if (loss.isLost(run.segment) || source.state.abandoned.has(run.segment)) continue
     if (yield* checkExists(source, loss, run)) copies.push(run)
+    // A segment that a rewrite had replaced before the move may remain, but nothing records its offsets.
+    else loss.partlyUsable.add(partition.topic.topicId)
   }
   const bytes = copies.reduce((sum, { byteLength }) => sum + byteLength, 0)
   const isUnchanged = bytes === lost.byteLength && gapsOf(lost, copies).length === 0
@@ -166,7 +169,6 @@ export const gapsOf = (run: OffsetRange, copies: ReadonlyArray<OffsetRange>): Re
 
 const checkExists = Effect.fnUntraced(function* (source: Source, loss: Loss, run: RunRef) {
   const { segment } = run
-  if (loss.isLost(segment) || source.state.abandoned.has(segment)) return false
   const known = loss.existing.get(segment.segmentId)
   if (known !== undefined) return known
   const footer = yield* readCopy(source, loss, run, (holders) =>

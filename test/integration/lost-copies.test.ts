@@ -214,3 +214,22 @@ it.effect("the command warns of transactional old copies that it cannot use, alt
     assert.deepInclude(yield* abandon({ isDryRun: true }), expected)
   })
 )
+
+it.effect("the command warns that earlier copies may remain if the inputs of a move are deleted", () =>
+  Effect.gen(function* () {
+    const cluster = yield* startAsyncCluster({ isRewriting: true })
+    const { log, east, stores, create, produce, lose, abandon } = cluster
+    const resource = { type: "topic", name: yield* create("eu", "quorum") }
+    const place = (placement) => changeConfigs({ log }, resource, () => new Map([["meridian.placement", placement]]))
+    yield* produce(east, "eu", 0)
+    const [partition] = log.state.topicByName("eu").partitions
+    const key = segmentKey(partition.run(0).segment)
+    yield* place(`local:${WEST}`)
+    yield* flushAll(cluster)
+    yield* eventually("the records have moved", () => log.state.moves.misplacedOf(partition).length === 0)
+    yield* Effect.forEach(stores, ({ store }) => store.deleteMany([key]))
+    lose(WEST)
+    yield* place("quorum")
+    assert.deepInclude(yield* abandon({ isDryRun: true }), { restored: [], unusableOldCopies: ["eu"] })
+  })
+)

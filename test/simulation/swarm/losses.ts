@@ -3,8 +3,10 @@
  * excuses only what was really lost, so the model searches the surviving buckets itself.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { placementOf } from "#core/model/topic-placement.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { placementOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
+import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
 import { INLINE } from "../checkers/timeline.ts"
 import type { Fault } from "../faults/fault.ts"
 import type { Stored } from "./model.ts"
@@ -19,6 +21,8 @@ const CUTS_OFF: ReadonlySet<Fault["kind"]> = new Set(["region-dark", "cut", "iso
 export class Losses {
   /** The records that the status has declared safe from the loss of the region. */
   declaredSafe: ReadonlySet<SentRecord> = new Set()
+  /** The topics with abandoned records that a surviving bucket has only in a segment that no move has read. */
+  readonly withUnusableCopies = new Set<Uuid>()
   readonly #swarm: Swarm
   /** The names of the records that any history of the log has committed, by segment key. Other copies are failed writes. */
   readonly #committed = new Map<string, ReadonlyArray<string>>()
@@ -128,13 +132,16 @@ export class Losses {
     // The command cannot distinguish a region whose bucket a fault makes unreachable from a lost one.
     const mayBeUnreachable = plan.faults.some(({ schedule }) => schedule.some(({ fault }) => CUTS_OFF.has(fault.kind)))
     if (isHasty) this.#swarm.count("abandonments of a region that is not lost")
-    const surviving = this.#findSurviving(isHasty && mayBeUnreachable ? region : undefined)
+    const unreachable = isHasty && mayBeUnreachable ? region : undefined
+    const surviving = this.#findSurviving(unreachable)
     const listed = topics.flatMap(({ topicId, ranges }) =>
       ranges.flatMap(({ partition, baseOffset, nextOffset }) =>
-        model.stored({ topicId, partition }).filter(({ offset }) => baseOffset <= offset && offset < nextOffset)
+        model
+          .stored({ topicId, partition })
+          .flatMap((each) => (baseOffset <= each.offset && each.offset < nextOffset ? { ...each, topicId } : []))
       )
     )
-    for (const { record, offset, isCommitted } of listed) {
+    for (const { record, topicId, offset, isCommitted } of listed) {
       const isLive = isCommitted && record.acknowledgedBy !== undefined && record.excuses.size === 0
       record.excuses.add("abandoned")
       if (record.transaction?.outcome === "aborted") record.transaction.hasLostPart = true
@@ -148,8 +155,11 @@ export class Losses {
       // The manual states that the command does not restore these from old copies.
       const mayBeCompacted =
         record.transaction !== undefined && coverage.featuresOf(record.topic).includes("compaction")
+      const hasCopy = surviving.has(nameOf(record)) && !mayBeCompacted
+      const isUnusable = hasCopy && this.#wasReplacedBeforeMove(record, unreachable)
+      if (isUnusable) this.withUnusableCopies.add(topicId)
       if (record.mustSurvive) model.violateFor(record, "given-up", "a record of a quorum topic is given up", { offset })
-      else if (surviving.has(nameOf(record)) && !mayBeCompacted)
+      else if (hasCopy && !isUnusable)
         model.violateFor(record, "given-up", "a record is given up, although a surviving bucket has an old copy", {
           offset
         })
@@ -158,6 +168,23 @@ export class Losses {
           offset
         })
     }
+  }
+
+  /** The command must name each topic whose copies it could not use. */
+  checkUnusableCopies({ losses, unusableOldCopies = [] }: AbandonResponse): void {
+    for (const { topicId, name } of losses.flatMap(({ topics }) => topics)) {
+      if (this.withUnusableCopies.has(topicId as Uuid) && !unusableOldCopies.includes(name))
+        this.#swarm.model.violate("given-up", "the command does not mention a copy that it cannot use", name)
+    }
+  }
+
+  /** Returns whether a move into a local set has read none of the surviving segments that have the record. */
+  #wasReplacedBeforeMove(record: SentRecord, lostRegion: string | undefined): boolean {
+    const keys = [...this.#committed].flatMap(([key, names]) => (names.includes(nameOf(record)) ? key : []))
+    const sets = keys.map((key) => parseSegmentKey(key)!.bucketSet)
+    const isReplaced = (index: number, next = sets[index + 1]): boolean =>
+      next !== undefined && (next === sets[index] || regionOfLocalSet(next) === undefined)
+    return keys.every((key, index) => isReplaced(index) || !this.#survives(key, lostRegion))
   }
 
   /** A producer that retries after the loss still has its record. Returns true if the record is lost nevertheless. */

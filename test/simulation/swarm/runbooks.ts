@@ -4,6 +4,7 @@ import { vacanciesOf } from "#core/log/state/reserved-names.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
 import { unconfirmedTopicsOf } from "#replication/mirror/ownership/confirm-owner.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
@@ -158,8 +159,15 @@ export const restoreRegions = Effect.fnUntraced(function* (user: SwarmUser) {
 /** Sends the command once, and undeletes the deleted topics that its refusal lists. */
 const tryAbandon = Effect.fnUntraced(function* (user: SwarmUser) {
   let refusal = ""
-  const region = user.swarm.cluster.lostRegion
-  const response = yield* send(user, "region abandon", { region }, (message) => (refusal = message))
+  const { cluster, losses } = user.swarm
+  losses.withUnusableCopies.clear()
+  const response = yield* send<AbandonResponse>(
+    user,
+    "region abandon",
+    { region: cluster.lostRegion },
+    (message) => (refusal = message)
+  )
+  if (response !== undefined) losses.checkUnusableCopies(response)
   for (const [, topic, id] of refusal.matchAll(/(\S+) \(id (\w+)\)/g))
     yield* send(user, "storage undelete", { topic, id, as: `undeleted-${id}` })
   return response
