@@ -128,7 +128,9 @@ const strike = (swarm: Swarm, backup: Backup | undefined): void => {
 /** Undoes what the stopped operators and applications have left unfinished. */
 const cleanUp = Effect.fnUntraced(function* (user: SwarmUser) {
   const { swarm } = user
-  yield* swarm.has("region-loss") ? abandonRegion(user) : restoreRegions(user)
+  // The last request of a stopped operator can still pin a topic. The command lists it, and the runbook is repeated.
+  if (swarm.has("region-loss")) yield* insist(Effect.map(abandonRegion(user), (done) => done.pinnedTopics.length === 0))
+  else yield* restoreRegions(user)
   if (swarm.has("transactions")) yield* initialize({ ...user, name: TRANSACTIONAL_ID })
   if (!swarm.model.hasMirror) return
   yield* applyFile(user)

@@ -190,5 +190,5 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
       if (pinnedRegionOf(configs) === region) yield* setPlacement(user, name, QUORUM)
     }
   })
-  yield* insist(Effect.andThen(unpinAll, tryAbandon(user)))
+  return yield* insist(Effect.andThen(unpinAll, tryAbandon(user)))
 })
