@@ -13,7 +13,7 @@ import { pinIn } from "#core/model/ownership.ts"
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
-import { mirrorTopicsBySource, storedDocumentOf, topicsOfMirror } from "./mirrors-in-log.ts"
+import { mirrorsOf, mirrorTopicsBySource, storedDocumentOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { makePlacementLookup } from "./ownership/inherited-placement.ts"
 import { type SourcePreview } from "./preview.ts"
 import { namesText } from "./problems.ts"
@@ -52,8 +52,9 @@ export const withPlacementChanges = (
     ...(wanted === undefined ? [] : topics.map((each) => ({ ...each, to: wanted }))),
     future
   ].filter(({ from, to }) => from !== to)
-  const preview = { ...surveyed, placements }
-  const warn = (text: string): SourcePreview => ({ ...preview, warnings: [text, ...(preview.warnings ?? [])] })
+  const delays = pauseWarnings(state, document.name, placements)
+  const preview = { ...surveyed, placements, warnings: [...delays, ...(surveyed.warnings ?? [])] }
+  const warn = (text: string): SourcePreview => ({ ...preview, warnings: [text, ...preview.warnings] })
 
   const ended = placements.filter(isPinned)
   if (ended.length > 0) {
@@ -69,6 +70,16 @@ export const withPlacementChanges = (
   return warn(
     `future topics get the placement ${future.to}, although these topics stay pinned: ${subjectsText(pinned)}: to pin all topics, set settings.${PLACEMENT_CONFIG}`
   )
+}
+
+const pauseWarnings = (
+  state: LogState,
+  name: string,
+  changes: ReadonlyArray<PlacementChange>
+): ReadonlyArray<string> => {
+  const isPaused = mirrorsOf(state).some((mirror) => mirror.document.name === name && mirror.isPaused)
+  if (!isPaused || changes.every(({ topic }) => topic === undefined)) return []
+  return [`the mirror is paused, so its topics keep their placement until you run \`meridian mirror resume ${name}\``]
 }
 
 const isPinned = ({ from }: Pick<PlacementChange, "from">): boolean => pinIn(from) !== undefined

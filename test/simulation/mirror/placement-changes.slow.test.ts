@@ -45,6 +45,18 @@ describe("a file that ends a pin", () => {
     assert.notInclude(apply(m, placed(placement)).output, "placement changes")
   })
 
+  it("says that a paused mirror keeps the pin until it resumes", () => {
+    const { m, topic } = setUpPinned()
+    assert.notInclude(apply(m, placed("quorum"), { isDryRun: true }).output, "is paused")
+    m.ask("pause")
+    assert.include(
+      apply(m, placed("quorum"), { allowsUnpin: true }).output,
+      "until you run `meridian mirror resume old`"
+    )
+    m.ask("resume")
+    m.until("the placement changes", () => topic.configs.get(PLACEMENT_CONFIG) === "quorum")
+  })
+
   it("does not send future topics to all regions by omitting the placement", () => {
     const { m } = setUpPinned()
     const { isApplied, output } = apply(m, {})

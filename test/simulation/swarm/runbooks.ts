@@ -5,6 +5,7 @@ import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"
 import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
+import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { unconfirmedTopicsOf } from "#replication/mirror/ownership/confirm-owner.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
@@ -13,7 +14,7 @@ import { type Side } from "../migration/partition-pair.ts"
 import { runRecovery } from "../workload/recoverer.ts"
 import { applyFile } from "./mirror-actions.ts"
 import { setDefaultPlacement, setPlacement } from "./operator.ts"
-import { insist, send } from "./requests.ts"
+import { insist, send, sendMirror } from "./requests.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
 
 export interface Backup {
@@ -184,6 +185,7 @@ export const abandonRegion = Effect.fnUntraced(function* (user: SwarmUser) {
   if ([user.swarm.mirrorSettings[PLACEMENT_CONFIG], ...inherited].includes(`local:${region}`))
     user.swarm.mirrorSettings = QUORUM
   if (model.hasMirror) yield* applyFile(user)
+  if (mirrorsOf(model.state).some(({ isPaused }) => isPaused)) yield* sendMirror(user, "resume")
   // A promotion can overtake the mirror file. The command then refuses, and asks for the placement to be changed again.
   const unpinAll = Effect.gen(function* () {
     for (const { name, configs } of model.state.topics()) {
