@@ -69,6 +69,8 @@ export class Model {
   /** What operators have requested. A request can take effect even if it gets no response. */
   readonly requested = {
     deletedTopicIds: new Set<string>(),
+    /** The unanswered requests for automatic creation that were sent while there was no mirror. A new mirror can overtake them. */
+    creationsWithoutMirror: new Set<{ readonly topic: string }>(),
     /** The topics of `mirror promote --without-source`. */
     forcedPromotions: new Set<string>(),
     logStarts: Array<Place & { readonly offset: number }>(),
@@ -247,7 +249,7 @@ export class Model {
     switch (effect.kind) {
       case "topic-created":
         if (!this.names.has(effect.topicId)) this.names.set(effect.topicId, effect.name)
-        if (!this.hasMirror && !this.#claimedSeqs.has(effect.name)) this.#independentTopicIds.add(effect.topicId)
+        if (this.#isIndependent(effect.name)) this.#independentTopicIds.add(effect.topicId)
         return this.#configured(this.state.topicById(effect.topicId))
       case "configured":
         if (isReservationResource(effect.resource)) this.#claim(new Map(effect.configs).get("name"))
@@ -294,6 +296,11 @@ export class Model {
     if (isRequested && this.#pins.get(name)?.region !== region) this.#liftPin(name)
     if (region === undefined || this.#pins.get(name)?.isLifted === false) return
     this.#pins.set(name, { region, seq, wasEmpty: this.recordsOf(name).length === 0, isLifted: false })
+  }
+
+  #isIndependent(name: string): boolean {
+    const precedesMirror = this.requested.creationsWithoutMirror.values().some(({ topic }) => topic === name)
+    return (!this.hasMirror || precedesMirror) && !this.#claimedSeqs.has(name)
   }
 
   #claim(name: string | undefined): void {

@@ -31,11 +31,15 @@ const findLeader = Effect.fnUntraced(function* (
   { topic, partition }: Place,
   allowAutoTopicCreation: boolean
 ) {
-  const wasAbsent = swarm.model.state.topicByName(topic) === undefined
+  const { model } = swarm
+  const wasAbsent = model.state.topicByName(topic) === undefined
+  const creation = { topic }
+  if (wasAbsent && allowAutoTopicCreation && !model.hasMirror) model.requested.creationsWithoutMirror.add(creation)
   const sent = yield* Effect.result(
     client.ask(Metadata, 12, { topics: [{ name: topic, topicId: UUID_ZERO }], allowAutoTopicCreation })
   )
   if (Result.isFailure(sent)) return
+  model.requested.creationsWithoutMirror.delete(creation)
   const { brokers, topics } = sent.success.answer
   // The cluster has either created the topic or protected its name.
   if (wasAbsent && allowAutoTopicCreation && swarm.has("auto-create")) swarm.coverage.observe("auto-create", topic)
