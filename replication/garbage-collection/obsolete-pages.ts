@@ -38,12 +38,10 @@ export class ObsoletePages {
    */
   private inherited: Starts | undefined = undefined
   /** The offset below which each partition's index pages have been deleted. A rewrite may add new pages below it. */
-  private readonly cleared = new WeakMap<
-    PartitionState,
-    Pick<PartitionState, "rewrittenRanges"> & { readonly offset: number }
-  >()
+  private cleared = new WeakMap<PartitionState, Pick<PartitionState, "rewrittenRanges"> & { readonly offset: number }>()
   /** The offset below which each partition's abort pages have been deleted. */
-  private readonly clearedAborts = new WeakMap<PartitionState, number>()
+  private clearedAborts = new WeakMap<PartitionState, number>()
+  private passes = 0
 
   constructor(parts: PageParts) {
     this.parts = parts
@@ -58,6 +56,8 @@ export class ObsoletePages {
     if (waiting === undefined) {
       this.waiting = this.inherited = this.startsOf(log.state, nowMs)
     } else if (nowMs - waiting.atMs >= delayMs) {
+      if (++this.passes % gcLimits.gcPageRecheckPasses === 0)
+        [this.cleared, this.clearedAborts] = [new WeakMap(), new WeakMap()]
       const next = this.startsOf(log.state, nowMs)
       yield* this.deleteBefore(waiting)
       this.waiting = next

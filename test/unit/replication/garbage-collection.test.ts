@@ -103,6 +103,23 @@ describe.each([4, 5])("garbage collection at format level %i", (level) => {
     })
   )
 
+  it.effect("deletes a page again that a delayed write has brought back", () =>
+    Effect.gen(function* () {
+      const { store, parts, pass, cut } = yield* start()
+      const collector = new Collector(parts)
+      const query = { kind: "since", timestampMs: 0, fromOffset: 0 } as const
+      const firstPage = store.findIndexPage({ topicId: TOPIC, partition: 0, query })
+      const round = Effect.andThen(collectOnce(collector), pass(DELAY_MS))
+      const late = (yield* firstPage)!
+      yield* cut(1, 1)
+      yield* Effect.replicateEffect(round, 3)
+      assert.equal((yield* firstPage)!.baseOffset, 1)
+      yield* store.writeIndexPages([late])
+      yield* Effect.replicateEffect(round, gcLimits.gcPageRecheckPasses)
+      assert.equal((yield* firstPage)!.baseOffset, 1)
+    })
+  )
+
   it.effect("finds garbage among more live segments than the smallest filter holds", () =>
     Effect.gen(function* () {
       yield* withLimits({ gcMarkBits: 8, gcBytesPerMarkBit: 1 })
