@@ -3,7 +3,8 @@
  *
  * - New segment lists need a sweep, because a segment may lose all its references before any summary has seen them.
  * - An audit sweeps all lists. It finds what the other tasks cannot know about: garbage lists that an older version or
- *   a recovery wrote, a late segment list of a deposed sequencer, and changes whose summary or task was lost.
+ *   a recovery wrote or that arrived after their task was done, a late segment list of a deposed sequencer, and changes
+ *   whose summary or task was lost.
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"

@@ -6,6 +6,8 @@
 import { decodeSegmentList } from "#core/log/format/segment-list.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
+import { foundAtMsOf } from "#replication/garbage-collection/garbage-lists.ts"
+import { readTasks, replaceTasks } from "#replication/garbage-collection/tasks.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type ObservedDeletion } from "../outside/bucket.ts"
 import { type Simulation } from "../simulation.ts"
@@ -70,16 +72,44 @@ export class Freed {
 
   checkAtEnd(): void {
     const { world } = this.#simulation
+    let left = this.#waitUntilFreed()
+    if (left.length > 0 && left.length === this.#countLateLists()) {
+      this.#startAudit()
+      left = this.#waitUntilFreed()
+    }
+    if (left.length === 0 || world.failure !== undefined) return
+    world.fail("freed", `what is deleted is there after ${FREE_MS_MAX} ms`, { count: left.length, first: left[0] })
+  }
+
+  /** Returns what is left when the time is up. */
+  #waitUntilFreed(): ReadonlyArray<string> {
+    const { world } = this.#simulation
     const untilMs = world.nowMs + FREE_MS_MAX
-    for (let left = this.#left(); left.length > 0 && world.failure === undefined; left = this.#left()) {
-      if (world.nowMs > untilMs) {
-        return world.fail("freed", `what is deleted is there after ${FREE_MS_MAX} ms`, {
-          count: left.length,
-          first: left[0]
-        })
-      }
+    for (;;) {
+      const left = this.#left()
+      if (left.length === 0 || world.failure !== undefined || world.nowMs > untilMs) return left
       world.runUntil(world.nowMs + LOOK_MS)
     }
+  }
+
+  /** Counts the garbage lists whose write arrived after their task was due. Only an audit is sure to find them. */
+  #countLateLists(): number {
+    const { cluster, listed, scrubbing } = this.#simulation
+    if (scrubbing.isLaterLogKnown) return 0
+    const { database, settings } = cluster
+    return listed
+      .garbageLists()
+      .filter((list) => (database.writtenAtMs(list) ?? 0) >= foundAtMsOf(list) + settings.freeDelayMs).length
+  }
+
+  /** Deletes the record of the previous audit, so that the next one is due without a week of simulated time. */
+  #startAudit(): void {
+    const { world, cluster } = this.#simulation
+    const { database } = cluster
+    const queue = { store: database.truth, shard: 0 }
+    const audited = database.readTruth(readTasks(queue)).filter(({ kind }) => kind === "audited")
+    database.readTruth(replaceTasks(queue, audited, []))
+    world.trace.add("check", () => "starts an audit, because only late garbage lists are left")
   }
 
   #left(): ReadonlyArray<string> {

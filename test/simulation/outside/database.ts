@@ -115,12 +115,15 @@ interface Call {
   readonly end: (outcome: Exit.Exit<unknown, MetadataError>) => void
 }
 
+const keyOf = ({ bucketSet, periodMs, throughSeq }: SegmentList): string => `${bucketSet} ${periodMs} ${throughSeq}`
+
 export class SimDatabase {
   readonly #world: World
   readonly #links: Links
   readonly #random: Prng
   readonly #replicas: ReadonlyArray<Place>
   readonly #darkRegions = new Set<string>()
+  readonly #listsWrittenAtMs = new Map<string, number>()
   #home: Place
   #isLeaseMoving = false
   #server = 0
@@ -227,6 +230,11 @@ export class SimDatabase {
     const exit = this.#runTruth(effect)
     if (Exit.isSuccess(exit)) return exit.value
     throw new Error(`the truth cannot be read: ${String(exit.cause)}`)
+  }
+
+  /** Returns when an agent's latest write of the list arrived, by the database's clock. */
+  writtenAtMs(list: SegmentList): number | undefined {
+    return this.#listsWrittenAtMs.get(keyOf(list))
   }
 
   /** Returns the client through which a process accesses the database. */
@@ -354,11 +362,11 @@ export class SimDatabase {
   /** Splits a write of segment lists as `#writePagesInParts` does. */
   #writeListsInParts(process: Process, lists: ReadonlyArray<SegmentList>): Effect.Effect<void, MetadataError> {
     const write = (some: ReadonlyArray<SegmentList>) =>
-      this.#call(process, "writeSegmentLists", () =>
-        this.isFirstWindowUnlisted && some.every(({ throughSeq }) => throughSeq === 1)
-          ? Exit.void
-          : this.#runTruth(this.truth.writeSegmentLists(some))
-      )
+      this.#call(process, "writeSegmentLists", () => {
+        if (this.isFirstWindowUnlisted && some.every(({ throughSeq }) => throughSeq === 1)) return Exit.void
+        for (const list of some) this.#listsWrittenAtMs.set(keyOf(list), this.clock.currentTimeMillisUnsafe())
+        return this.#runTruth(this.truth.writeSegmentLists(some))
+      })
     return Effect.suspend(() => {
       const cut = Math.floor(this.#random.next() * lists.length)
       if (cut === 0) return write(lists)

@@ -295,6 +295,21 @@ describe("an audit", () => {
     })
   )
 
+  it.effect("removes a garbage list that a repeated write has brought back after its task was done", () =>
+    Effect.gen(function* () {
+      const { store, log, listOf, cut, twoRounds, round, pass, garbage, copies } = yield* start()
+      const repeated = listOf(0, garbageSetOf(QUORUM_SET), log.nowMs)
+      yield* cut(1, 1)
+      yield* twoRounds()
+      yield* store.writeSegmentLists([repeated])
+      yield* round()
+      assert.deepEqual(yield* garbage, [0])
+      yield* Effect.andThen(pass(gcLimits.gcAuditMs), round())
+      assert.deepEqual(yield* garbage, [])
+      assert.deepEqual(yield* copies, [0, 3, 3, 3])
+    })
+  )
+
   it.effect("finds a late list of a deposed sequencer", () =>
     Effect.gen(function* () {
       const { store, listOf, cut, twoRounds, round, pass, garbage } = yield* start()
