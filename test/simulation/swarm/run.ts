@@ -1,6 +1,7 @@
 /** The phases of one seed of `swarm`: setup, work under faults, disasters, cleanup, the test of claims, and the audit. */
 import { Effect } from "effect"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { limits } from "#core/model/limits.ts"
 import { changeLimits } from "../../limits.ts"
 import { Leases } from "../checkers/leases.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
@@ -29,6 +30,8 @@ import { Swarm, type SwarmUser } from "./swarm.ts"
 const AFTERMATH_MS = 2_000
 const GRACE_MS = 4_000
 const QUIET_MS = 8_000
+/** The last request of a killed operator can wait for a hung database call, and must not take effect after the cleanup. */
+const LAST_REQUEST_MS = limits.metadataTimeoutMs + 2_000
 
 export const runSwarm = (options: RunOptions): RunResult => {
   const plan = makeSwarmPlan(options.seed)
@@ -48,7 +51,7 @@ const runPhases = (swarm: Swarm, injector: Injector): void => {
     setUp(swarm)
     strike(swarm, work(swarm, injector))
     swarm.pass(AFTERMATH_MS)
-    swarm.stopUsers(GRACE_MS)
+    if (swarm.stopUsers(GRACE_MS).some((name) => name.includes("operator"))) swarm.pass(LAST_REQUEST_MS)
     swarm.complete("the cleanup", cleanUp)
     swarm.complete("the test of claims", testClaims)
     // Restarted agents have no records in memory, so the audit reads the buckets.

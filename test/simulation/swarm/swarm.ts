@@ -107,11 +107,14 @@ export class Swarm {
     this.#started.push({ user, fiber: user.client.process.fork(guarded(user, run(user))) })
   }
 
-  /** Gives the started users some time to finish, and then kills them. */
-  stopUsers(graceMs: number): void {
+  /** Gives the started users some time to finish, and then kills them. Returns the names of those that had not finished. */
+  stopUsers(graceMs: number): ReadonlyArray<string> {
     this.isOver = true
-    this.pass(graceMs, () => this.#started.every(({ fiber }) => fiber.pollUnsafe() !== undefined))
+    const findBusy = () => this.#started.filter(({ fiber }) => fiber.pollUnsafe() === undefined)
+    this.pass(graceMs, () => findBusy().length === 0)
+    const names = findBusy().map(({ user }) => user.name)
     for (const { user } of this.#started.splice(0)) this.#kill(user)
+    return names
   }
 
   /** Lets simulated time pass. It throws the failure that has stopped the world, if there is one. */
