@@ -409,7 +409,8 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     yield* reportDoubt(
       replay,
       partition,
-      `${offsets} are missing, and become a gap: no segment has the mirror's copy of them`
+      `${offsets} are missing, and become a gap: no segment has the mirror's copy of them. ` +
+        "If the source still has them, run `meridian mirror restart` before you promote the topic"
     )
   }
   yield* requireNoCopyAhead(replay, fitted)

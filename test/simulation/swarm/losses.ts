@@ -10,7 +10,7 @@ import { type AbandonResponse } from "#replication/buckets/abandon-command.ts"
 import { INLINE } from "../checkers/timeline.ts"
 import type { Fault } from "../faults/fault.ts"
 import type { Stored } from "./model.ts"
-import { nameOf, namesIn, type SentRecord } from "./records.ts"
+import { contentsAtSource, nameOf, namesIn, type Place, type SentRecord } from "./records.ts"
 import type { Swarm } from "./swarm.ts"
 
 type Abandonment = Extract<LogEffect, { kind: "region-abandoned" }>["abandonment"]
@@ -74,7 +74,7 @@ export class Losses {
   }
 
   /** Is called with the output of a recovery. A second recovery cannot fill the gaps that it lists in mirror topics. */
-  gapsAccepted(printed: string): void {
+  gapsAccepted(printed: string, away: string | undefined): void {
     for (const [, name, partition, first, last] of printed.matchAll(
       /^(\S+)\/(\d+) offsets (\d+) to (\d+) are missing/gm
     )) {
@@ -83,7 +83,20 @@ export class Losses {
         if (record.partition === Number(partition) && Number(first) <= offset && offset <= Number(last))
           record.excuses.add("lost with the database")
       }
+      for (const [offset, record] of this.#findUncopied({ topic: name!, partition: Number(partition) }, away))
+        if (Number(first) <= offset && offset <= Number(last)) record?.excuses.add("lost with the database")
     }
+  }
+
+  /** Returns the source's records, by offset, that no available bucket has. The lost log may have waited for their copy. */
+  #findUncopied({ topic, partition }: Place, away: string | undefined) {
+    const { model, source } = this.#swarm
+    const available = new Set(
+      [...model.bodies].flatMap(([key, body]) => (this.#survives(key, away) ? namesIn(body) : []))
+    )
+    return [...contentsAtSource(source.topics.get(topic)?.partitions[partition])]
+      .filter(([, name]) => !available.has(name))
+      .map(([offset, name]) => [offset, model.records.get(name)] as const)
   }
 
   /** Is called with the output of a recovery, which keeps both a carried record and what may be its retry. */

@@ -110,7 +110,7 @@ const recover = (swarm: Swarm, flags: { readonly away?: string | undefined; read
   if (promised !== back) swarm.model.violate("claimed", "the dry run differs from the recovery", "", { promised, back })
   // The operator has accepted only what the dry run listed.
   const accepted = [...new Set(printed.split("\n")).intersection(new Set(dryRun.split("\n")))].join("\n")
-  swarm.losses.gapsAccepted(accepted)
+  swarm.losses.gapsAccepted(accepted, flags.away)
   swarm.losses.repetitionsAccepted(accepted)
   swarm.coverage.used.add("metadata recover")
 }
