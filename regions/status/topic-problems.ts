@@ -166,7 +166,7 @@ const unforwardedWrites = ({ blockedForwarding }: Known): ReadonlyArray<TopicPro
     if (isPaused) return []
     const topics = distinct(blocked)
     const text = `mirror ${mirror} cannot forward writes to ${named(topics)}`
-    const why = `At least one partition of each topic is unavailable or has diverged at the source. \`meridian mirror status ${mirror}\` shows the cause.`
+    const why = `At least one partition of each topic is unavailable or has diverged at the source, or its agent cannot run the mirror. \`meridian mirror status ${mirror}\` shows the cause.`
     return topicProblem("not-writable", topics, { kind: "mirror", name: mirror, text, why })
   })
 

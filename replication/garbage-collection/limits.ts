@@ -74,7 +74,7 @@ export const gcLimits = {
    * pages.
    */
   gcInheritedPagesMs: 30 * MINUTE_MS,
-  /** Every this many deletions of obsolete pages cover all partitions, because a delayed write can bring a page back. */
+  /** The number of passes over obsolete pages after which all partitions are checked again, because a delayed write can bring a page back. */
   gcPageRecheckPasses: 16,
   /** The number of concurrent deletions in each bucket, each of up to `deleteKeysMax` objects, and their timeout. */
   gcDeletesInFlight: 8,

@@ -184,7 +184,7 @@ export const MirrorReport = Schema.Struct({
   mirror: Schema.String,
   /** The reason why this agent cannot authenticate to the source or read from it. */
   problem: Schema.optional(Schema.String),
-  /** Set if the problem keeps the mirror from running on this agent, which then reports none of its partitions. */
+  /** True if this agent should copy partitions, but cannot run the mirror. It then reports none of them. */
   isStopped: Schema.optional(Schema.Boolean),
   partitions: Schema.Array(PartitionReport),
   /** The bytes copied since the mirror started on this agent. */

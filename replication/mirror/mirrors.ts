@@ -33,7 +33,8 @@ import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { clientKeyOf, resolveCredentials, openSource, SourceSecurity } from "./mirror-source.ts"
 import { makeWorker } from "./mirror-worker.ts"
 import { CommitOrder } from "./offsets/commit-order.ts"
-import { mirrorsOf, sourceClusterIdOf } from "./mirrors-in-log.ts"
+import { copiersOf } from "./mirrored-topic.ts"
+import { mirrorsOf, sourceClusterIdOf, topicsOfMirror } from "./mirrors-in-log.ts"
 import { endExpiredHolds } from "./promotion.ts"
 import { makeFeeder } from "./reverse/feeder.ts"
 import { brokersOfSource } from "./source-identity.ts"
@@ -136,9 +137,18 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     services,
     open: (document, purpose, brokerCheck) =>
       Effect.flatMap(resolveCredentials(document, secrets), (login) => open(document, login, purpose, brokerCheck)),
-    reports: () => reportsOf(all, forwarding.reports())
+    reports: () => reportsOf(all, forwarding.reports()).map((report) => withoutHarmlessStop(services, report))
   })
 })
+
+/** An agent that copies none of the mirror's topics blocks nothing if it cannot run the mirror. */
+const withoutHarmlessStop = ({ log, directory }: MirrorServices, report: MirrorReport): MirrorReport => {
+  if (report.isStopped !== true) return report
+  const isCopier = topicsOfMirror(log.state, report.mirror).some((topic) =>
+    copiersOf(topic, directory.members()).some(({ session }) => session === directory.self.session)
+  )
+  return { ...report, isStopped: isCopier }
+}
 
 /** An agent of an agent group runs no mirrors, but it forwards writes. */
 const reportsOf = (

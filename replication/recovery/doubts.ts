@@ -3,7 +3,8 @@
  * `--accept-gaps`. Where it has the choice, it keeps a record that may be a duplicate.
  */
 import { Effect } from "effect"
-import { type PartitionState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { isMirrored, mirrorNameOf } from "#core/log/state/topic-ownership.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 
 export interface DoubtParts {
@@ -17,6 +18,13 @@ export const reportDoubt = (
   { topic, partition }: PartitionState,
   text: string
 ): Effect.Effect<void, RecoveryFailed> => Effect.andThen(report(`${topic.name}/${partition} ${text}\n`), requireConsent)
+
+/** Returns the sentences that say how to fill a gap of a mirror topic. A promoted topic cannot be copied again. */
+export const restartAdvice = (topic: TopicState): string =>
+  isMirrored(topic)
+    ? `. \`meridian mirror restart ${mirrorNameOf(topic)} --topic ${topic.name}\` deletes the topic and copies it again. ` +
+      "Run it before a promotion, and only if the source still has all records that you need"
+    : ""
 
 export const offsetsText = (fromOffset: number, nextOffset: number): string =>
   `offsets ${fromOffset} to ${nextOffset - 1}`

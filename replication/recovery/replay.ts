@@ -31,7 +31,7 @@ import { utcText } from "#core/segment/utc-text.ts"
 import { reviewCarried } from "./carried-review.ts"
 import { type CarryParts, planCarriedSteps, withStepsOfCopies } from "./carried-steps.ts"
 import { CommitOrder } from "./commit-order.ts"
-import { offsetsText, reportDoubt } from "./doubts.ts"
+import { offsetsText, reportDoubt, restartAdvice } from "./doubts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import {
@@ -406,12 +406,8 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
   )
   for (const { partition, nextOffset } of holes) {
     const offsets = offsetsText(partition.highWatermark, nextOffset)
-    yield* reportDoubt(
-      replay,
-      partition,
-      `${offsets} are missing, and become a gap: no segment has the mirror's copy of them. ` +
-        "If the source still has them, run `meridian mirror restart` before you promote the topic"
-    )
+    const text = `${offsets} are missing, and become a gap: no segment has the mirror's copy of them`
+    yield* reportDoubt(replay, partition, text + restartAdvice(partition.topic))
   }
   yield* requireNoCopyAhead(replay, fitted)
   return { segment: yield* withStepsOfCopies(replay, fitted), displaced }

@@ -7,7 +7,7 @@
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type BlockedForwarding } from "#regions/status/placement-facts.ts"
 import { type CollectedReports } from "../collected-reports.ts"
-import { divergedOf, goneText, placeText } from "../mirrored-topic.ts"
+import { divergedOf, goneText, isSealed, placeText } from "../mirrored-topic.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
 import { forwardLimits } from "./limits.ts"
 
@@ -33,7 +33,7 @@ export const findBlockedTopics = (
     const reported = byPlace.get(placeText({ topic: topic.name, partition })) ?? []
     const contacts = reported.flatMap(({ lastContactAtMs }) => lastContactAtMs ?? [])
     if (contacts.length > 0) return atMs - Math.max(...contacts) >= forwardLimits.forwardBlockedMs
-    if (reported.length === 0 && hasStoppedAgent) return true
+    if (reported.length === 0 && hasStoppedAgent && !isSealed(topic)) return true
     // A partition has no contact for a moment whenever it changes its agent.
     const gone = goneText(mirror, topic.name)
     return (

@@ -84,7 +84,8 @@ export class Losses {
           record.excuses.add("lost with the database")
       }
       for (const [offset, record] of this.#findUncopied({ topic: name!, partition: Number(partition) }, away))
-        if (Number(first) <= offset && offset <= Number(last)) record?.excuses.add("lost with the database")
+        if (Number(first) <= offset && offset <= Number(last) && record?.mustSurvive !== true)
+          record?.excuses.add("lost with the database")
     }
   }
 

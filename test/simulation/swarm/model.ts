@@ -70,7 +70,7 @@ export class Model {
   readonly requested = {
     deletedTopicIds: new Set<string>(),
     /** The unanswered requests for automatic creation that were sent while there was no mirror. A new mirror can overtake them. */
-    creationsWithoutMirror: new Set<{ readonly topic: string }>(),
+    creationsWithoutMirror: new Set<{ readonly topic: string; readonly untilMs: number }>(),
     /** The topics of `mirror promote --without-source`. */
     forcedPromotions: new Set<string>(),
     logStarts: Array<Place & { readonly offset: number }>(),
@@ -299,7 +299,9 @@ export class Model {
   }
 
   #isIndependent(name: string): boolean {
-    const precedesMirror = this.requested.creationsWithoutMirror.values().some(({ topic }) => topic === name)
+    const precedesMirror = this.requested.creationsWithoutMirror
+      .values()
+      .some(({ topic, untilMs }) => topic === name && this.#swarm.world.nowMs < untilMs)
     return (!this.hasMirror || precedesMirror) && !this.#claimedSeqs.has(name)
   }
 

@@ -18,6 +18,7 @@ import { decodeBatch, encodeRecord, type Place, type SentRecord } from "./record
 import { type SwarmUser } from "./swarm.ts"
 
 const NO_LEADER_MS = 700
+const CREATION_MS_MAX = 15_000
 const PRODUCE_VERSION = 12
 
 /** Returns undefined if the time runs out. The client then closes its connection, as Kafka's clients do. */
@@ -33,7 +34,7 @@ const findLeader = Effect.fnUntraced(function* (
 ) {
   const { model } = swarm
   const wasAbsent = model.state.topicByName(topic) === undefined
-  const creation = { topic }
+  const creation = { topic, untilMs: swarm.world.nowMs + CREATION_MS_MAX }
   if (wasAbsent && allowAutoTopicCreation && !model.hasMirror) model.requested.creationsWithoutMirror.add(creation)
   const sent = yield* Effect.result(
     client.ask(Metadata, 12, { topics: [{ name: topic, topicId: UUID_ZERO }], allowAutoTopicCreation })

@@ -435,7 +435,7 @@ describe("a recovery and mirrors", () => {
       yield* Effect.andThen(put(1, [copied(0, 1)]), put(2, [copied(4, 5)]))
       assert.match(
         yield* recover({ ...ACCEPT, freeDelayMs: 1_000 }),
-        /^orders\/0 offsets 2 to 3 are missing[^]*FAILED/m
+        /^orders\/0 offsets 2 to 3 are missing.*`meridian mirror restart old --topic orders` deletes[^]*FAILED/m
       )
       yield* recover({ ...ACCEPT_GAPS, freeDelayMs: 1_000 })
       assert.deepEqual(yield* read(), fromSource(0, 1, 4, 5))
