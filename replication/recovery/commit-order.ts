@@ -225,6 +225,7 @@ export class CommitOrder<S extends Ordered = Ordered> {
         if (expected !== undefined && !isSequenceAfter(baseSequence, expected)) continue
         yield* this.#ofOlderEpoch(segment, run, batch).filter((other) => other !== segment)
         const ending = this.#holding(run, batch, (other) => sequenceAfter(other) === baseSequence)
+        if (ending.length === 0) yield* this.#beforeHole(segment, run, batch).filter((other) => other !== segment)
         if (ending.length === 0 || ending.includes(segment)) continue
         const isResent = this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length > 1
         if (!isResent || maySkipSequences(partition, producerId)) yield ending[0]!
@@ -240,6 +241,15 @@ export class CommitOrder<S extends Ordered = Ordered> {
     if (producerEpoch === 0) return []
     const older = this.#ofProducer(run, producerId, (other) => other.producerEpoch < producerEpoch)
     return older.filter((other) => other.createdAtMs <= createdAtMs)
+  }
+
+  /**
+   * Returns the waiting segments that are not newer than this segment, and that have earlier sequences of the batch's
+   * producer. The batch just before it may be in no segment, for example if compaction has removed it (stand-ins.ts).
+   */
+  #beforeHole({ createdAtMs }: S, run: RunSummary, batch: BatchSummary): ReadonlyArray<S> {
+    const earlier = this.#holding(run, batch, (other) => isSequenceAfter(batch.baseSequence, other.baseSequence))
+    return earlier.filter((other) => other.createdAtMs <= createdAtMs)
   }
 
   /** Returns the waiting segments that have a matching batch of the same partition, producer and epoch. */

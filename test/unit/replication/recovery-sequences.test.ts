@@ -337,3 +337,14 @@ it.live("a segment that is needed early does not overtake the batches of a produ
     assert.deepEqual([...(yield* read()), ...(yield* read("orders", 1))], ["0 a", "1 b", "0 first", "1 second"])
   })
 )
+
+it.live("a segment that is needed early does not overtake its producer's batches before a missing sequence", () =>
+  Effect.gen(function* () {
+    const { put, recover, read } = yield* makeRecoveryWorld()
+    yield* put(1, [sequenced("second", 1, { partition: 1 })])
+    yield* put(2, [sequenced("a", 0)])
+    yield* put(3, [sequenced("c", 2), sequenced("first", 0, { partition: 1 })])
+    yield* recover(ACCEPT)
+    assert.deepEqual([...(yield* read()), ...(yield* read("orders", 1))], ["0 a", "1 c", "0 first", "1 second"])
+  })
+)
