@@ -201,6 +201,12 @@ const findLostLocalIds = Effect.fnUntraced(function* (
   ).pipe(Effect.mapError(unavailable))
   if (reported.size === 0) return []
   const live = yield* Effect.mapError(findLiveSegments({ store, state }, reported), unavailable)
+  // The verification reads whole segments, and pinned records must not leave their region.
+  if (live.length > 0 && parts.directory.self.region !== region) {
+    return yield* invalid(
+      `segments that are pinned to ${region} were reported as missing or damaged, and only its agents may verify them: send the command to an agent in ${region}`
+    )
+  }
   const lost = yield* Effect.mapError(findWithoutCopy(parts, live, { region, ...contents }), invalid)
   if (lost.length > 0 && state.formatLevel < LEVEL_OF_LOST_COPIES) {
     return yield* invalid(

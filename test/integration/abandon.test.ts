@@ -12,7 +12,7 @@ import { readExpectations } from "#replication/scrub/expectations.ts"
 import { undelete } from "#replication/garbage-collection/storage-command.ts"
 import { abandonText } from "../../bin/commands/region/abandon-text.ts"
 import { withLimits } from "../limits.ts"
-import { EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
+import { EAST, EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 import { flushAll } from "./rewritten-cluster.ts"
 
 const { KAFKA_STORAGE_ERROR } = errorCodes
@@ -249,8 +249,24 @@ it.effect("of the local segments that were reported as missing, only those witho
     yield* stores[1].store.deleteMany([rows[0].objectKey])
     yield* stores[1].store.replace(rows[2].objectKey, [Buffer.from("damaged")])
     yield* metadata.recordMissingCopies(rows)
-    assert.deepEqual(rangesOf(yield* abandon()), [["eu/0 1-1 (1)", "eu/0 3-3 (1)"]])
+    assert.deepEqual(rangesOf(yield* abandon({ agentRegion: WEST })), [["eu/0 1-1 (1)", "eu/0 3-3 (1)"]])
     assert.deepEqual(yield* read("eu", 0, 0, west), [0, "gap@1", 2, "gap@3", 4])
+  })
+)
+
+it.effect("pinned records do not leave their region when a reported segment is verified", () =>
+  Effect.gen(function* () {
+    const { log, west, create, produce, stores, metadata, abandon } = yield* startAsyncCluster()
+    yield* create("eu", `local:${WEST}`)
+    yield* produce(west, "eu", 0)
+    const { segment } = log.state.topicByName("eu").partitions[0].run(0)
+    yield* metadata.recordMissingCopies([
+      { segmentId: segment.segmentId, objectKey: segmentKey(segment), bucket: WEST }
+    ])
+    const get = (key) => Effect.die(`an agent in ${EAST} reads ${key}`)
+    const buckets = stores.map((bucket) => ({ ...bucket, store: { ...bucket.store, get } }))
+    for (const isDryRun of [true, false])
+      assert.include(yield* refusalOf(abandon({ buckets, isDryRun })), `send the command to an agent in ${WEST}`)
   })
 )
 

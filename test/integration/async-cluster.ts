@@ -94,10 +94,11 @@ export const startAsyncCluster = Effect.fnUntraced(function* ({ formatLevel, ...
       regions = REGIONS,
       isOurs = true,
       evacuated,
-      agentGroup
+      agentGroup,
+      agentRegion = EAST
     } = {}) => {
-      const self = { session: sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup }) }
-      const directory = { self, allAgents: () => liveAgents }
+      const session = sessionWith("0".repeat(32), { roles: ["serve"], memoryBytes: 0, agentGroup })
+      const directory = { self: { session, region: agentRegion }, allAgents: () => liveAgents }
       const topology = { regions: regions.map((name) => ({ name })) }
       const sets = evacuated === undefined ? bucketSets : new Map([[QUORUM_SET, { ...set, evacuated }]])
       const access = { buckets, bucketSets: sets, isOurs: () => Effect.succeed(isOurs), getTimeoutMs: 1_000 }
