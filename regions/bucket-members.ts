@@ -6,7 +6,7 @@
  * when all agents have it in their topology. To remove a bucket, it first leaves the quorum. The bucket is then still
  * needed until the other buckets have all its segments.
  *
- * core/log/state/quorum-members.ts has the stored form. Until the log lists any members, the buckets in the
+ * core/log/features/placement/quorum-members.ts has the stored form. Until the log lists any members, the buckets in the
  * topology file are the members.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -17,7 +17,7 @@ import {
   encodeMember,
   MEMBER_PREFIX,
   REGIONS_RESOURCE
-} from "#core/log/state/quorum-members.ts"
+} from "#core/log/features/placement/quorum-members.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type Topology, type TopologyBucketSet, failureDomainOf } from "./topology/topology.ts"

@@ -11,7 +11,7 @@
  * nothing about a client, and it does no harm if two agents choose differently.
  */
 import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
-import { assignmentOf } from "#core/log/state/declared-replicas.ts"
+import { assignmentOf } from "#core/log/features/topics/declared-replicas.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { hostOfPeer } from "#core/model/host.ts"
 import { epochKindOf, HIGH_EPOCH, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"

@@ -6,7 +6,7 @@
  * and the quorum members (bucket-members.ts), so the second of two concurrent changes sees the first.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 export { REGIONS_RESOURCE }

@@ -1,6 +1,6 @@
 /** Finds the topics whose placement is `local:REGION`, and the regions that they are pinned to [synchronous]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { firstItemsText } from "./status/words.ts"
 

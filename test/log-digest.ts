@@ -8,11 +8,11 @@
 import { createHash, type Hash } from "node:crypto"
 import { captureSections } from "#core/log/checkpoint/checkpoint-sections.ts"
 import { rewritesField, rewrittenRangesField } from "#core/log/checkpoint/rewrite-codec.ts"
-import { transactionalProducerField } from "#core/log/checkpoint/transaction-table-codec.ts"
+import { transactionalProducerField } from "#core/log/features/transactions/transaction-table-codec.ts"
 import { EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { type Field } from "#core/log/format/field.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type GroupRecord } from "#core/log/state/group-log.ts"
+import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { copyOfProducerState } from "#core/log/state/producer-states.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
 

@@ -13,7 +13,7 @@ const LONGEST = [
   "test/simulation/determinism.slow.test.ts",
   "test/unit/bin/command-line.test.ts",
   "test/integration/mirror.slow.test.ts",
-  "test/unit/log/checkpoint.slow.test.ts",
+  "test/unit/log/checkpoint/checkpoint.slow.test.ts",
   "test/contract/metadata-store-sqlite-contract.slow.test.ts"
 ]
 

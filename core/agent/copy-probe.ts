@@ -6,9 +6,9 @@
  */
 import { Effect } from "effect"
 import { visitRuns } from "#core/fetch/run-lookup.ts"
-import { type PartitionRange } from "#core/log/format/risk.ts"
+import { type PartitionRange } from "#core/log/features/risks/format.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
-import { soleRegionOf } from "#core/log/state/sole-copies.ts"
+import { soleRegionOf } from "#core/log/features/risks/sole-copies.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
 import { type AgentServices } from "./handler.ts"

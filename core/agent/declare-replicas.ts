@@ -1,5 +1,5 @@
 /**
- * Stores the manual replica assignment that a client gives when it creates partitions (log/state/declared-replicas.ts).
+ * Stores the manual replica assignment that a client gives when it creates partitions (log/features/topics/declared-replicas.ts).
  *
  * The assignment is stored before its partitions are created. This order has two benefits: no client sees the
  * partitions without the assignment, and the creation of the partitions invalidates cached Metadata responses. If the
@@ -15,7 +15,7 @@ import {
   assignmentResourceOf,
   decodeAssignment,
   encodeAssignment
-} from "#core/log/state/declared-replicas.ts"
+} from "#core/log/features/topics/declared-replicas.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { DONE, type Outcome } from "#core/protocol/outcome.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

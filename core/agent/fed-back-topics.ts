@@ -1,9 +1,9 @@
-/** Keeps clients from deleting records that a mirror still has to write to its source (core/log/state/feed-progress.ts). */
+/** Keeps clients from deleting records that a mirror still has to write to its source (core/log/features/feeds/feed-progress.ts). */
 import { type Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
+import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { awaitState } from "#core/log/tail/await-state.ts"
 import { agentLimits } from "./limits.ts"
 

@@ -1,6 +1,6 @@
 /** Protects mirror topics from changes by clients, which would make them differ from their source [pure]. */
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isSwitching, mirrorNameOf } from "#core/log/state/topic-ownership.ts"
+import { isSwitching, mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
 import { isClusterSpecific } from "#core/model/topic-placement.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

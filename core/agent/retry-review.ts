@@ -1,7 +1,7 @@
 /**
  * Reviews the sequencer's result for a retry, by looking at its original (docs/internals/decisions/0056).
  *
- * The sequencer reads neither index pages nor buckets (core/log/sequencer/lost-copy-rules.ts). It refuses every
+ * The sequencer reads neither index pages nor buckets (core/log/features/risks/lost-copy-rules.ts). It refuses every
  * duplicate whose original *may* be lost, and a client may then write intact records again. It also accepts a duplicate
  * from the only region that has the original, although that region's bucket may have been replaced by an empty one.
  *
@@ -19,14 +19,14 @@ import { locateOriginal } from "#core/fetch/original-search.ts"
 import { visitRuns } from "#core/fetch/run-lookup.ts"
 import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { type OffsetRange, type PartitionRange } from "#core/log/format/risk.ts"
-import { sequenceExclusion } from "#core/log/sequencer/segment-rules.ts"
+import { type OffsetRange, type PartitionRange } from "#core/log/features/risks/format.ts"
+import { sequenceExclusion } from "#core/log/features/segments/segment-rules.ts"
 import { type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import { originalOffsetsOf, type ProducerState } from "#core/log/state/producer-states.ts"
-import { type Abandoned } from "#core/log/state/segment-risks.ts"
-import { soleRegionOf, soleRegionsOf } from "#core/log/state/sole-copies.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { type Abandoned } from "#core/log/features/risks/segment-risks.ts"
+import { soleRegionOf, soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic, localSetOf, placementOf } from "#core/model/topic-placement.ts"
 import { impliedRangesOf, isWithheld, ORIGINAL_AT_RISK } from "#core/produce/implied-acks.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"

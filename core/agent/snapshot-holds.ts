@@ -1,7 +1,7 @@
-/** How the Kafka APIs treat the topics of snapshots (core/log/state/snapshots.ts). */
+/** How the Kafka APIs treat the topics of snapshots (core/log/features/snapshots/snapshots.ts). */
 import { Effect, Latch } from "effect"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isHeldBack, waitLeftMs } from "#core/log/state/snapshots.ts"
+import { isHeldBack, waitLeftMs } from "#core/log/features/snapshots/snapshots.ts"
 import { awaitState } from "#core/log/tail/await-state.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { findTopic, type TopicReference } from "#core/server/topic-lookup.ts"

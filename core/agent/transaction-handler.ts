@@ -2,7 +2,7 @@
  * What the handlers of the transaction APIs share.
  *
  * Any agent can serve any transactional id: it turns a request into one command, and the sequencer decides the command
- * (core/log/sequencer/transaction-rules.ts).
+ * (core/log/features/transactions/transaction-rules.ts).
  *
  * Invariants:
  * - A command's `seenSeq` is never later than its request's arrival, however long the request has waited, because only
@@ -17,7 +17,7 @@ import {
   NO_PRODUCER,
   type ProducerIdentity,
   type TransactionResult
-} from "#core/log/format/transaction.ts"
+} from "#core/log/features/transactions/format.ts"
 import { errorOfGroupCommand, errorOfTransactionResult } from "#core/log/kafka-error.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"

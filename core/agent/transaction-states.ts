@@ -1,5 +1,5 @@
 /** Describes a transactional id in the terms of Kafka's transaction coordinator [pure]. */
-import { type TransactionalProducer } from "#core/log/state/transaction-table.ts"
+import { type TransactionalProducer } from "#core/log/features/transactions/transaction-table.ts"
 
 /** Clients may filter by any of these states. A transaction ends in one step, so the last four never occur. */
 export const TRANSACTION_STATES: ReadonlySet<string> = new Set([

@@ -5,7 +5,7 @@
  */
 import { Effect, Option, Schema } from "effect"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
-import { type SecurityRow } from "#core/log/state/security-tables.ts"
+import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import {

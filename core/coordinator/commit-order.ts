@@ -13,7 +13,7 @@
  * the coordinator started, or last forgot a writer.
  */
 import { type OffsetToCommit } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { seedOf } from "#core/model/rendezvous.ts"

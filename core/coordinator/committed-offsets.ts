@@ -8,8 +8,8 @@ import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfGroupCommand, errorOfStagedOffsets } from "#core/log/kafka-error.ts"
-import { type StageOffsets, type TransactionRequest } from "#core/log/format/transaction.ts"
-import { stagingProducer } from "#core/log/sequencer/transaction-rules.ts"
+import { type StageOffsets, type TransactionRequest } from "#core/log/features/transactions/format.ts"
+import { stagingProducer } from "#core/log/features/transactions/transaction-rules.ts"
 import { type OffsetCommitClaim } from "#core/groups/group-types.ts"
 import {
   type CommitOffsets,

@@ -1,9 +1,9 @@
 /**
- * Replaces the segment store with one that reads deferred packs (core/log/format/inline.ts) from the log state, because
+ * Replaces the segment store with one that reads deferred packs (core/log/features/inline/format.ts) from the log state, because
  * no bucket has to have them yet. Fetches and rewrites therefore need not know whether a pack has been written.
  */
 import { Effect, Layer } from "effect"
-import { type UnpackedView } from "#core/log/state/inline-runs.ts"
+import { type UnpackedView } from "#core/log/features/inline/inline-runs.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { copyInto } from "#core/model/copy-bytes.ts"

@@ -31,7 +31,7 @@ import { mayFit } from "./batch-sizes.ts"
 import { isLongRun } from "./blocks.ts"
 import { type WantedBlock, WantedBlocks } from "./fetch-blocks.ts"
 import { gapRunOf } from "./gap-runs.ts"
-import { type Abandoned } from "#core/log/state/segment-risks.ts"
+import { type Abandoned } from "#core/log/features/risks/segment-risks.ts"
 
 /** Runs in offset order, either from a partition's in-memory state or from an index page. */
 export type Runs = Pick<PartitionState, "runCount" | "run" | "runIndexOf">

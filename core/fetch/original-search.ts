@@ -9,7 +9,7 @@
  */
 import { Effect } from "effect"
 import { type BatchSummary } from "#core/log/format/command.ts"
-import { type OffsetRange } from "#core/log/format/risk.ts"
+import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"

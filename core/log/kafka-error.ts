@@ -1,6 +1,6 @@
 /** Maps internal errors to Kafka's error codes [pure]. This is the only place where this mapping is done. */
 import { type CommitLogError } from "./commit-log.ts"
-import { type TransactionResult } from "./format/transaction.ts"
+import { type TransactionResult } from "./features/transactions/format.ts"
 import { type BatchResult } from "./format/batch-result.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

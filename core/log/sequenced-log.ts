@@ -60,8 +60,8 @@ import { backoff, untilSuccess } from "./retry.ts"
 import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
 import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/failover-watch.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
-import { offsetsMaxOf } from "#core/log/sequencer/group-limits.ts"
-import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
+import { offsetsMaxOf } from "./features/groups/group-limits.ts"
+import { trackStateLimits } from "./sequencer/state-usage.ts"
 
 /** Handles the log requests of other agents. */
 export class LogServer extends Context.Service<

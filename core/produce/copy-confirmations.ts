@@ -1,5 +1,5 @@
 /**
- * Reports to the log when the segments that this agent committed at risk have reached their quorum (core/log/format/risk.ts).
+ * Reports to the log when the segments that this agent committed at risk have reached their quorum (core/log/features/risks/format.ts).
  *
  * One confirmation is in flight at a time, and the next one carries all segments that have finished meanwhile. Nothing
  * is retried, because repair confirms every segment that stays at risk (replication/repair/at-risk-repair.ts).
@@ -13,7 +13,7 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_RISKS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { areQuorumMembers, REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { areQuorumMembers, REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress, type SegmentWritten } from "#core/ports/segment-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"

@@ -9,7 +9,7 @@
  * - The period doubles if inline writes pause again soon after they have resumed.
  * - After a batch that is too large, the small batches of the same partition go to segments for a while too.
  */
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"

@@ -1,5 +1,5 @@
 /**
- * The lane that commits batches inside the log entry (core/log/format/inline.ts). It has no flush interval and no PUT:
+ * The lane that commits batches inside the log entry (core/log/features/inline/format.ts). It has no flush interval and no PUT:
  * the batches of one turn of the event loop become one command, which is submitted without waiting for earlier ones.
  *
  * Invariants:
@@ -11,8 +11,8 @@
 import { Effect, Latch } from "effect"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/format/command.ts"
-import { inlineIdOf } from "#core/log/format/inline-id.ts"
-import { type SealedInline, sealInline } from "#core/log/format/inline-command.ts"
+import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
+import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"

@@ -17,7 +17,7 @@
  */
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/buffer-pool.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"

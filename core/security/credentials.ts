@@ -7,7 +7,7 @@
  *     direct-change   the author of the last change made without an agent, as JSON (core/agent/direct-change-audit.ts)
  */
 import { logLimits } from "#core/log/limits.ts"
-import { rowBytesOf, type SecurityRow } from "#core/log/state/security-tables.ts"
+import { rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { truncate } from "#core/model/user-text.ts"
 import { saslLimits } from "./sasl/limits.ts"
 import { SCRAM, type ScramCredential, type ScramMechanism, scramMechanismOf } from "./scram.ts"

@@ -1,5 +1,5 @@
 /**
- * The segment ids of packs (core/log/format/inline.ts) [pure]. Packs have version 7 in their UUIDs, so the object key
+ * The segment ids of packs (core/log/features/inline/format.ts) [pure]. Packs have version 7 in their UUIDs, so the object key
  * alone distinguishes a pack from a producer's segment (version 4) and from the output of a rewrite (version 8).
  */
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"

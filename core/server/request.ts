@@ -64,7 +64,7 @@ export type Hold = (release: () => void) => void
 export interface Arrival {
   /**
    * The seq that the log state had when the request's frame arrived, before the request waited for anything. It keeps a
-   * late request out of a later transaction (core/log/format/transaction.ts).
+   * late request out of a later transaction (core/log/features/transactions/format.ts).
    */
   readonly seenSeq: number
   /** The number of earlier requests on the connection. */

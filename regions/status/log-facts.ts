@@ -1,7 +1,7 @@
 /** The topics and groups in the log state [pure]. Every agent knows them without a request to another agent. */
-import { type GroupOffsets } from "#core/log/state/group-offsets.ts"
+import { type GroupOffsets } from "#core/log/features/groups/group-offsets.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type BucketMembers, bucketMembersOf } from "#regions/bucket-members.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"

@@ -5,7 +5,7 @@
  * every listed group can show at least the partition in which it lags most.
  */
 import { assert } from "#core/model/assert.ts"
-import { type GroupOffsets } from "#core/log/state/group-offsets.ts"
+import { type GroupOffsets } from "#core/log/features/groups/group-offsets.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type PartitionLag, type PartitionLags } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"

@@ -1,6 +1,6 @@
 /** Reads from the log state which records only one region has, although their topics are not pinned to it [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { type RegionRisk } from "#core/log/state/segment-risks.ts"
+import { type RegionRisk } from "#core/log/features/risks/segment-risks.ts"
 import { pinnedRegionOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type MoveStatus } from "./cluster-status.ts"
 

@@ -5,7 +5,7 @@
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isWrittenOff } from "#core/log/state/sole-copies.ts"
+import { isWrittenOff } from "#core/log/features/risks/sole-copies.ts"
 import { localSetOf, parsePlacement, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { deriveLocalSets } from "#regions/local-sets.ts"
 import { mirrorFileHint, pinnedTopicsOf, topicsText } from "#regions/pinned-topics.ts"

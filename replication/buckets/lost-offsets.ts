@@ -5,8 +5,13 @@
  * pages during the search. Records below a log start offset are not listed, because they were deleted anyway.
  */
 import { Effect } from "effect"
-import { isPackId } from "#core/log/format/inline.ts"
-import { type Abandonment, type LostOffsets, type LostRange, type OffsetRange } from "#core/log/format/risk.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import {
+  type Abandonment,
+  type LostOffsets,
+  type LostRange,
+  type OffsetRange
+} from "#core/log/features/risks/format.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"

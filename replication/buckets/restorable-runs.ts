@@ -11,7 +11,7 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
-import { type OffsetRange } from "#core/log/format/risk.ts"
+import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"

@@ -8,7 +8,7 @@
  */
 import { Effect } from "effect"
 import { compactionLimits } from "#core/compaction/limits.ts"
-import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
+import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type RewriteTools } from "../rewrite/rewrite-kind.ts"
 

@@ -6,8 +6,8 @@
  */
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { passOf } from "#core/compaction/pass.ts"
-import { partitionKeyOf, piecesOf, type RewritePiece } from "#core/log/format/rewrite.ts"
-import { type OpenRewrite } from "#core/log/state/rewrites.ts"
+import { partitionKeyOf, piecesOf, type RewritePiece } from "#core/log/features/rewrites/format.ts"
+import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { type PlannerShare } from "../rewrite/rewrite-kind.ts"
 
 type PartitionId = Pick<RewritePiece, "topicId" | "partition">

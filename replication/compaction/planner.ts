@@ -32,7 +32,7 @@ import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } fro
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
 import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 
 export interface PlannerOptions {

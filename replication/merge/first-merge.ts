@@ -10,7 +10,7 @@
  *     partition 9   . . . . . . . . . |  . . . . . . . .     one output run
  */
 import { Array as Arr, Effect } from "effect"
-import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type OutputDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"

@@ -11,7 +11,7 @@
  * read when the workers have room for more plans.
  */
 import { Array as Arr, Effect } from "effect"
-import { isPackId } from "#core/log/format/inline.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"

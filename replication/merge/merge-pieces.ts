@@ -1,5 +1,5 @@
 /** Combines a partition's consecutive runs into pieces, each of which becomes one merged run [pure]. */
-import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type StoredRun } from "../rewrite/rewrite-kind.ts"

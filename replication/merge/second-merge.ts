@@ -14,7 +14,7 @@
  * second merge at most until the period ends.
  */
 import { Array as Arr, Effect } from "effect"
-import { type JoinedPiece, piecesOf, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type JoinedPiece, piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"

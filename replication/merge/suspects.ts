@@ -5,7 +5,7 @@
  * groups of half the size. A swapped plan clears its partitions. The partition at fault ends up alone, and is retried
  * with a growing pause, while its neighbours continue.
  */
-import { type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
+import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"

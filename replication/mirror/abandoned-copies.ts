@@ -6,10 +6,10 @@
  */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
-import { type OffsetRange } from "#core/log/format/risk.ts"
-import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
+import { type OffsetRange } from "#core/log/features/risks/format.ts"
+import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, linkOf, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { promotedTopicsOf } from "./carry-over/late-ranges.ts"
 import { mirrorLimits } from "./limits.ts"
 import { type MirrorDocument } from "./mirror-document.ts"

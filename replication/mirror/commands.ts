@@ -25,7 +25,7 @@ import {
   promotionResourceOf,
   termOf,
   unconfirmedProblem
-} from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { endFeedRefusals } from "./abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./collected-reports.ts"
@@ -421,7 +421,7 @@ const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(f
 
 /**
  * Deletes mirror topics, so that the mirror recreates them. It selects them by id, so that a repeated request does not
- * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/sequencer/name-rules.ts).
+ * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/features/ownership/name-rules.ts).
  */
 const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster

@@ -10,7 +10,7 @@
 import { Effect } from "effect"
 import { type PartitionOffset } from "#core/client/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isSwitching } from "#core/log/state/topic-ownership.ts"
+import { isSwitching } from "#core/log/features/ownership/topic-ownership.ts"
 import { abandonedCopyText, findRecoverable, LACKS_ABANDONED } from "./abandoned-copies.ts"
 import { mirrorLimits } from "./limits.ts"
 import { syncAcls } from "./mirror-acls.ts"

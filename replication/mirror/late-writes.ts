@@ -22,8 +22,8 @@ import { type OpenMirror } from "./mirror-services.ts"
 import { hasNewId, placesOf, placeText } from "./mirrored-topic.ts"
 import { promotedOf } from "./promoted-topics.ts"
 import { type SourceTopic } from "./source-cluster.ts"
-import { progressSince } from "#core/log/state/feed-progress.ts"
-import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
+import { progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import { lastPromotionsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { uncarriedOf } from "./reverse/foreign-ranges.ts"
 
 /** A partition that has grown at the source since its promotion. */

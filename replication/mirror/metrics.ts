@@ -8,7 +8,7 @@ import { Mirrors } from "./mirrors.ts"
 import { sumsOf } from "./missed-offsets.ts"
 import { sumOfLags } from "./partition-lag.ts"
 import { buildFeedStatus, type FedPartitionStatus } from "./reverse/feed-status.ts"
-import { STOP_KINDS } from "#core/log/format/feed.ts"
+import { STOP_KINDS } from "#core/log/features/feeds/format.ts"
 
 type Observations = ReadonlyArray<Observation>
 

@@ -2,7 +2,7 @@
  * Builds the status of a mirror from the log state and the agents' reports. `meridian mirror status --json` prints it.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { isSwitching, unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
+import { isSwitching, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { abandonedCopiesOf, type AbandonedCopy, abandonedCopyText } from "./abandoned-copies.ts"
 import { untrackedProducerWarnings } from "./forward/switched-producers.ts"
 import { mirrorLimits } from "./limits.ts"

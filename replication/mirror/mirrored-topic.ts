@@ -1,7 +1,7 @@
 /** Reads how a mirror topic relates to its source topic (core/model/ownership.ts) [pure]. */
 import { type PartitionOffset, type PartitionPlace } from "#core/client/list-offsets.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { linkOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
+import { linkOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"

@@ -11,7 +11,7 @@
 import { Effect, Latch } from "effect"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { termOf } from "#core/log/state/topic-ownership.ts"
+import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type Copy, buildCopy, buildGapFiller, type SourceBatches } from "./copied-batches.ts"

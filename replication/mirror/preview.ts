@@ -1,7 +1,7 @@
 /** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
 import { Effect } from "effect"
-import { reservationsOf, retiredNamesOf } from "#core/log/state/reserved-names.ts"
-import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
+import { reservationsOf, retiredNamesOf } from "#core/log/features/ownership/reserved-names.ts"
+import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { fetchOnce } from "#core/client/fetch-once.ts"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"

@@ -12,7 +12,12 @@ import { type ConfigResource, type Configure } from "#core/log/format/command.ts
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { lastPromotionsOf, type PromotionRecord, promotionResourceOf, termOf } from "#core/log/state/topic-ownership.ts"
+import {
+  lastPromotionsOf,
+  type PromotionRecord,
+  promotionResourceOf,
+  termOf
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Uuid } from "#core/model/uuid.ts"

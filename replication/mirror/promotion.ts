@@ -13,7 +13,7 @@
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, linkOf, mirrorNameOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { LACKS_ABANDONED, lacksSharedRecords } from "./abandoned-copies.ts"
 import { abortOpenTransactions } from "./abort-markers.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"

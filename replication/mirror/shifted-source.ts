@@ -3,7 +3,7 @@
  *
  * After a rollback, the records of a partition can have higher offsets in this cluster than at the source, because the
  * source never received this cluster's transaction markers and aborted records. The difference is the partition's
- * *shift* (core/log/state/topic-ownership.ts). It is added here, so the rest of the mirror knows only one kind of offset.
+ * *shift* (core/log/features/ownership/topic-ownership.ts). It is added here, so the rest of the mirror knows only one kind of offset.
  */
 import { type Fetched, type PartitionProblem } from "#core/client/reader.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

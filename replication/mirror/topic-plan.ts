@@ -4,7 +4,7 @@
  */
 import { topicConfigsProblem } from "#core/config/topic-config.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { mirrorNameOf, unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
+import { mirrorNameOf, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"

@@ -17,8 +17,8 @@ import {
   reservationResource,
   vacanciesOf,
   vacanciesOfTopic
-} from "#core/log/state/reserved-names.ts"
-import { mirrorNameOf, ownershipOf } from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/reserved-names.ts"
+import { mirrorNameOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { isMirrorConfig, withOwnership } from "#core/model/mirror-config.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
 import { collisionKey } from "#core/model/topic-name.ts"

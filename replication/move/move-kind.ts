@@ -1,5 +1,5 @@
 /**
- * Drafts the plans that bring misplaced records (core/log/state/topic-moves.ts) to the bucket set of their topic's
+ * Drafts the plans that bring misplaced records (core/log/features/placement/topic-moves.ts) to the bucket set of their topic's
  * placement. A move copies batches unchanged, as a merge does, but no setting, size or allowance postpones it.
  *
  * Merging and compaction leave a partition alone while it has misplaced records. The planner visits groups of
@@ -10,9 +10,9 @@ import { compactionLimits } from "#core/compaction/limits.ts"
 import { PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { partitionKeyOf, spansOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { bytesOfRanges } from "#core/log/state/misplaced-ranges.ts"
+import { bytesOfRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Suspects } from "../merge/suspects.ts"

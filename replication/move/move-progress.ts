@@ -1,7 +1,7 @@
 /** Reports the progress of moves, and the topics that have records in a bucket set, from the log state alone [pure]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { bytesOfRanges } from "#core/log/state/misplaced-ranges.ts"
-import { type TopicMove } from "#core/log/state/topic-moves.ts"
+import { bytesOfRanges } from "#core/log/features/placement/misplaced-ranges.ts"
+import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { bucketSetOfTopic, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 

@@ -13,9 +13,9 @@
  */
 import { parametersOf } from "#core/compaction/pass.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION, type RewrittenRange } from "#core/log/state/generations.ts"
-import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type MisplacedRanges } from "#core/log/state/misplaced-ranges.ts"
+import { type MisplacedRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { isCompacted, passAfterMove } from "../compaction/progress.ts"
 import { FIRST_GENERATION, type WaitingRange } from "../merge/merge-backlog.ts"
 

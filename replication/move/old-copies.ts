@@ -15,7 +15,7 @@
  */
 import { Array as Arr, Effect } from "effect"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
-import { type TopicMove } from "#core/log/state/topic-moves.ts"
+import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { decodeList, garbageSetOf, listReader } from "../garbage-collection/garbage-lists.ts"

@@ -4,7 +4,7 @@
  */
 import { Effect, Option } from "effect"
 import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
-import { type TopicMove } from "#core/log/state/topic-moves.ts"
+import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type Uuid } from "#core/model/uuid.ts"

@@ -7,9 +7,9 @@
  */
 import { Effect } from "effect"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type LateRange } from "../mirror/carry-over/late-ranges.ts"

@@ -17,7 +17,7 @@
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
 import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
-import { type ProducerIdentity, type TopicPartition } from "#core/log/format/transaction.ts"
+import { type ProducerIdentity, type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, mirrorNameOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 
 export interface DoubtParts {

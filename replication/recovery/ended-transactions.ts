@@ -6,8 +6,12 @@
  * describes a transaction completely, even if other packs are missing.
  */
 import { type RunSummary } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
-import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "#core/log/format/transaction.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
+import {
+  type ProducerIdentity,
+  type TopicPartition,
+  type TransactionOutcome
+} from "#core/log/features/transactions/format.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isMarkedReplicated, markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"

@@ -11,8 +11,8 @@
  * progress values, which can only grow. That is sufficient, because a recovery finds its gaps in chronological order.
  */
 import { Effect } from "effect"
-import { isPackId } from "#core/log/format/inline.ts"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { readLosses } from "#core/log/tail/log-history.ts"
 import { listResidentSegments } from "#core/log/tail/list-resident-segments.ts"

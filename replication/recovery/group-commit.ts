@@ -7,9 +7,9 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { isMisplaced } from "#core/log/state/topic-moves.ts"
+import { isMisplaced } from "#core/log/features/placement/topic-moves.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type CommitOrder, maySkipSequences } from "./commit-order.ts"
 import { weightOf, type FoundSegment } from "./found-segment.ts"

@@ -4,9 +4,9 @@
  */
 import { Effect } from "effect"
 import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { runsOfRewrite } from "#core/log/state/rewrites.ts"
+import { runsOfRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { generationAt, LAST_MERGE_GENERATION, pageKeyOf } from "#core/log/state/generations.ts"
 import { currentPart } from "#core/log/tail/current-pages.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"

@@ -1,15 +1,15 @@
 /**
  * Rebuilds the inline commits that a restored database lacks from the packs, in the order of their creation.
  *
- * Each batch in a pack carries the id and the creation time of its commit (core/log/format/inline-id.ts), so the replay
+ * Each batch in a pack carries the id and the creation time of its commit (core/log/features/inline/inline-id.ts), so the replay
  * can treat a commit like a small segment. The log recognizes a commit that it already has, whether from the backup or
  * from an interrupted recovery, and the commit takes its place among the segments by its creation time.
  *
  * Invariant: a commit is returned at most once, although it is in several packs if a pack had to be written again.
  */
 import { Effect } from "effect"
-import { sealInline } from "#core/log/format/inline-command.ts"
-import { readInlineId } from "#core/log/format/inline-id.ts"
+import { sealInline } from "#core/log/features/inline/inline-command.ts"
+import { readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"

@@ -5,7 +5,7 @@
  */
 import { Effect, Result } from "effect"
 import { acceptedBatches, isRunValid, readInlineRun } from "#core/fetch/run-bytes.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { type Bucket, type ByteRange, type ObjectBytes, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"

@@ -6,7 +6,7 @@
  * of a move out of a local set, because a recovery that missed a pin leaves ordinary segments in all regions.
  */
 import { Effect } from "effect"
-import { isMovedOutId } from "#core/log/format/rewrite.ts"
+import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"

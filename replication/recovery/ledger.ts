@@ -3,12 +3,12 @@
  * ledger.
  */
 import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
-import { type TopicPartition } from "#core/log/format/transaction.ts"
+import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
+import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
 
 /** The reasons why a recovery refuses a batch although the batch is not a duplicate. */

@@ -3,7 +3,7 @@
  * run may contain offsets that no newer run has, and it reports its progress.
  */
 import { Effect } from "effect"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type OffsetRange, overlap } from "./index-walk.ts"

@@ -21,7 +21,13 @@
 import { Effect } from "effect"
 import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { lastPromotionOf, linkOf, mirrorNameOf, ownershipOf, promotionOf } from "#core/log/state/topic-ownership.ts"
+import {
+  lastPromotionOf,
+  linkOf,
+  mirrorNameOf,
+  ownershipOf,
+  promotionOf
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
 import { claimsOn } from "../mirror/ownership/name-claims.ts"

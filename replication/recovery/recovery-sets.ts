@@ -10,7 +10,7 @@
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { type LogRecovery, RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"

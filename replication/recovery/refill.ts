@@ -15,7 +15,7 @@
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
-import { outputIdOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { outputIdOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"

@@ -8,7 +8,7 @@
  */
 import { Effect } from "effect"
 import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { outputIdOf, partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { outputIdOf, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type Uuid, withVersion } from "#core/model/uuid.ts"

@@ -7,7 +7,7 @@
  */
 import { Effect, Result } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
-import { type TopicPartition } from "#core/log/format/transaction.ts"
+import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { acceptedBatches } from "#core/fetch/run-bytes.ts"
 import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, promotionOf, shiftOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, promotionOf, shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type BoundedMap } from "#core/model/bounded-map.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

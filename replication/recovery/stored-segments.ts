@@ -3,7 +3,7 @@
  * each.
  */
 import { Effect } from "effect"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"

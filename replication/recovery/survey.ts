@@ -10,8 +10,8 @@
  * may return, and only `region abandon` gives them up.
  */
 import { Effect } from "effect"
-import { isPackId } from "#core/log/format/inline.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { limits } from "#core/model/limits.ts"

@@ -4,7 +4,7 @@
  * The log state alone shows how much of a transaction has been restored, so an interrupted recovery can continue where
  * it stopped, and no transaction is restored twice.
  */
-import { type TopicPartition } from "#core/log/format/transaction.ts"
+import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,

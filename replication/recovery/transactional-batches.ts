@@ -20,7 +20,7 @@
  */
 import { Effect } from "effect"
 import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/format/transaction.ts"
+import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,

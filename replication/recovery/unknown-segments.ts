@@ -7,8 +7,8 @@
  * each listing is in memory at a time.
  */
 import { Effect } from "effect"
-import { isPackId } from "#core/log/format/inline.ts"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { portLimits } from "#core/ports/limits.ts"

@@ -1,5 +1,5 @@
 /**
- * Brings segments at risk (core/log/format/risk.ts) to their quorum, if their writer has died or its PUTs have failed.
+ * Brings segments at risk (core/log/features/risks/format.ts) to their quorum, if their writer has died or its PUTs have failed.
  *
  * The work queue is the log state's set of segments at risk. In each region, one agent is responsible for a segment, and
  * copies it into the nearest buckets first. No region therefore depends on another region's agents. The task has its own
@@ -12,9 +12,9 @@
  */
 import { Array as Arr, Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type SegmentAtRisk } from "#core/log/format/risk.ts"
+import { type SegmentAtRisk } from "#core/log/features/risks/format.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { risksByRegion } from "#core/log/state/segment-risks.ts"
+import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"

@@ -4,8 +4,8 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { isPackId } from "#core/log/format/inline.ts"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { isProvenOrphan, type ScrubSource } from "#replication/scrub/expectations.ts"

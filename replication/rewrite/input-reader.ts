@@ -15,7 +15,7 @@
  */
 import { Effect } from "effect"
 import { isRunValid } from "#core/fetch/run-bytes.ts"
-import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"

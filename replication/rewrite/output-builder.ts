@@ -8,7 +8,7 @@
  *   ends.
  */
 import { trimmedBatch } from "#core/compaction/rewrite-batch.ts"
-import { type PlannedOutput, type RewritePlan, type WrittenOutput } from "#core/log/format/rewrite.ts"
+import { type PlannedOutput, type RewritePlan, type WrittenOutput } from "#core/log/features/rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { joinAdjacent } from "#core/model/copy-bytes.ts"

@@ -4,7 +4,7 @@
  * A plan does not record its slices, and a worker may have less memory than the planner assumed. The worker therefore
  * finds its own slices. Their boundaries affect the number of GETs, but not the bytes of the outputs.
  */
-import { type PlannedOutput, type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type PlannedOutput, type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 
 export type PlanInputs = ReadonlyMap<RewritePiece, ReadonlyArray<RunRef>>

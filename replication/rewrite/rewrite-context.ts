@@ -1,7 +1,7 @@
 /** The state that the parts of rewriting share within one agent. */
 import { Effect, Result } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"

@@ -5,7 +5,7 @@
 import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
 import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
-import { type JoinedPiece, type RewritePiece, type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
+import { type JoinedPiece, type RewritePiece, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 

@@ -12,8 +12,8 @@
  *   repair.
  */
 import { Effect } from "effect"
-import { type JoinedPiece, type RewriteStep, spansOf } from "#core/log/format/rewrite.ts"
-import { type HiddenPages, type OpenRewrite, outputsOf, standingOf } from "#core/log/state/rewrites.ts"
+import { type JoinedPiece, type RewriteStep, spansOf } from "#core/log/features/rewrites/format.ts"
+import { type HiddenPages, type OpenRewrite, outputsOf, standingOf } from "#core/log/features/rewrites/rewrites.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"

@@ -14,8 +14,8 @@ import {
   type RewritePlan,
   type RewriteStep,
   spansOf
-} from "#core/log/format/rewrite.ts"
-import { rewriteCapsOf } from "#core/log/state/rewrites.ts"
+} from "#core/log/features/rewrites/format.ts"
+import { rewriteCapsOf } from "#core/log/features/rewrites/rewrites.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Entropy } from "#core/ports/entropy.ts"

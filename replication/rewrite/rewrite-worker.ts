@@ -17,11 +17,11 @@ import {
   type RewritePiece,
   type RewritePlan,
   type WrittenOutput
-} from "#core/log/format/rewrite.ts"
-import { followsPlacement, type OpenRewrite } from "#core/log/state/rewrites.ts"
+} from "#core/log/features/rewrites/format.ts"
+import { followsPlacement, type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"

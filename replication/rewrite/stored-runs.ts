@@ -8,7 +8,7 @@
 import { Effect } from "effect"
 import { type DecodedPage, decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
-import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { generationAt, type GenerationSpan, pageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"

@@ -6,9 +6,9 @@
  */
 import { Effect } from "effect"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { spansOf } from "#core/log/format/rewrite.ts"
+import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { type HiddenPages, type OpenRewrite, runsOfRewrite } from "#core/log/state/rewrites.ts"
+import { type HiddenPages, type OpenRewrite, runsOfRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { bytesOfGeneration, pageKeyOf } from "#core/log/state/generations.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
 import { type IndexPage, type MetadataStore } from "#core/ports/metadata-store.ts"

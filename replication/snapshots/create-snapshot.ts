@@ -1,15 +1,15 @@
 /**
  * Creates a snapshot: requests it from the sequencer, and follows the log until it is taken or abandoned. The sequencer
- * does all the work (core/log/state/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
+ * does all the work (core/log/features/snapshots/snapshots.ts), so nothing is left to clean up if this agent stops meanwhile.
  */
 import { Effect } from "effect"
 import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
-import { type RequestedTopic, type SnapshotRequest } from "#core/log/format/snapshot.ts"
+import { type RequestedTopic, type SnapshotRequest } from "#core/log/features/snapshots/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { obstaclesOf } from "#core/log/state/snapshots.ts"
+import { obstaclesOf } from "#core/log/features/snapshots/snapshots.ts"
 import { awaitState } from "#core/log/tail/await-state.ts"
 import { findRetainedStarts, type RetentionParts } from "#core/log/upkeep/retention.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"

@@ -1,7 +1,7 @@
 /** The JSON in which the cluster command `snapshot` describes snapshots [pure]. Users' scripts depend on its fields. */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { partitionCountOf, type Snapshot } from "#core/log/state/snapshots.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { partitionCountOf, type Snapshot } from "#core/log/features/snapshots/snapshots.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isoTime } from "#regions/status/words.ts"
 
 interface SnapshotHead {

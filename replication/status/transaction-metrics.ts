@@ -8,8 +8,8 @@ import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { largestStableOffsetLag } from "#regions/status/transaction-facts.ts"
-import { type TransactionEnded } from "#core/log/format/transaction.ts"
-import { type TransactionTableView } from "#core/log/state/transaction-table.ts"
+import { type TransactionEnded } from "#core/log/features/transactions/format.ts"
+import { type TransactionTableView } from "#core/log/features/transactions/transaction-table.ts"
 
 /** Registers the metrics until the scope closes. */
 export const observeTransactions = Effect.fnUntraced(function* (

@@ -2,7 +2,7 @@
 // Method: agents of three regions in one process. Each leads all partitions for the clients of its own region.
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { assignedTopicIds } from "#core/log/state/declared-replicas.ts"
+import { assignedTopicIds } from "#core/log/features/topics/declared-replicas.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { withLimits } from "../limits.ts"

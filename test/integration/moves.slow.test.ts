@@ -32,7 +32,7 @@ import { untilEffect } from "../until.ts"
 import { REGIONS, startCluster } from "./cluster.ts"
 import { connected, recordsOf } from "./promised-client.ts"
 import { flushAll, readyToRewrite } from "./rewritten-cluster.ts"
-import { segmentBatchOf } from "../unit/log/inline-builders.ts"
+import { segmentBatchOf } from "../unit/log/features/inline/inline-builders.ts"
 import { idOf } from "../unit/log/log-builders.ts"
 
 const [EAST, WEST, EUROPE] = REGIONS

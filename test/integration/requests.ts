@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { RESOURCE_TYPES } from "#core/agent/resource-configs.ts"
-import { type ProducerIdentity } from "#core/log/format/transaction.ts"
+import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"

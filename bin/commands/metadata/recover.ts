@@ -9,7 +9,7 @@
  */
 import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { acceptLoss, isOpen, openLoss, readLosses } from "#core/log/tail/log-history.ts"
 import {
   cutAfter,

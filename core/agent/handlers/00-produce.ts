@@ -26,7 +26,7 @@
 import { Effect, Fiber } from "effect"
 import { transactionalIdResource } from "#core/security/acl.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type WorkerLost } from "#core/ports/workers.ts"
 import { RequestValidator } from "#core/produce/request-validator.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"

@@ -25,7 +25,7 @@ import {
 import { type Access } from "#core/authorization/access.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
-import { unconfirmedProblem } from "#core/log/state/topic-ownership.ts"
+import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { TOPIC_DENIED } from "../access-checks.ts"
 import { PER_RESOURCE } from "../access-rule.ts"
 import { fedBackProblem } from "../fed-back-topics.ts"

@@ -9,10 +9,10 @@
  */
 import { Effect } from "effect"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
-import { type TopicPartition } from "#core/log/format/transaction.ts"
+import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { ERROR_UNCONFIRMED, errorOfTransactionResult } from "#core/log/kafka-error.ts"
-import { currentProducer } from "#core/log/sequencer/transaction-rules.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { currentProducer } from "#core/log/features/transactions/transaction-rules.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"

@@ -10,7 +10,7 @@
 import { Effect } from "effect"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
-import { isValidIdentity } from "#core/log/format/transaction.ts"
+import { isValidIdentity } from "#core/log/features/transactions/format.ts"
 import { errorOfAbortMarker } from "#core/log/kafka-error.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { WriteTxnMarkers } from "#core/protocol/api/27-write-txn-markers.ts"

@@ -6,7 +6,7 @@
  * handler rejects a credential with which no client could ever authenticate.
  */
 import { Effect } from "effect"
-import { type SecurityRow } from "#core/log/state/security-tables.ts"
+import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"

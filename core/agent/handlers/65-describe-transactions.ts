@@ -6,7 +6,7 @@
  * may have thousands of partitions.
  */
 import { Effect } from "effect"
-import { type OpenTransaction } from "#core/log/state/open-transaction.ts"
+import { type OpenTransaction } from "#core/log/features/transactions/open-transaction.ts"
 import { CONSUMER_OFFSETS, coordinatorPartitionOf } from "#core/model/internal-topics.ts"
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

@@ -13,8 +13,8 @@ import {
   type ExtendTransaction,
   type InitProducer,
   type TransactionResult
-} from "#core/log/format/transaction.ts"
-import { isOfEarlierTransaction } from "#core/log/sequencer/transaction-rules.ts"
+} from "#core/log/features/transactions/format.ts"
+import { isOfEarlierTransaction } from "#core/log/features/transactions/transaction-rules.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"

@@ -1,6 +1,6 @@
-/** The checkpoint section that holds the progress of reverse feeds (state/feed-progress.ts) [pure]. */
-import { PARTITION_FEED_FIELDS, type PartitionFeed } from "#core/log/format/feed.ts"
-import { list, record } from "#core/log/format/field.ts"
+/** The checkpoint section that holds the progress of reverse feeds (features/feeds/feed-progress.ts) [pure]. */
+import { PARTITION_FEED_FIELDS, type PartitionFeed } from "../features/feeds/format.ts"
+import { list, record } from "../format/field.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 export const FEEDS_SECTION: Section<PartitionFeed> = {

@@ -13,13 +13,13 @@
  */
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
-import { CRC_BYTES, type EntryReader, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
-import { type RunRef } from "#core/log/state/log-state.ts"
-import { RUN_BYTES_MIN, RunReader, RunWriter } from "./run-codec.ts"
-import { RunTable } from "#core/log/state/run-table.ts"
+import { CRC_BYTES, type EntryReader, EntryWriter, openSealed, seal } from "../format/entry-bytes.ts"
+import { type RunRef } from "../state/log-state.ts"
+import { RUN_BYTES_MIN, RunReader, RunWriter } from "../format/run-codec.ts"
+import { RunTable } from "../state/run-table.ts"
 
 export const INDEX_PAGE_VERSION = 2
 

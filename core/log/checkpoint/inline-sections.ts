@@ -2,9 +2,9 @@
  * The checkpoint sections that hold the deferred packs, and the seq of the last entry with inline records [pure]. See
  * format/inline-bytes.ts.
  */
-import { list, number } from "#core/log/format/field.ts"
-import { deferredPackField } from "#core/log/format/inline-bytes.ts"
-import { type HeldPack } from "#core/log/state/inline-runs.ts"
+import { list, number } from "../format/field.ts"
+import { deferredPackField } from "../format/inline-bytes.ts"
+import { type HeldPack } from "../features/inline/inline-runs.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 export const DEFERRED_PACKS_SECTION: Section<HeldPack> = {

@@ -1,17 +1,17 @@
 /**
- * Encodes and decodes the pages that hold the older jumps of an offset map (state/offset-maps.ts) [pure]. They are
+ * Encodes and decodes the pages that hold the older jumps of an offset map (features/offset-maps/offset-maps.ts) [pure]. They are
  * stored in the `index_pages` table under their own key (`jumpPageKeyOf`), with the page's number as the base offset.
  *
  * Invariants: every agent encodes the same page. A page ends with the first jump of the next page, so one page is
  * enough to translate an offset. A page that is damaged, or is stored under the wrong key, throws EntryError.
  *
  *     page  version u8 = 192 · topic id (16 bytes) · partition number of the key · page number
- *           · jumps (format/offset-map.ts) · crc u32 (big-endian, CRC-32C of all preceding bytes)
+ *           · jumps (features/offset-maps/format.ts) · crc u32 (big-endian, CRC-32C of all preceding bytes)
  */
-import { CRC_BYTES, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
-import { type Jumps, jumpsField } from "#core/log/format/offset-map.ts"
-import { jumpPageKeyOf } from "#core/log/state/generations.ts"
-import { JUMPS_PER_PAGE, type OffsetMap } from "#core/log/state/offset-maps.ts"
+import { CRC_BYTES, EntryWriter, openSealed, seal } from "../format/entry-bytes.ts"
+import { type Jumps, jumpsField } from "../features/offset-maps/format.ts"
+import { jumpPageKeyOf } from "../state/generations.ts"
+import { JUMPS_PER_PAGE, type OffsetMap } from "../features/offset-maps/offset-maps.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 
 /** No other kind of page has this version. */

@@ -1,14 +1,14 @@
 /**
- * The checkpoint section that holds the moves of topics (state/topic-moves.ts) [pure]. See checkpoint-body.ts for the
+ * The checkpoint section that holds the moves of topics (features/placement/topic-moves.ts) [pure]. See checkpoint-body.ts for the
  * notation.
  *
  *     move   topic id (16 bytes), started at ms, changed seq, changed at ms, [source], copied bytes,
  *            [partition, [range]]
  *     range  base offset, next offset, base position, next position, [bucket set]
  */
-import { list, number, pair, record, text, uuid } from "#core/log/format/field.ts"
-import { type MisplacedRange } from "#core/log/state/misplaced-ranges.ts"
-import { type TopicMove } from "#core/log/state/topic-moves.ts"
+import { list, number, pair, record, text, uuid } from "../format/field.ts"
+import { type MisplacedRange } from "../features/placement/misplaced-ranges.ts"
+import { type TopicMove } from "../features/placement/topic-moves.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 const bucketSets = list("bucket sets of a move", 1, text("bucket set of a move"))

@@ -1,7 +1,7 @@
-/** The checkpoint section that holds the offset maps of mirrors (state/offset-maps.ts) [pure]. */
-import { list, number, record } from "#core/log/format/field.ts"
-import { jumpsField, PAGED_RANGE_FIELDS } from "#core/log/format/offset-map.ts"
-import { type OffsetMap } from "#core/log/state/offset-maps.ts"
+/** The checkpoint section that holds the offset maps of mirrors (features/offset-maps/offset-maps.ts) [pure]. */
+import { list, number, record } from "../format/field.ts"
+import { jumpsField, PAGED_RANGE_FIELDS } from "../features/offset-maps/format.ts"
+import { type OffsetMap } from "../features/offset-maps/offset-maps.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 const detour = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })

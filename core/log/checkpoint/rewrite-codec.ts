@@ -8,10 +8,10 @@
  *               [output that is not in a segment list: id (16 bytes), seq, created at ms, bucket set, acked buckets,
  *               segment bytes, block offsets, append time ms]
  */
-import { type Field, list, number, record, text, uuid } from "#core/log/format/field.ts"
-import { blockOffsetsField, parametersField, planField, writtenField } from "#core/log/format/rewrite-bytes.ts"
-import { type RewritesImage } from "#core/log/state/rewrites.ts"
-import { type RewrittenRange } from "#core/log/state/generations.ts"
+import { type Field, list, number, record, text, uuid } from "../format/field.ts"
+import { blockOffsetsField, parametersField, planField, writtenField } from "../features/rewrites/rewrite-bytes.ts"
+import { type RewritesImage } from "../features/rewrites/rewrites.ts"
+import { type RewrittenRange } from "../state/generations.ts"
 
 export const rewrittenRangesField: Field<ReadonlyArray<RewrittenRange>> = list(
   "rewritten ranges",

@@ -1,8 +1,8 @@
 /** The checkpoint sections that hold the segments at risk and the abandonments [pure]. See format/risk-bytes.ts. */
-import { list, number, record, text, uuid } from "#core/log/format/field.ts"
-import { abandonmentField, segmentAtRiskField } from "#core/log/format/risk-bytes.ts"
-import { type Abandonment, type PagedRisk, type SegmentAtRisk } from "#core/log/format/risk.ts"
-import { Abandoned } from "#core/log/state/segment-risks.ts"
+import { list, number, record, text, uuid } from "../format/field.ts"
+import { abandonmentField, segmentAtRiskField } from "../format/risk-bytes.ts"
+import { type Abandonment, type PagedRisk, type SegmentAtRisk } from "../features/risks/format.ts"
+import { Abandoned } from "../features/risks/segment-risks.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 export const AT_RISK_SECTION: Section<SegmentAtRisk> = {

@@ -2,9 +2,9 @@
  * Encodes the credentials and ACLs in a checkpoint [pure]. Credentials come first. Each table is a row count followed
  * by the key and value of each row, in the order of the log state.
  */
-import { SECURITY_TABLES } from "#core/log/format/command.ts"
-import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { bySecurityTable, type BySecurityTable } from "#core/log/state/security-tables.ts"
+import { SECURITY_TABLES } from "../format/command.ts"
+import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
+import { bySecurityTable, type BySecurityTable } from "../features/security/security-tables.ts"
 
 export type SecurityImage = BySecurityTable<ReadonlyMap<string, string>>
 

@@ -5,9 +5,9 @@
  *     pending  id, the fields of the effect `snapshot-requested`
  *     mirrors  id, [topic id (16 bytes)]
  */
-import { list, number, record, uuid } from "#core/log/format/field.ts"
-import { offsetsField, REQUESTED_FIELDS, snapshotIdField, snapshotNameField } from "#core/log/format/snapshot.ts"
-import { type PendingSnapshot, type Snapshot, Snapshots } from "#core/log/state/snapshots.ts"
+import { list, number, record, uuid } from "../format/field.ts"
+import { offsetsField, REQUESTED_FIELDS, snapshotIdField, snapshotNameField } from "../features/snapshots/format.ts"
+import { type PendingSnapshot, type Snapshot, Snapshots } from "../features/snapshots/snapshots.ts"
 import { type Section } from "./checkpoint-sections.ts"
 
 const topicField = record({ topicId: uuid("snapshot's topic"), startOffsets: offsetsField, endOffsets: offsetsField })

@@ -16,7 +16,7 @@ import {
 import { type ExcludedBatch } from "./effect.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "./batch-result.ts"
-import { type TransactionRole } from "./transaction.ts"
+import { type TransactionRole } from "../features/transactions/format.ts"
 
 export const writeBatches = (
   writer: EntryWriter,

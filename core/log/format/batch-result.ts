@@ -51,15 +51,15 @@ export const BATCH_RESULTS = {
   transactionTooLarge: 14,
   /** The batch must be written to a segment instead of inline (inline.ts). This result is never stored in a run. */
   declined: 15,
-  /** The batch's transaction may not start to write to the topic while a snapshot is pending (state/snapshots.ts). */
+  /** The batch's transaction may not start to write to the topic while a snapshot is pending (features/snapshots/snapshots.ts). */
   snapshotPending: 16,
   /**
    * A rollback holds the topic's writes, or has made it a mirror topic since the batch was admitted
-   * (state/topic-ownership.ts).
+   * (features/ownership/topic-ownership.ts).
    */
   held: 17,
   /**
-   * The batch is a duplicate, but only another region has its original (sequencer/lost-copy-rules.ts). Requires format
+   * The batch is a duplicate, but only another region has its original (features/risks/lost-copy-rules.ts). Requires format
    * level 6.
    */
   originalAtRisk: 18,

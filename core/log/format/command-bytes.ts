@@ -78,14 +78,14 @@ import {
 } from "./command.ts"
 import { type ByteSubject, EntryError, type EntryReader, EntryWriter, openSealed, seal } from "./entry-bytes.ts"
 import { type Field, list, number, oneOf, optionalText, record, text, uuid } from "./field.ts"
-import { stepField } from "./rewrite-bytes.ts"
+import { stepField } from "../features/rewrites/rewrite-bytes.ts"
 import { RISK_COMMAND_FIELDS } from "./risk-bytes.ts"
-import { SNAPSHOT_COMMAND_FIELDS } from "./snapshot.ts"
+import { SNAPSHOT_COMMAND_FIELDS } from "../features/snapshots/format.ts"
 import { TRANSACTION_COMMAND_FIELDS } from "./transaction-bytes.ts"
-import { moveVersionField, sharedRangesField } from "./move.ts"
-import { claimsField } from "./producer-claim.ts"
-import { feedUpdatesField } from "./feed.ts"
-import { carryStepField, OFFSET_MAP_COMMAND_FIELDS } from "./offset-map.ts"
+import { moveVersionField, sharedRangesField } from "../features/placement/format.ts"
+import { claimsField } from "../features/ownership/feature.ts"
+import { feedUpdatesField } from "../features/feeds/format.ts"
+import { carryStepField, OFFSET_MAP_COMMAND_FIELDS } from "../features/offset-maps/format.ts"
 
 const VERSION = 1
 

@@ -8,7 +8,7 @@
 import { assert, assertAbout, assertCount } from "#core/model/assert.ts"
 import { OWNER_BYTES } from "#core/security/producer-owner.ts"
 import { limits } from "#core/model/limits.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import {
@@ -32,15 +32,20 @@ import {
   type UpkeepCommand
 } from "./command.ts"
 import { assertInline } from "./inline-check.ts"
-import { type Pack, type PackRuns } from "./inline.ts"
-import { assertSnapshotRequest, requestBytesMax } from "./snapshot.ts"
-import { assertStep, stepBytesMax } from "./rewrite-check.ts"
+import { type Pack, type PackRuns } from "../features/inline/format.ts"
+import { assertSnapshotRequest, requestBytesMax } from "../features/snapshots/format.ts"
+import { assertStep, stepBytesMax } from "../features/rewrites/rewrite-check.ts"
 import { assertRiskCommand, riskBytesMax } from "./risk-bytes.ts"
-import { type ProducerIdentity, type TransactionCommand } from "./transaction.ts"
-import { assertFeedUpdate, updateBytesMax } from "./feed.ts"
-import { assertCarryStep, assertOffsetMapCommand, CARRY_STEP_BYTES_MAX, offsetMapBytesMax } from "./offset-map.ts"
-import { CLAIM_BYTES_MAX, type ProducerClaim } from "./producer-claim.ts"
-import { SHARED_RANGE_BYTES_MAX, type SharedRange } from "./move.ts"
+import { type ProducerIdentity, type TransactionCommand } from "../features/transactions/format.ts"
+import { assertFeedUpdate, updateBytesMax } from "../features/feeds/format.ts"
+import {
+  assertCarryStep,
+  assertOffsetMapCommand,
+  CARRY_STEP_BYTES_MAX,
+  offsetMapBytesMax
+} from "../features/offset-maps/format.ts"
+import { CLAIM_BYTES_MAX, type ProducerClaim } from "../features/ownership/feature.ts"
+import { SHARED_RANGE_BYTES_MAX, type SharedRange } from "../features/placement/format.ts"
 
 const EPOCH_MAX = 0x7fff
 /** An entry stores the producer id plus one, which must still be a safe integer. */
@@ -60,7 +65,7 @@ const BATCH_BYTES_MAX = 48
 /** The extra bytes for a batch that was not accepted. */
 const EXCLUDED_BYTES_MAX = 24
 const SEGMENT_BYTES_MAX = 96
-/** A reservation has three topic names, a mirror's name and a placement (state/reserved-names.ts). */
+/** A reservation has three topic names, a mirror's name and a placement (features/ownership/reserved-names.ts). */
 const RESERVATION_BYTES_MAX = 1_536
 /** The maximum size of a committed offset: a topic id and five numbers. The metadata is counted separately. */
 const OFFSET_BYTES_MAX = 64

@@ -8,10 +8,10 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type CommitInline, type PackRuns, type PackRunsResult, type ConfirmPack } from "./inline.ts"
-import { type SnapshotCommand, type SnapshotResultByKind } from "./snapshot.ts"
-import { type Rewrite, type RewriteResult } from "./rewrite.ts"
-import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "./risk.ts"
+import { type CommitInline, type PackRuns, type PackRunsResult, type ConfirmPack } from "../features/inline/format.ts"
+import { type SnapshotCommand, type SnapshotResultByKind } from "../features/snapshots/format.ts"
+import { type Rewrite, type RewriteResult } from "../features/rewrites/format.ts"
+import { type AbandonRegionResult, type ConfirmCopiesResult, type RiskCommand } from "../features/risks/format.ts"
 import {
   type OffsetToCommit,
   type StageOffsets,
@@ -20,11 +20,11 @@ import {
   type TransactionCommand,
   type TransactionResult,
   type TransactionRole
-} from "./transaction.ts"
-import { type EndMove, type EndMoveResult, type ListSharedRanges } from "./move.ts"
-import { type ClaimProducers } from "./producer-claim.ts"
-import { type AdvanceFeed, type AdvanceFeedResult } from "./feed.ts"
-import { type CarryStep, type OffsetMapCommand, type OffsetMapResults } from "./offset-map.ts"
+} from "../features/transactions/format.ts"
+import { type EndMove, type EndMoveResult, type ListSharedRanges } from "../features/placement/format.ts"
+import { type ClaimProducers } from "../features/ownership/feature.ts"
+import { type AdvanceFeed, type AdvanceFeedResult } from "../features/feeds/format.ts"
+import { type CarryStep, type OffsetMapCommand, type OffsetMapResults } from "../features/offset-maps/format.ts"
 
 export type { OffsetToCommit, TopicPartition }
 
@@ -155,7 +155,7 @@ export interface CreateTopic {
 interface CreateTopicResult {
   /**
    * `collides` means that the name differs from an existing topic's name only in `.` and `_` (Kafka's rule).
-   * `exists` is also the result for a name that is reserved for a mirror (state/reserved-names.ts).
+   * `exists` is also the result for a name that is reserved for a mirror (features/ownership/reserved-names.ts).
    * `evacuated` means that the topic would be pinned to an evacuated region.
    */
   readonly result: "created" | "exists" | "collides" | "evacuated"

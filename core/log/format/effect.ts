@@ -17,15 +17,15 @@ import {
   type SecurityTableName
 } from "./command.ts"
 import { type BatchResult } from "./batch-result.ts"
-import { type InlineCommitted, type InlineDeclined, type PackEffect } from "./inline.ts"
-import { type RewriteStep } from "./rewrite.ts"
-import { type RiskEffect } from "./risk.ts"
-import { type SnapshotEffect } from "./snapshot.ts"
-import { type TransactionEffect } from "./transaction.ts"
-import { type MoveEnded, type SharedRangesListed } from "./move.ts"
-import { type ProducersClaimed } from "./producer-claim.ts"
-import { type FeedAdvanced } from "./feed.ts"
-import { type OffsetMapEffect } from "./offset-map.ts"
+import { type InlineCommitted, type InlineDeclined, type PackEffect } from "../features/inline/format.ts"
+import { type RewriteStep } from "../features/rewrites/format.ts"
+import { type RiskEffect } from "../features/risks/format.ts"
+import { type SnapshotEffect } from "../features/snapshots/format.ts"
+import { type TransactionEffect } from "../features/transactions/format.ts"
+import { type MoveEnded, type SharedRangesListed } from "../features/placement/format.ts"
+import { type ProducersClaimed } from "../features/ownership/feature.ts"
+import { type FeedAdvanced } from "../features/feeds/format.ts"
+import { type OffsetMapEffect } from "../features/offset-maps/format.ts"
 
 /** The first entry of shard 0. */
 interface Genesis {

@@ -112,14 +112,14 @@ import {
   uuid
 } from "./field.ts"
 import { packField, deferredPackField, writtenPackField } from "./inline-bytes.ts"
-import { stepField } from "./rewrite-bytes.ts"
+import { stepField } from "../features/rewrites/rewrite-bytes.ts"
 import { RISK_EFFECT_FIELDS } from "./risk-bytes.ts"
-import { SNAPSHOT_EFFECT_FIELDS } from "./snapshot.ts"
+import { SNAPSHOT_EFFECT_FIELDS } from "../features/snapshots/format.ts"
 import { TRANSACTION_EFFECT_FIELDS } from "./transaction-bytes.ts"
-import { moveVersionField, sharedRangesField } from "./move.ts"
-import { claimsField } from "./producer-claim.ts"
-import { feedUpdatesField } from "./feed.ts"
-import { OFFSET_MAP_EFFECT_FIELDS } from "./offset-map.ts"
+import { moveVersionField, sharedRangesField } from "../features/placement/format.ts"
+import { claimsField } from "../features/ownership/feature.ts"
+import { feedUpdatesField } from "../features/feeds/format.ts"
+import { OFFSET_MAP_EFFECT_FIELDS } from "../features/offset-maps/format.ts"
 
 const ENTRY_VERSION = 1
 

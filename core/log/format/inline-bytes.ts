@@ -10,7 +10,7 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { readBlockOffsets, writeBlockOffsets } from "./batch-bytes.ts"
 import { type Field, list, number, record, text, uuid } from "./field.ts"
-import { type Pack, type DeferredPack } from "./inline.ts"
+import { type Pack, type DeferredPack } from "../features/inline/format.ts"
 
 export const packField = (topicId: Field<Uuid>): Field<Pack> =>
   record({

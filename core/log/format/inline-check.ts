@@ -3,10 +3,10 @@ import { assert, assertCount } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { batchCountOf, type RunSummary } from "./command.ts"
-import { inlineIdOf } from "./inline-id.ts"
-import { type CommitInline } from "./inline.ts"
+import { inlineIdOf } from "../features/inline/inline-id.ts"
+import { type CommitInline } from "../features/inline/format.ts"
 
 export const assertInline = (command: CommitInline): void => {
   const { segmentId, createdAtMs, previousId, bytes, runs } = command

@@ -46,12 +46,12 @@ import {
 import { type ExcludedBatch } from "./effect.ts"
 import { EntryError, type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { type Field, list, number, numberOrNone, oneOf, record, uuid } from "./field.ts"
-import { REWRITE_RESULTS } from "./rewrite.ts"
-import { resultsOfRun } from "./run-results.ts"
-import { SNAPSHOT_RESULT_FIELDS } from "./snapshot.ts"
+import { REWRITE_RESULTS } from "../features/rewrites/format.ts"
+import { resultsOfRun } from "../features/segments/run-results.ts"
+import { SNAPSHOT_RESULT_FIELDS } from "../features/snapshots/format.ts"
 import { transactionResultField } from "./transaction-bytes.ts"
-import { feedResultField } from "./feed.ts"
-import { OFFSET_MAP_RESULT_FIELDS } from "./offset-map.ts"
+import { feedResultField } from "../features/feeds/format.ts"
+import { OFFSET_MAP_RESULT_FIELDS } from "../features/offset-maps/format.ts"
 
 const result = <Result extends string>(...results: ReadonlyArray<Result>): Field<Result> => oneOf("result", results)
 

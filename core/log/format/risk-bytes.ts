@@ -11,7 +11,13 @@
 import { assert, isCount } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { type Field, flag, list, number, numberOrNone, record, text, uuid } from "./field.ts"
-import { type Abandonment, type LostOffsets, type LostRange, type RiskCommand, type SegmentAtRisk } from "./risk.ts"
+import {
+  type Abandonment,
+  type LostOffsets,
+  type LostRange,
+  type RiskCommand,
+  type SegmentAtRisk
+} from "../features/risks/format.ts"
 
 const segmentIds = list("segment ids", 16, uuid("segment id"))
 

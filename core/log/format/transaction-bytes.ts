@@ -21,7 +21,7 @@ import {
   type TransactionEffect,
   type TransactionOutcome,
   type TransactionResult
-} from "./transaction.ts"
+} from "../features/transactions/format.ts"
 
 type FieldsByKind<Union extends { readonly kind: string }> = {
   readonly [Each in Union as Each["kind"]]: Field<Omit<Each, "kind">>

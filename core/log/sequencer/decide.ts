@@ -11,8 +11,8 @@
  *   arrives.
  */
 import { limits } from "#core/model/limits.ts"
-import { changesBucketSet } from "#core/log/state/topic-moves.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { changesBucketSet } from "../features/placement/topic-moves.ts"
+import { logLimits } from "../limits.ts"
 import {
   type ResultByKind,
   type ResultOf,
@@ -35,41 +35,41 @@ import {
   type RaiseFormat,
   type RemoveOffsets,
   type UpkeepCommand
-} from "#core/log/format/command.ts"
-import {
-  type GroupChanged,
-  type LogEffect,
-  type OffsetsCommitted,
-  type OffsetsRemoved
-} from "#core/log/format/effect.ts"
-import { configDigest } from "#core/log/format/config-digest.ts"
-import { LEVEL_OF_SECURITY, LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
-import { type Rewrite } from "#core/log/format/rewrite.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
+} from "../format/command.ts"
+import { type GroupChanged, type LogEffect, type OffsetsCommitted, type OffsetsRemoved } from "../format/effect.ts"
+import { configDigest } from "../features/conditional/config-digest.ts"
+import { LEVEL_OF_SECURITY, LEVEL_OF_STORAGE } from "../format/format-level.ts"
+import { type Rewrite } from "../features/rewrites/format.ts"
+import { type MutableLogState } from "../state/log-state.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
-import { keepTopic, purgeTopic, restoreTopic } from "./kept-topic-rules.ts"
+import { hasRoomForOffsets, hasRoomForRecords } from "../features/groups/group-limits.ts"
+import { keepTopic, purgeTopic, restoreTopic } from "../features/topics/kept-topic-rules.ts"
 import { type DecideContext } from "./decide-context.ts"
-import { commitInline } from "./inline-commit-rules.ts"
-import { packRuns, confirmPack } from "./inline-rules.ts"
-import { claimProducers, dueCopiedOffsets, isOutdatedRollback } from "./mirror-rules.ts"
+import { commitInline } from "../features/inline/inline-commit-rules.ts"
+import { packRuns, confirmPack } from "../features/inline/feature.ts"
+import { claimProducers, dueCopiedOffsets, isOutdatedRollback } from "../features/ownership/mirror-rules.ts"
 import { endRecoveredTransaction } from "./recovery-rules.ts"
-import { commitSegment } from "./segment-rules.ts"
-import { abandonRegion, confirmCopies } from "./risk-rules.ts"
-import { deleteSnapshot, requestSnapshot, settlePendingSnapshot } from "./snapshot-rules.ts"
-import { decideTransaction } from "./transaction-rules.ts"
-import { splitByTopic } from "#core/log/format/command-check.ts"
-import { type LogTimes } from "#core/log/tail/log-clock.ts"
-import { StateOverlay } from "#core/log/state/state-overlay.ts"
-import { areSameConfigs } from "#core/log/state/resource-configs.ts"
-import { NO_PRODUCER } from "#core/log/format/transaction.ts"
-import { advanceFeed } from "./feed-rules.ts"
-import { takeName, vacateName } from "./name-rules.ts"
-import { decideOffsetMapCommand } from "./offset-map-rules.ts"
-import { isPromotionResource } from "#core/log/state/topic-ownership.ts"
+import { commitSegment } from "../features/segments/segment-rules.ts"
+import { abandonRegion, confirmCopies } from "../features/risks/feature.ts"
+import { deleteSnapshot, requestSnapshot, settlePendingSnapshot } from "../features/snapshots/feature.ts"
+import { decideTransaction } from "../features/transactions/transaction-rules.ts"
+import { splitByTopic } from "../format/command-check.ts"
+import { type LogTimes } from "../tail/log-clock.ts"
+import { StateOverlay } from "../state/state-overlay.ts"
+import { areSameConfigs } from "../state/resource-configs.ts"
+import { NO_PRODUCER } from "../features/transactions/format.ts"
+import { advanceFeed } from "../features/feeds/feature.ts"
+import { takeName, vacateName } from "../features/ownership/name-rules.ts"
+import { decideOffsetMapCommand } from "../features/offset-maps/feature.ts"
+import { isPromotionResource } from "../features/ownership/topic-ownership.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
-import { conflictsWithEvacuation, endMove, isEvacuated, listSharedRanges } from "./placement-rules.ts"
-import { allocateProducerIds } from "./producer-id-rules.ts"
+import {
+  conflictsWithEvacuation,
+  endMove,
+  isEvacuated,
+  listSharedRanges
+} from "../features/placement/placement-rules.ts"
+import { allocateProducerIds } from "../features/producers/feature.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 

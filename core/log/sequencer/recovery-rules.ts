@@ -1,9 +1,9 @@
 /** Ends the transactions that a recovery has restored [pure]. It is part of decide.ts. */
 import { assert } from "#core/model/assert.ts"
-import { type EndRecoveredTransaction, type TransactionResult } from "#core/log/format/transaction.ts"
-import { applyTransactionEffect } from "#core/log/state/apply-transaction.ts"
+import { type EndRecoveredTransaction, type TransactionResult } from "../features/transactions/format.ts"
+import { applyTransactionEffect } from "../state/apply-transaction.ts"
 import { type DecideContext } from "./decide-context.ts"
-import { writeMarkers } from "./inline-rules.ts"
+import { writeMarkers } from "../features/inline/feature.ts"
 
 export const endRecoveredTransaction = (
   context: DecideContext,

@@ -1,10 +1,10 @@
 /** Applies the effects of transactions to the log state, or to an overlay of it [pure]. */
-import { type TopicPartition, type TransactionEffect } from "#core/log/format/transaction.ts"
+import { type TopicPartition, type TransactionEffect } from "../features/transactions/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type GroupLogs } from "./group-log.ts"
+import { type GroupLogs } from "../features/groups/group-log.ts"
 import { commitKeptOffsets, type KeptTopic } from "./kept-topic.ts"
 import { type TopicLog } from "./topic-log.ts"
-import { type TransactionTable } from "./transaction-table.ts"
+import { type TransactionTable } from "../features/transactions/transaction-table.ts"
 
 export interface TransactionTarget {
   readonly transactions: TransactionTable

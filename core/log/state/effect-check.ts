@@ -11,17 +11,17 @@ import {
   type RunsInlined,
   type CommitEffect,
   type Configured
-} from "#core/log/format/effect.ts"
-import { FORMAT_LEVEL, LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
-import { type Pack } from "#core/log/format/inline.ts"
-import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
-import { assertStep } from "#core/log/format/rewrite-check.ts"
-import { type RewriteStep } from "#core/log/format/rewrite.ts"
+} from "../format/effect.ts"
+import { FORMAT_LEVEL, LEVEL_OF_LOST_COPIES } from "../format/format-level.ts"
+import { type Pack } from "../features/inline/format.ts"
+import { type SnapshotEffect } from "../features/snapshots/format.ts"
+import { assertStep } from "../features/rewrites/rewrite-check.ts"
+import { type RewriteStep } from "../features/rewrites/format.ts"
 import { applyTransactionEffect } from "./apply-transaction.ts"
-import { checkPack } from "./inline-runs.ts"
+import { checkPack } from "../features/inline/inline-runs.ts"
 import { type MutableLogState } from "./log-state.ts"
 import { type PartitionOverlay } from "./partition-overlay.ts"
-import { type RiskEffect } from "#core/log/format/risk.ts"
+import { type RiskEffect } from "../features/risks/format.ts"
 import { StateOverlay } from "./state-overlay.ts"
 
 /**

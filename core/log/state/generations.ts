@@ -15,7 +15,7 @@
 import { limits } from "#core/model/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type RewritePiece } from "#core/log/format/rewrite.ts"
+import { type RewritePiece } from "../features/rewrites/format.ts"
 
 export interface RewrittenRange {
   readonly generation: number

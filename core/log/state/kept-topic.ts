@@ -6,8 +6,8 @@
  * of transactions that were open at its deletion.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type OffsetToCommit } from "#core/log/format/command.ts"
-import { type GroupRecord } from "./group-log.ts"
+import { type OffsetToCommit } from "../format/command.ts"
+import { type GroupRecord } from "../features/groups/group-log.ts"
 import { type TopicState } from "./log-state.ts"
 
 export interface KeptTopic<Topic = TopicState> {

@@ -17,10 +17,10 @@ import { Tally } from "#core/model/tally.ts"
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { assert } from "#core/model/assert.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
-import { type ConfigResource } from "#core/log/format/command.ts"
+import { type ConfigResource } from "../format/command.ts"
 import {
   type CommitEffect,
   type CommittedRun,
@@ -31,13 +31,13 @@ import {
   type SegmentCommitted,
   type TopicKept,
   type TopicRestored
-} from "#core/log/format/effect.ts"
+} from "../format/effect.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
-import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
-import { type InlineDeclined } from "#core/log/format/inline.ts"
-import { checkLevel, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
-import { type RunRef, type SegmentRef, segmentRefOf } from "#core/log/format/run-ref.ts"
-import { GroupLogs, type GroupRecord } from "./group-log.ts"
+import { decodeEntry, encodeEntry } from "../format/entry.ts"
+import { type InlineDeclined } from "../features/inline/format.ts"
+import { checkLevel, LEVEL_OF_TRANSACTIONS } from "../format/format-level.ts"
+import { type RunRef, type SegmentRef, segmentRefOf } from "../format/run-ref.ts"
+import { GroupLogs, type GroupRecord } from "../features/groups/group-log.ts"
 import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
 import { applyTransactionEffect, retiredProducerId } from "./apply-transaction.ts"
 import { checkEffects } from "./effect-check.ts"
@@ -48,27 +48,37 @@ import {
   inlineSegmentOf,
   UnpackedEntries,
   type UnpackedView
-} from "./inline-runs.ts"
-import { NO_SNAPSHOTS, type Snapshots } from "./snapshots.ts"
-import { TransactionTable, type TransactionTableView } from "./transaction-table.ts"
-import { type TransactionEffect } from "#core/log/format/transaction.ts"
+} from "../features/inline/inline-runs.ts"
+import { NO_SNAPSHOTS, type Snapshots } from "../features/snapshots/snapshots.ts"
+import { TransactionTable, type TransactionTableView } from "../features/transactions/transaction-table.ts"
+import { type TransactionEffect } from "../features/transactions/format.ts"
 import { type PartitionLog } from "./partition-log.ts"
 import { RememberedSegments } from "./remembered-segments.ts"
-import { type PagedRisk, type SegmentAtRisk } from "#core/log/format/risk.ts"
-import { type Abandoned, applyRiskEffect, NOTHING_ABANDONED } from "./segment-risks.ts"
+import { type PagedRisk, type SegmentAtRisk } from "../features/risks/format.ts"
+import { type Abandoned, applyRiskEffect, NOTHING_ABANDONED } from "../features/risks/segment-risks.ts"
 import { ResourceConfigs } from "./resource-configs.ts"
 import { checkChain, checkEpoch } from "./row-checks.ts"
-import { applyStep, NO_REWRITES, type RewritesImage, withoutListed } from "./rewrites.ts"
-import { bySecurityTable, type BySecurityTable, SecurityTable, type SecurityTableView } from "./security-tables.ts"
+import { applyStep, NO_REWRITES, type RewritesImage, withoutListed } from "../features/rewrites/rewrites.ts"
+import {
+  bySecurityTable,
+  type BySecurityTable,
+  SecurityTable,
+  type SecurityTableView
+} from "../features/security/security-tables.ts"
 import { configMapOf, NO_CONFIGS, TopicLog } from "./topic-log.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
-import { TopicMoves, type TopicMovesView } from "./topic-moves.ts"
-import { Feeds } from "./feed-progress.ts"
-import { claimProducers, expirationMsOf, expireProducers, passProducerTime } from "./producer-expiry.ts"
-import { OffsetMaps } from "./offset-maps.ts"
-import { promotionIn } from "./topic-ownership.ts"
+import { TopicMoves, type TopicMovesView } from "../features/placement/topic-moves.ts"
+import { Feeds } from "../features/feeds/feed-progress.ts"
+import {
+  claimProducers,
+  expirationMsOf,
+  expireProducers,
+  passProducerTime
+} from "../features/producers/producer-expiry.ts"
+import { OffsetMaps } from "../features/offset-maps/offset-maps.ts"
+import { promotionIn } from "../features/ownership/topic-ownership.ts"
 import { type StateScalars } from "./state-scalars.ts"
-import { pagedRisksAtLevel, pagedRisksThrough } from "./sole-copies.ts"
+import { pagedRisksAtLevel, pagedRisksThrough } from "../features/risks/sole-copies.ts"
 
 export type { PartitionState, RunRef, SegmentRef, TopicState }
 

@@ -1,6 +1,6 @@
 /** A partition as it would be after further batches [pure]. It is part of a state overlay (state-overlay.ts). */
-import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
-import { type ProducerIdentity } from "#core/log/format/transaction.ts"
+import { type BatchSummary, type ForwardedBatch } from "../format/command.ts"
+import { type ProducerIdentity } from "../features/transactions/format.ts"
 import { type PartitionLog } from "./partition-log.ts"
 import {
   type AcceptedBatch,

@@ -4,12 +4,12 @@
  * partition recognizes older duplicates too (docs/internals/decisions/0015).
  */
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
-import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
+import { logLimits } from "../limits.ts"
+import { type BatchSummary, SEQUENCE_MAX } from "../format/command.ts"
+import { type BatchResult, isDeferred } from "../format/batch-result.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type OffsetRange } from "#core/log/format/risk.ts"
+import { type OffsetRange } from "../features/risks/format.ts"
 
 /**
  * The cap on `acceptedCount`. The cap is half of the sequence space. With a larger count, a future sequence could look

@@ -10,9 +10,9 @@
  */
 import { Tally } from "#core/model/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
-import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { type BatchSummary, type ForwardedBatch } from "../format/command.ts"
+import { type ProducerClaim } from "../features/ownership/feature.ts"
+import { logLimits } from "../limits.ts"
 import { type PartitionState } from "./log-state.ts"
 import {
   type AcceptedBatch,

@@ -6,12 +6,12 @@
  * its runs are being flushed. To find all live segments, read the log state first and the database second.
  */
 import { assert } from "#core/model/assert.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogState, type SegmentRef } from "./log-state.ts"
-import { segmentsOfRewrites } from "./rewrites.ts"
-import { type Abandoned } from "./segment-risks.ts"
-import { type HeldPack } from "./inline-runs.ts"
+import { segmentsOfRewrites } from "../features/rewrites/rewrites.ts"
+import { type Abandoned } from "../features/risks/segment-risks.ts"
+import { type HeldPack } from "../features/inline/inline-runs.ts"
 
 export interface ResidentSegments {
   /** The log state's seq when the scan started. */

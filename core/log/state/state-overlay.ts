@@ -5,7 +5,7 @@
  * an overlay before it is applied. The overlay stores only what the entry touches and reads everything else from the
  * log state, which must not change in the meantime.
  */
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
@@ -14,35 +14,35 @@ import {
   type Configs,
   type SecurityTableName,
   type TopicPartition
-} from "#core/log/format/command.ts"
-import { type DeferredPack, type Pack } from "#core/log/format/inline.ts"
-import { type LogEffect, type CommitEffect, type TopicRestored } from "#core/log/format/effect.ts"
+} from "../format/command.ts"
+import { type DeferredPack, type Pack } from "../features/inline/format.ts"
+import { type LogEffect, type CommitEffect, type TopicRestored } from "../format/effect.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type MutableLogState } from "./log-state.ts"
 import { type TopicLog } from "./topic-log.ts"
-import { GroupLogs } from "./group-log.ts"
+import { GroupLogs } from "../features/groups/group-log.ts"
 import { type KeptTopic } from "./kept-topic.ts"
 import { type Issuer } from "./producer-id-ranges.ts"
 import { PartitionOverlay } from "./partition-overlay.ts"
-import { type SnapshotEffect } from "#core/log/format/snapshot.ts"
-import { isHeldBack, type Snapshots } from "./snapshots.ts"
-import { TransactionTable } from "./transaction-table.ts"
-import { mayBeEvicted } from "./evicted-producers.ts"
-import { REGIONS_RESOURCE } from "./quorum-members.ts"
+import { type SnapshotEffect } from "../features/snapshots/format.ts"
+import { isHeldBack, type Snapshots } from "../features/snapshots/snapshots.ts"
+import { TransactionTable } from "../features/transactions/transaction-table.ts"
+import { mayBeEvicted } from "../features/transactions/evicted-producers.ts"
+import { REGIONS_RESOURCE } from "../features/placement/quorum-members.ts"
 import { isReservationResource, keyOfResource, sortedConfigs } from "./resource-configs.ts"
-import { outputsOf, RewritesOverlay } from "./rewrites.ts"
-import { RisksOverlay } from "./segment-risks.ts"
-import { SecurityTableOverlay } from "./security-tables.ts"
-import { type TopicMoves } from "./topic-moves.ts"
-import { type FeedProgress, type FeedUpdate } from "#core/log/format/feed.ts"
+import { outputsOf, RewritesOverlay } from "../features/rewrites/rewrites.ts"
+import { RisksOverlay } from "../features/risks/segment-risks.ts"
+import { SecurityTableOverlay } from "../features/security/security-tables.ts"
+import { type TopicMoves } from "../features/placement/topic-moves.ts"
+import { type FeedProgress, type FeedUpdate } from "../features/feeds/format.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { LOCAL, type TopicOwnership } from "#core/model/ownership.ts"
-import { feedProgressOf } from "./feed-progress.ts"
-import { residentJumpsOf } from "./offset-maps.ts"
-import { ownershipOf } from "./topic-ownership.ts"
-import { type PartitionRange } from "#core/log/format/risk.ts"
-import { isWrittenOff, soleRegionsOf } from "./sole-copies.ts"
+import { feedProgressOf } from "../features/feeds/feed-progress.ts"
+import { residentJumpsOf } from "../features/offset-maps/offset-maps.ts"
+import { ownershipOf } from "../features/ownership/topic-ownership.ts"
+import { type PartitionRange } from "../features/risks/format.ts"
+import { isWrittenOff, soleRegionsOf } from "../features/risks/sole-copies.ts"
 
 class TopicOverlay {
   readonly topicId: Uuid

@@ -9,11 +9,11 @@
  */
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { ALL_BROKERS } from "../format/command.ts"
+import { LEVEL_OF_STORAGE } from "../format/format-level.ts"
+import { logLimits } from "../limits.ts"
+import { type MutableLogState, type TopicState } from "../state/log-state.ts"
+import { isMirrored } from "../features/ownership/topic-ownership.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 
 export class EarlyFlushes {

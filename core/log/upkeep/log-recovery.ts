@@ -7,13 +7,13 @@
  * dry run applies the same entries to the log state but writes nothing.
  */
 import { Effect, Schema } from "effect"
-import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type CommitLogError, unavailable } from "../commit-log.ts"
 import { assert } from "#core/model/assert.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { checkedEntry, type LogState, type PartitionState } from "#core/log/state/log-state.ts"
+import { checkedEntry, type LogState, type PartitionState } from "../state/log-state.ts"
 import {
   abortPageKeyOf,
   frontierOf,
@@ -22,8 +22,8 @@ import {
   LAST_MERGE_GENERATION,
   nextGeneration,
   pageKeyOf
-} from "#core/log/state/generations.ts"
-import { LEVEL_OF_COPIES, LEVEL_OF_STORAGE, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+} from "../state/generations.ts"
+import { LEVEL_OF_COPIES, LEVEL_OF_STORAGE, LEVEL_OF_TRANSACTIONS } from "../format/format-level.ts"
 import {
   type BatchSummary,
   type ResultOf,
@@ -35,14 +35,14 @@ import {
   type CreateTopic,
   type RaiseFormat,
   type RestoreTopic
-} from "#core/log/format/command.ts"
-import { packIdOf } from "#core/log/format/inline.ts"
-import { type EndRecoveredTransaction } from "#core/log/format/transaction.ts"
-import { type RewriteStep } from "#core/log/format/rewrite.ts"
-import { type LogEffect } from "#core/log/format/effect.ts"
-import { decide } from "#core/log/sequencer/decide.ts"
-import { type LogTail } from "#core/log/tail/log-tail.ts"
-import { buildMoveToBase, hasOwnRange, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
+} from "../format/command.ts"
+import { packIdOf } from "../features/inline/format.ts"
+import { type EndRecoveredTransaction } from "../features/transactions/format.ts"
+import { type RewriteStep } from "../features/rewrites/format.ts"
+import { type LogEffect } from "../format/effect.ts"
+import { decide } from "../sequencer/decide.ts"
+import { type LogTail } from "../tail/log-tail.ts"
+import { buildMoveToBase, hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
 import { buildPack } from "./pack-builder.ts"
 

@@ -1,5 +1,5 @@
 /**
- * Builds the next pack from the inline runs in the log state [pure]. See format/inline.ts.
+ * Builds the next pack from the inline runs in the log state [pure]. See features/inline/format.ts.
  *
  * A pack is an ordinary segment. All inline runs of one partition form one run in its footer, so inspection, scrub and
  * repair treat it like any other segment.
@@ -14,13 +14,13 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { REFUSED, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { atOnce } from "#core/model/at-once.ts"
-import { type Pack } from "#core/log/format/inline.ts"
-import { type RunRef } from "#core/log/format/run-ref.ts"
-import { type TopicPartition } from "#core/log/format/transaction.ts"
-import { type InlineEntry, inlineRunsIn } from "#core/log/state/inline-runs.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
+import { type Pack } from "../features/inline/format.ts"
+import { type RunRef } from "../format/run-ref.ts"
+import { type TopicPartition } from "../features/transactions/format.ts"
+import { type InlineEntry, inlineRunsIn } from "../features/inline/inline-runs.ts"
+import { type LogState } from "../state/log-state.ts"
 
 export interface BuiltPack {
   readonly pack: Omit<Pack, "ackedBuckets">

@@ -1,5 +1,5 @@
 /**
- * Moves inline runs from the log to the buckets (format/inline.ts). Every agent starts this task, but only the acting
+ * Moves inline runs from the log to the buckets (features/inline/format.ts). Every agent starts this task, but only the acting
  * sequencer's agent writes packs.
  *
  * After an idle period, the first inline runs are packed immediately, because a database that loses rows also loses
@@ -21,12 +21,12 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { SequencerView } from "#core/log/sequenced-log.ts"
-import { type DeferredPack, packIdOf, type PackRuns } from "#core/log/format/inline.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
-import { type AppliedEntry } from "#core/log/state/log-state.ts"
+import { CommitLog, type CommitLogError } from "../commit-log.ts"
+import { logLimits } from "../limits.ts"
+import { SequencerView } from "../sequenced-log.ts"
+import { type DeferredPack, packIdOf, type PackRuns } from "../features/inline/format.ts"
+import { inSlices } from "../tail/in-slices.ts"
+import { type AppliedEntry } from "../state/log-state.ts"
 import { packSlices } from "./pack-builder.ts"
 
 interface PackerOptions {

@@ -1,9 +1,9 @@
-/** The sequencer's background work for snapshots (state/snapshots.ts). */
+/** The sequencer's background work for snapshots (features/snapshots/snapshots.ts). */
 import { Effect } from "effect"
-import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { obstaclesOf, waitLeftMs } from "#core/log/state/snapshots.ts"
-import { awaitState } from "#core/log/tail/await-state.ts"
+import { type CommitLog, type CommitLogError } from "../commit-log.ts"
+import { logLimits } from "../limits.ts"
+import { obstaclesOf, waitLeftMs } from "../features/snapshots/snapshots.ts"
+import { awaitState } from "../tail/await-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 
 type Log = CommitLog["Service"]

@@ -9,12 +9,12 @@
  *
  * Each command has the seq at which it was chosen, so a delayed command never affects a later transaction.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { ALL_BROKERS } from "../format/command.ts"
 import { type Clock, Effect } from "effect"
 import { transactionalIdExpirationMsOf } from "#core/config/transaction-configs.ts"
-import { type CommitLog } from "#core/log/commit-log.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type TransactionalProducer } from "#core/log/state/transaction-table.ts"
+import { type CommitLog } from "../commit-log.ts"
+import { logLimits } from "../limits.ts"
+import { type TransactionalProducer } from "../features/transactions/transaction-table.ts"
 import { truncate } from "#core/model/user-text.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

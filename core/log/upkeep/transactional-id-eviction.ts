@@ -12,20 +12,20 @@
  *
  * Invariants:
  * - An id is never evicted while it has an open transaction, or if it was used after it was chosen.
- * - All producers of an evicted id are fenced (state/evicted-producers.ts). A wrong guess from an id's name can
+ * - All producers of an evicted id are fenced (features/transactions/evicted-producers.ts). A wrong guess from an id's name can
  *   therefore stop a producer, but cannot revive a zombie.
  */
 import { Effect } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
-import { type CommitLog } from "#core/log/commit-log.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { LEVEL_OF_ID_EVICTION } from "#core/log/format/format-level.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { buildEvictionFence } from "#core/log/state/evicted-producers.ts"
-import { type LogState } from "#core/log/state/log-state.ts"
-import { bytesOfTransactionalId, type TransactionalProducer } from "#core/log/state/transaction-table.ts"
-import { awaitState } from "#core/log/tail/await-state.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
+import { type CommitLog } from "../commit-log.ts"
+import { ALL_BROKERS } from "../format/command.ts"
+import { LEVEL_OF_ID_EVICTION } from "../format/format-level.ts"
+import { logLimits } from "../limits.ts"
+import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
+import { type LogState } from "../state/log-state.ts"
+import { bytesOfTransactionalId, type TransactionalProducer } from "../features/transactions/transaction-table.ts"
+import { awaitState } from "../tail/await-state.ts"
+import { inSlices } from "../tail/in-slices.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { submitExpiry } from "./transaction-expiry.ts"

@@ -1,10 +1,10 @@
 /**
- * Reports the principals of forwarded producers to the log (core/log/format/producer-claim.ts), in the background.
+ * Reports the principals of forwarded producers to the log (core/log/features/ownership/feature.ts), in the background.
  * A claim that is dropped or fails is repeated with the producer's next batch.
  */
 import { Effect, Latch } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type ProducerClaim } from "#core/log/format/producer-claim.ts"
+import { type ProducerClaim } from "#core/log/features/ownership/feature.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { keyOf, type ProducedBatch } from "#core/produce/produced-batch.ts"

@@ -7,7 +7,7 @@
  */
 import { Effect } from "effect"
 import { collisionKeyOf, isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
-import { shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"

@@ -10,7 +10,7 @@
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
-import { termStartOf } from "#core/log/state/topic-ownership.ts"
+import { termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { type OffsetRange } from "../compare-batches.ts"
 import { type SourceRead } from "../ownership/translated-ranges.ts"

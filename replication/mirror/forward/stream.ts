@@ -18,7 +18,7 @@ import {
   mirrorNameOf,
   shiftOf,
   termOf
-} from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { mayBeUntracked } from "#core/log/state/untracked-producers.ts"
 import { copyChunks } from "#core/model/copy-bytes.ts"

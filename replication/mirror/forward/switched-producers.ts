@@ -6,7 +6,7 @@
  * way each batch takes, but only the forwarding agents know that the producer has moved.
  */
 import { hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { termOf } from "#core/log/state/topic-ownership.ts"
+import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { hasUntracked } from "#core/log/state/untracked-producers.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"

@@ -17,7 +17,7 @@ import {
   shiftOf,
   termOf,
   termStartOf
-} from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

@@ -13,7 +13,7 @@
  * The order is also unknown without an earlier comparison, as on a new controller. A lower offset at the source may be
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  */
-import { type CommittedOffset } from "#core/log/state/group-offsets.ts"
+import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type GroupPartition, groupPartitionKeyOf } from "./unconfirmed-commits.ts"

@@ -9,8 +9,8 @@
  */
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { type CommittedOffset } from "#core/log/state/group-offsets.ts"
-import { type HeldPack, unpackedMarkersOf } from "#core/log/state/inline-runs.ts"
+import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
+import { type HeldPack, unpackedMarkersOf } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"

@@ -1,7 +1,7 @@
 /** Predicts for a dry run whether a topic has the same offsets in both clusters, or whether they are translated [pure]. */
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { residentJumpsOf } from "#core/log/state/offset-maps.ts"
+import { residentJumpsOf } from "#core/log/features/offset-maps/offset-maps.ts"
 import { hasOpenTransactions } from "../open-transactions.ts"
 import { isTransactional } from "../mirrored-topic.ts"
 

@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { type CommittedOffset, findGroupsWithMembers } from "#core/client/groups.ts"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
-import { type GroupRecord } from "#core/log/state/group-log.ts"
+import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -1,16 +1,16 @@
 /**
- * Reads and writes the pages of offset maps (core/log/state/offset-maps.ts).
+ * Reads and writes the pages of offset maps (core/log/features/offset-maps/offset-maps.ts).
  *
  * Invariants: a page is in the database before the log state drops its jumps. A page is deleted only when the log start
  * offset and all committed offsets of its partition have passed it, and after the log state has stopped referring to it.
  */
 import { Effect } from "effect"
 import { decodeJumpPage, encodeJumpPage } from "#core/log/checkpoint/jump-page.ts"
-import { type Jumps } from "#core/log/format/offset-map.ts"
+import { type Jumps } from "#core/log/features/offset-maps/format.ts"
 import { jumpPageKeyOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { fullPagesOf, type OffsetMap } from "#core/log/state/offset-maps.ts"
-import { lastPromotionsOf } from "#core/log/state/topic-ownership.ts"
+import { fullPagesOf, type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
+import { lastPromotionsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { deletePagesBefore, writePages } from "#core/log/tail/bulk-pages.ts"
 import { mirrorLimits } from "../limits.ts"
 import { DataUnreadable, type Failure } from "../mirror-error.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { linkOf, promotionOf } from "#core/log/state/topic-ownership.ts"
+import { linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId } from "../mirrored-topic.ts"

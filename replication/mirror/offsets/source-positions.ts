@@ -6,9 +6,9 @@
  */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/list-offsets.ts"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { shiftOf } from "#core/log/state/topic-ownership.ts"
+import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"

@@ -1,6 +1,6 @@
 /**
  * Translates a position in a partition between this cluster and its mirror's source, for any term. The offset map of the
- * partition (core/log/state/offset-maps.ts) holds the facts.
+ * partition (core/log/features/offset-maps/offset-maps.ts) holds the facts.
  *
  * Invariant: a consumer that continues from the translated offset skips no record. It also repeats none, with these
  * exceptions, in which the offset is rounded down:
@@ -9,11 +9,11 @@
  * - The position is below the log start offset in this cluster, and its page has been deleted. The result is 0.
  */
 import { Effect } from "effect"
-import { type Jumps } from "#core/log/format/offset-map.ts"
-import { type OffsetRange } from "#core/log/format/risk.ts"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type Jumps } from "#core/log/features/offset-maps/format.ts"
+import { type OffsetRange } from "#core/log/features/risks/format.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { type OffsetMap } from "#core/log/state/offset-maps.ts"
+import { type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"

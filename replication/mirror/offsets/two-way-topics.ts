@@ -12,9 +12,9 @@
  * An offset is only ever copied from its owner, so the two directions neither overwrite nor echo each other. The
  * source also becomes the owner if a client commits there before the offset is fed (commit-order.ts).
  */
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { fedBackTopicsOf, promotionOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { fedBackTopicsOf, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { divergedOf, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"

@@ -4,7 +4,7 @@
  * The source can still store such an offset after a newer one, because Kafka has no conditional commit. Nothing in the
  * stored offset shows who committed it, so only this list tells a delayed request from a reset at the source.
  */
-import { type PartitionOffset } from "#core/log/state/group-offsets.ts"
+import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
 import { BoundedMap } from "#core/model/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 

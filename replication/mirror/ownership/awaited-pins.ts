@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { reservationsOf, vacancyOf } from "#core/log/state/reserved-names.ts"
+import { reservationsOf, vacancyOf } from "#core/log/features/ownership/reserved-names.ts"
 import { pinIn, type Reservation } from "#core/model/ownership.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../mirror-document.ts"

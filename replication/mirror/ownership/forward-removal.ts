@@ -1,6 +1,6 @@
 /** Checks a mirror document that removes `forward`, because producers that have moved then get a fatal error [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type CollectedReports } from "../collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../mirror-document.ts"

@@ -9,7 +9,7 @@
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { plural } from "#regions/status/words.ts"
 import { type DrainOptions } from "../drain.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -7,7 +7,7 @@
  */
 import { Effect } from "effect"
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { holdOf } from "#core/log/state/topic-ownership.ts"
+import { holdOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"

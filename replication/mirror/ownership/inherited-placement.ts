@@ -5,7 +5,7 @@
  * placement that an older topic has left under the new name. The mirror's own last copy overrides those of deleted mirrors.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { inheritedPlacementOf, vacancyOf } from "#core/log/state/reserved-names.ts"
+import { inheritedPlacementOf, vacancyOf } from "#core/log/features/ownership/reserved-names.ts"
 import { pinIn, type Vacancy } from "#core/model/ownership.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type MirrorDocument } from "../mirror-document.ts"

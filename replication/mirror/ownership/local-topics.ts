@@ -3,7 +3,7 @@
  * source has a topic of the same name, both clusters accept writes, and each has records that the other lacks.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { isMirrored } from "#core/log/state/topic-ownership.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type Shortened } from "#regions/status/mirror-plan.ts"
 import { mirrorLimits } from "../limits.ts"

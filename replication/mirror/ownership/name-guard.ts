@@ -11,7 +11,12 @@ import { Effect, Layer } from "effect"
 import { type Creation, NameGuard, type NameRefusal } from "#core/agent/name-guard.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { buildVacancyChange, inheritedPlacementOf, reservationOf, vacancyOf } from "#core/log/state/reserved-names.ts"
+import {
+  buildVacancyChange,
+  inheritedPlacementOf,
+  reservationOf,
+  vacancyOf
+} from "#core/log/features/ownership/reserved-names.ts"
 import { FREE } from "#core/model/ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

@@ -1,5 +1,5 @@
 /**
- * Writes the records of promotions (core/log/state/topic-ownership.ts). The reverse feed and a rollback
+ * Writes the records of promotions (core/log/features/ownership/topic-ownership.ts). The reverse feed and a rollback
  * depend on them, so a promotion is refused beforehand if the log has no room for them.
  */
 import { Effect } from "effect"
@@ -16,7 +16,7 @@ import {
   promotionResourceOf,
   shiftOf,
   termOf
-} from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -11,7 +11,7 @@ import {
   reservationsOf,
   retiredNamesOf,
   vacancyOf
-} from "#core/log/state/reserved-names.ts"
+} from "#core/log/features/ownership/reserved-names.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"

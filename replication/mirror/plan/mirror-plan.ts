@@ -3,8 +3,13 @@
  * (mirror-status.ts), so it needs no request to the source.
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { reservationsOf } from "#core/log/state/reserved-names.ts"
-import { holdOf, isHeldForPromotion, termOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { reservationsOf } from "#core/log/features/ownership/reserved-names.ts"
+import {
+  holdOf,
+  isHeldForPromotion,
+  termOf,
+  unconfirmedMirrorOf
+} from "#core/log/features/ownership/topic-ownership.ts"
 import {
   type MirrorPlan,
   type MovedProducer,

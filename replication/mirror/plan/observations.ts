@@ -3,7 +3,7 @@
  * `meridian mirror plan` nor the status page sends a request to the source.
  */
 import { Effect } from "effect"
-import { fedBackTopicsOf } from "#core/log/state/topic-ownership.ts"
+import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { truncate } from "#core/model/user-text.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type Observed } from "../mirror-report.ts"

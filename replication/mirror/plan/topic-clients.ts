@@ -1,6 +1,6 @@
 /** Determines from the agents' reports and the log state which clients of a topic use which cluster [pure]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, termOf } from "#core/log/state/topic-ownership.ts"
+import { isMirrored, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { truncate } from "#core/model/user-text.ts"
 import { type MovedProducer, type SourceGroup, type SourceProducer } from "#regions/status/mirror-plan.ts"

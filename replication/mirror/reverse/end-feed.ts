@@ -13,7 +13,7 @@ import {
   promotionOf,
   type PromotionRecord,
   promotionResourceOf
-} from "#core/log/state/topic-ownership.ts"
+} from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"

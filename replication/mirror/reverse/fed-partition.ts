@@ -14,11 +14,11 @@ import {
   type FeedUpdate,
   type ForeignRange,
   type OffsetPair
-} from "#core/log/format/feed.ts"
+} from "#core/log/features/feeds/format.ts"
 import { type PartitionPlace } from "#core/client/list-offsets.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type PromotionRecord } from "#core/log/state/topic-ownership.ts"
+import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { type Uuid } from "#core/model/uuid.ts"

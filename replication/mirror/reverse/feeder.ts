@@ -5,9 +5,9 @@
  * because the source accepts each sequence number once, and the log accepts each revision of the progress once.
  */
 import { Effect, FiberSet, Latch, type Scope } from "effect"
-import { feedProgressOf, progressSince } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { fedBackTopicsOf, isHeldForRollback, lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { fedBackTopicsOf, isHeldForRollback, lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { Budget } from "#core/model/budget.ts"
 import { isOwner } from "#core/model/rendezvous.ts"

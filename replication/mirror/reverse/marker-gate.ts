@@ -7,7 +7,7 @@
  * The gate samples the last stable offset together with the seq of the partition's last marker. When that entry is
  * packed, all transactions below the offset have durable markers. Later transactions never postpone the oldest sample.
  */
-import { lastUnpackedMarkerSeqOf, type UnpackedView } from "#core/log/state/inline-runs.ts"
+import { lastUnpackedMarkerSeqOf, type UnpackedView } from "#core/log/features/inline/inline-runs.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

@@ -1,5 +1,5 @@
 /** Moves a feed's position forwards, and collects the jumps at which the offsets of the two clusters drift apart [pure]. */
-import { type FeedPosition, type OffsetPair } from "#core/log/format/feed.ts"
+import { type FeedPosition, type OffsetPair } from "#core/log/features/feeds/format.ts"
 
 /** A move of the position. */
 export interface Step {

@@ -1,7 +1,7 @@
-/** Stores the progress of a feed in the log (core/log/format/feed.ts). */
+/** Stores the progress of a feed in the log (core/log/features/feeds/format.ts). */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type FeedUpdate, updateBytesMax } from "#core/log/format/feed.ts"
+import { type FeedUpdate, updateBytesMax } from "#core/log/features/feeds/format.ts"
 import { sizedGroupsOf } from "#core/model/sized-groups.ts"
 import { type Failure } from "../mirror-error.ts"
 import { feedLimits } from "./limits.ts"

@@ -8,9 +8,9 @@
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
-import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
+import { UnpackedEntries } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { NO_REWRITES } from "#core/log/state/rewrites.ts"
+import { NO_REWRITES } from "#core/log/features/rewrites/rewrites.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {

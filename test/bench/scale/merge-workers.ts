@@ -12,7 +12,7 @@ import {
   type RewritePlan,
   type RewriteStep,
   type WrittenOutput
-} from "#core/log/format/rewrite.ts"
+} from "#core/log/features/rewrites/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"

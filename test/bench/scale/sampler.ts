@@ -1,5 +1,5 @@
 /** Reads the backlogs (backlogs.ts) of a simulated cluster from its log state, its buckets and its threads. */
-import { piecesOf } from "#core/log/format/rewrite.ts"
+import { piecesOf } from "#core/log/features/rewrites/format.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type Sample, sumOf } from "./backlogs.ts"

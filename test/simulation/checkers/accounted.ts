@@ -6,8 +6,8 @@
  *
  * The segments are taken from the buckets themselves, so the rule also covers those that the lost log never committed.
  */
-import { isPackId } from "#core/log/format/inline.ts"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isPackId } from "#core/log/features/inline/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { type Simulation } from "../simulation.ts"

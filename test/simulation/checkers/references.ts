@@ -3,8 +3,8 @@
  * partition, which commits and swaps update. Part of truth.ts.
  */
 import { type CommittedRun, type LogEffect, type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
-import { type RewritePlan, type RewriteStep, type WrittenOutput } from "#core/log/format/rewrite.ts"
-import { type InlineCommitted, type Pack } from "#core/log/format/inline.ts"
+import { type RewritePlan, type RewriteStep, type WrittenOutput } from "#core/log/features/rewrites/format.ts"
+import { type InlineCommitted, type Pack } from "#core/log/features/inline/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
 /**

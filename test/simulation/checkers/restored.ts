@@ -11,7 +11,7 @@
  * - At the end, merging, compaction, garbage collection and repair have completed.
  */
 import { Effect } from "effect"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

@@ -4,7 +4,7 @@
  * remain. written.ts checks at each PUT that all regions produce the same bytes.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"

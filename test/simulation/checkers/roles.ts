@@ -5,7 +5,7 @@
  * work stops.
  */
 import { Effect, Exit } from "effect"
-import { isOutputId } from "#core/log/format/rewrite.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Role } from "#core/model/agent-profile.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"

@@ -4,7 +4,7 @@
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type CommitEffect, type LogEffect, type RunsInlined } from "#core/log/format/effect.ts"
-import { type Pack } from "#core/log/format/inline.ts"
+import { type Pack } from "#core/log/features/inline/format.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

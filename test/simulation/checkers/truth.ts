@@ -16,7 +16,7 @@ import {
   type SegmentCommitted,
   type TopicCreated
 } from "#core/log/format/effect.ts"
-import { type InlineCommitted } from "#core/log/format/inline.ts"
+import { type InlineCommitted } from "#core/log/features/inline/format.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { limits } from "#core/model/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"

@@ -3,7 +3,7 @@
  * continue in its agent, so a topic can change its owner when nobody expects it.
  */
 import { Cause, Effect, Exit, type Fiber, Option } from "effect"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"

@@ -3,7 +3,7 @@
  * too early or for too long. It starts again after any error, because transactions/ judges the errors.
  */
 import { Effect } from "effect"
-import { type ProducerIdentity } from "#core/log/format/transaction.ts"
+import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { firstUnfedOffsetOf } from "#core/log/state/feed-progress.ts"
+import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeOwnership } from "#replication/mirror/topic-changes.ts"
 import { changeLimits } from "../../limits.ts"

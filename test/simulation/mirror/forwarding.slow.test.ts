@@ -3,7 +3,7 @@
  * Method: scripts on simulated agents in three regions and a simulated source. The client is in the last region.
  */
 import { assert, describe, it } from "vitest"
-import { promotionOf } from "#core/log/state/topic-ownership.ts"
+import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { isSealed } from "#replication/mirror/mirrored-topic.ts"

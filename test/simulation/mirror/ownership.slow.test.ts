@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { holdOf, promotionOf, shiftOf, termOf } from "#core/log/state/topic-ownership.ts"
+import { holdOf, promotionOf, shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"

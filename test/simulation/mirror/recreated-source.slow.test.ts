@@ -3,7 +3,7 @@
  * Method: the topic is replaced between two requests. It keeps its leader and its epoch, so only its id or its records reveal the change.
  */
 import { assert, describe, it, onTestFinished, vi } from "vitest"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { divergedOf } from "#replication/mirror/mirrored-topic.ts"

@@ -4,7 +4,7 @@
  * Method: scripts on simulated agents and a simulated source. Each record's value is its number.
  */
 import { assert, describe, it, vi } from "vitest"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"

@@ -4,9 +4,9 @@
  */
 import { Effect } from "effect"
 import { assert, describe, it, onTestFinished } from "vitest"
-import { reservationOf } from "#core/log/state/reserved-names.ts"
+import { reservationOf } from "#core/log/features/ownership/reserved-names.ts"
 import { isReservationResource } from "#core/log/state/resource-configs.ts"
-import { mirrorNameOf } from "#core/log/state/topic-ownership.ts"
+import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { syncGroups } from "#replication/mirror/mirror-groups.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"

@@ -1,7 +1,7 @@
 /** Mutations of the rules for lost copies (docs/internals/decisions/0056). */
 import { type Mutation } from "./mutation.ts"
 
-const RULES = "core/log/sequencer/lost-copy-rules.ts"
+const RULES = "core/log/features/risks/lost-copy-rules.ts"
 
 export const LOST_COPY_MUTATIONS: ReadonlyArray<Mutation> = [
   {

@@ -151,7 +151,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       { file: "replication/mirror/ownership/rollback.ts", find: "yield* awaitFed(log.state, fed)", replace: "" },
       {
-        file: "core/log/sequencer/mirror-rules.ts",
+        file: "core/log/features/ownership/mirror-rules.ts",
         find: "return resumed.some((offset, index) => offset !== topic.partition(index)!.nextOffset)",
         replace: "return false"
       },
@@ -180,7 +180,11 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "written-after-rollback",
     doc: "the sequencer accepts a client's batch that reaches it after a rollback",
     edits: [
-      { file: "core/log/sequencer/mirror-rules.ts", find: '? "held" : "mirrored"', replace: '? undefined : "mirrored"' }
+      {
+        file: "core/log/features/ownership/mirror-rules.ts",
+        find: '? "held" : "mirrored"',
+        replace: '? undefined : "mirrored"'
+      }
     ],
     scenario: "migration-switches",
     firstSeed: 9,
@@ -246,7 +250,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "records are deleted before they are fed",
     edits: [
       {
-        file: "core/log/state/feed-progress.ts",
+        file: "core/log/features/feeds/feed-progress.ts",
         find: "feedProgressOf(state, partition)?.offset ?? Infinity",
         replace: "Infinity"
       }
@@ -269,7 +273,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a step of a carry-over is accepted although another request has already taken it",
     edits: [
       {
-        file: "core/log/sequencer/offset-map-rules.ts",
+        file: "core/log/features/offset-maps/feature.ts",
         find: "overlay.carriedOffset(place) === step.afterOffset",
         replace: "true"
       }

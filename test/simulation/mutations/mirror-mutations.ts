@@ -8,7 +8,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a copy is taken wherever its partition ends",
     edits: [
       {
-        file: "core/log/sequencer/mirror-rules.ts",
+        file: "core/log/features/ownership/mirror-rules.ts",
         find: "if (!isMirrored || copied.expectedOffset !== nextOffset) return",
         replace: "if (!isMirrored) return"
       }

@@ -3,9 +3,9 @@ import { type Edit, type Mutation } from "./mutation.ts"
 
 const LANES = "core/produce/lanes.ts"
 const SEGMENT_LANE = "core/produce/segment-lane.ts"
-const INLINE_RULES = "core/log/sequencer/inline-commit-rules.ts"
+const INLINE_RULES = "core/log/features/inline/inline-commit-rules.ts"
 const AT_RISK_REPAIR = "replication/repair/at-risk-repair.ts"
-const TOPIC_MOVES = "core/log/state/topic-moves.ts"
+const TOPIC_MOVES = "core/log/features/placement/topic-moves.ts"
 
 /** The plan of this seed of `placements-outage` fails two buckets. Changes of the product do not affect the plan. */
 const TWO_BUCKETS_FAIL = 2

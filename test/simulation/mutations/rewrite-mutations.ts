@@ -3,7 +3,7 @@ import { type Mutation } from "./mutation.ts"
 
 const LEADER = "replication/rewrite/rewrite-leader.ts"
 const PLANNING = "replication/rewrite/rewrite-planning.ts"
-const STATE = "core/log/state/rewrites.ts"
+const STATE = "core/log/features/rewrites/rewrites.ts"
 const WORKER = "replication/rewrite/rewrite-worker.ts"
 
 export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
@@ -48,7 +48,13 @@ export const REWRITE_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "current-pages-deleted",
     doc: "after a swap the pages of the new generation are deleted with the hidden ones",
-    edits: [{ file: "core/log/state/rewrites.ts", find: "[...lower, 0]", replace: "[...lower, 0, span.generation]" }],
+    edits: [
+      {
+        file: "core/log/features/rewrites/rewrites.ts",
+        find: "[...lower, 0]",
+        replace: "[...lower, 0, span.generation]"
+      }
+    ],
     scenario: "storage",
     caughtBy: ["healthy"]
   },

@@ -1,7 +1,7 @@
 /** Mutations of the sequence checks for idempotent producers. */
 import { type Edit, type Mutation } from "./mutation.ts"
 
-const SEGMENT_RULES = "core/log/sequencer/segment-rules.ts"
+const SEGMENT_RULES = "core/log/features/segments/segment-rules.ts"
 const SEGMENT_LANE = "core/produce/segment-lane.ts"
 const LIMITS = "core/log/limits.ts"
 const PRODUCER_STATES = "core/log/state/producer-states.ts"

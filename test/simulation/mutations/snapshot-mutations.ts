@@ -1,8 +1,8 @@
 /** Mutations that each remove one guard of snapshots. */
 import { type Mutation } from "./mutation.ts"
 
-const RULES = "core/log/sequencer/snapshot-rules.ts"
-const STATE = "core/log/state/snapshots.ts"
+const RULES = "core/log/features/snapshots/feature.ts"
+const STATE = "core/log/features/snapshots/snapshots.ts"
 
 export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -39,7 +39,7 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a compaction plan that was made before a snapshot is sealed after it",
     edits: [
       {
-        file: "core/log/state/rewrites.ts",
+        file: "core/log/features/rewrites/rewrites.ts",
         find: '  if (compactsSnapshot(state, rewrite.plan)) return "refused"\n',
         replace: ""
       }

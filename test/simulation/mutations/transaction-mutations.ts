@@ -1,8 +1,8 @@
 /** Mutations that each remove one guard of transactions. */
 import { type Edit, type Mutation } from "./mutation.ts"
 
-const RULES = "core/log/sequencer/transaction-rules.ts"
-const INLINE_RULES = "core/log/sequencer/inline-rules.ts"
+const RULES = "core/log/features/transactions/transaction-rules.ts"
+const INLINE_RULES = "core/log/features/inline/feature.ts"
 const REPLAY = "replication/recovery/transaction-replay.ts"
 const LATE = "core/agent/late-requests/transactions.ts"
 const ABORTED = "core/fetch/aborted-transactions.ts"
@@ -76,7 +76,7 @@ const LATE_REQUESTS: ReadonlyArray<Mutation> = [
     doc: "a batch that reuses the sequences of an aborted transaction is acknowledged as a duplicate",
     edits: [
       {
-        file: "core/log/sequencer/segment-rules.ts",
+        file: "core/log/features/segments/segment-rules.ts",
         find: "  return isOfEarlierTransaction(exclusion, transactionStart) ?",
         replace: "  return false ?"
       }

@@ -1,7 +1,7 @@
 /** Checks that a move ends only when the buckets have no copy of the topic's records in its former bucket sets. */
 import { type CommitEffect, type LogEffect } from "#core/log/format/effect.ts"
-import { type MoveEnded } from "#core/log/format/move.ts"
-import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type MoveEnded } from "#core/log/features/placement/format.ts"
+import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { CheckFailed } from "../engine/check-failed.ts"

@@ -5,8 +5,8 @@
  * The rules of docs/topics.md are restated here, independently of the product.
  */
 import { type CommittedRun, type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
-import { type InlineCommitted } from "#core/log/format/inline.ts"
-import { type RewritePiece, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type InlineCommitted } from "#core/log/features/inline/format.ts"
+import { type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"

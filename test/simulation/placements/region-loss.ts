@@ -9,8 +9,8 @@
  */
 import { Effect, Exit } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { type RewritePlan, spansOf } from "#core/log/format/rewrite.ts"
-import { type LostOffsets, type LostRange } from "#core/log/format/risk.ts"
+import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
+import { type LostOffsets, type LostRange } from "#core/log/features/risks/format.ts"
 import { INLINE_CONFIG, localSetOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import type { AbandonResponse } from "#replication/buckets/abandon-command.ts"

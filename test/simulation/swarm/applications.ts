@@ -1,6 +1,6 @@
 /** The applications of `swarm`. After a fatal error or a delivery timeout, an application restarts its client and continues. */
 import { Effect } from "effect"
-import { type ProducerIdentity } from "#core/log/format/transaction.ts"
+import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

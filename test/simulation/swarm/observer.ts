@@ -1,6 +1,6 @@
 /** Derives from the log's effects which features have really affected a topic. */
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { piecesOf, type RewritePlan } from "#core/log/format/rewrite.ts"
+import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Feature } from "./registry.ts"
 import type { Swarm } from "./swarm.ts"

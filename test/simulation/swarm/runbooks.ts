@@ -1,6 +1,6 @@
 /** The disasters of `swarm`, and the steps that docs/disasters.md and docs/reference/recovery.md prescribe after them. */
 import { Effect } from "effect"
-import { vacanciesOf } from "#core/log/state/reserved-names.ts"
+import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type ClusterStatus } from "#regions/status/cluster-status.ts"

@@ -15,7 +15,7 @@ import {
   type TransactionEnded,
   type TransactionExtended,
   type TransactionOutcome
-} from "#core/log/format/transaction.ts"
+} from "#core/log/features/transactions/format.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed, type CheckName } from "../engine/check-failed.ts"
 

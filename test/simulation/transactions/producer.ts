@@ -3,7 +3,7 @@
  * Each step returns false if it has failed, and the application must then abort the transaction.
  */
 import { Effect } from "effect"
-import { type ProducerIdentity, type TransactionOutcome } from "#core/log/format/transaction.ts"
+import { type ProducerIdentity, type TransactionOutcome } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"

@@ -15,7 +15,7 @@ import { ConnectionHistory } from "#core/server/connection-history.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { withLimits } from "../../limits.ts"
 import { joinAlone, TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
-import { GROUP } from "../log/transaction-driver.ts"
+import { GROUP } from "../log/features/transactions/transaction-driver.ts"
 import { PRODUCER, start } from "./transaction-requests.ts"
 
 const STALE = "CONCURRENT_TRANSACTIONS"

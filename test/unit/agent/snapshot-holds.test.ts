@@ -9,8 +9,12 @@ import { type AgentServices } from "#core/agent/handler.ts"
 import { delayWhileHeldBack, inSnapshotText } from "#core/agent/snapshot-holds.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { NOW_MS, TOPIC } from "../log/log-builders.ts"
-import { takeSnapshot, WAIT_MS } from "../log/snapshot-builders.ts"
-import { type ProducerDriver, producerOf, stateWithTransactions } from "../log/transaction-driver.ts"
+import { takeSnapshot, WAIT_MS } from "../log/features/snapshots/snapshot-builders.ts"
+import {
+  type ProducerDriver,
+  producerOf,
+  stateWithTransactions
+} from "../log/features/transactions/transaction-driver.ts"
 
 const start = () => {
   const state = stateWithTransactions()

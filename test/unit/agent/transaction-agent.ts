@@ -23,7 +23,7 @@ import { decodeRequest } from "../../kafka-requests.ts"
 import { LogCollector } from "../../log-collector.ts"
 import { CoordinatorWorld } from "../coordinator/coordinator-world.ts"
 import { commitOf, runOf, settle } from "../log/log-builders.ts"
-import { SHORT_PRODUCER_IDS } from "../log/transaction-driver.ts"
+import { SHORT_PRODUCER_IDS } from "../log/features/transactions/transaction-driver.ts"
 
 const SELF = { nodeId: 2, agentId: 2, host: "self", port: 9092, rack: "a" }
 

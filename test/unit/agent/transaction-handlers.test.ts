@@ -14,7 +14,7 @@ import { errorName } from "#core/protocol/error-codes.ts"
 import { withLimits } from "../../limits.ts"
 import { joinAlone, TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
 import { applyEffects, settle } from "../log/log-builders.ts"
-import { GROUP, producerOf } from "../log/transaction-driver.ts"
+import { GROUP, producerOf } from "../log/features/transactions/transaction-driver.ts"
 import { start } from "./transaction-requests.ts"
 
 it.effect("closes the connection of librdkafka only while its announced offsets are missing", () =>

@@ -12,7 +12,7 @@ import { txnOffsetCommit } from "#core/agent/handlers/28-txn-offset-commit.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "../../build-batch.ts"
 import { TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
-import { GROUP } from "../log/transaction-driver.ts"
+import { GROUP } from "../log/features/transactions/transaction-driver.ts"
 import { makeTransactionAgent } from "./transaction-agent.ts"
 
 export const PRODUCER = { transactionalId: "payments", producerId: 0, producerEpoch: 0 }

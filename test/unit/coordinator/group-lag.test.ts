@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { groupLags } from "#core/coordinator/group-lag.ts"
-import { OffsetTable } from "#core/log/state/group-offsets.ts"
+import { OffsetTable } from "#core/log/features/groups/group-offsets.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 
 /** Ends of the partitions. */

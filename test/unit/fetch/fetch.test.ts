@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
+import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { FetchResponseBudget } from "#core/fetch/response-budget.ts"
 import { Budget } from "#core/model/budget.ts"
 import { TopicTraffic } from "#core/agent/topic-traffic.ts"

@@ -6,7 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Exit, Fiber, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
+import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { FetchResponseBudget, type ResponseShare } from "#core/fetch/response-budget.ts"
 import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
 import { IndexPageCacheBytes, IndexPages, type IndexPageUnreadable } from "#core/fetch/index-pages.ts"

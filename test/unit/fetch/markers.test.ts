@@ -4,14 +4,20 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
+import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { type PlannedFetch, planFetch } from "#core/fetch/fetch-plan.ts"
 import { readPlan } from "#core/fetch/fetch-read.ts"
 import { firstAtOrAfter } from "#core/fetch/timestamp-search.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
-import { addMarkers, addRecords, MARKER_BYTES, packNow, stateWithProducer } from "../log/inline-builders.ts"
+import {
+  addMarkers,
+  addRecords,
+  MARKER_BYTES,
+  packNow,
+  stateWithProducer
+} from "../log/features/inline/inline-builders.ts"
 import { NOW_MS, TOPIC } from "../log/log-builders.ts"
 import { offsetsOf } from "./made-segment.ts"
 import { type Reader, StubStore, withReader } from "./run-reader-world.ts"

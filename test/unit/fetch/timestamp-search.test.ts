@@ -6,7 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
+import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { firstAtOrAfter, type SearchServices, withLargestTimestamp } from "#core/fetch/timestamp-search.ts"
 import { stampRun } from "#core/fetch/run-bytes.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { assert, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { settle } from "./log-builders.ts"
-import { stateWithTransactions } from "./transaction-driver.ts"
+import { stateWithTransactions } from "./features/transactions/transaction-driver.ts"
 
 it("announces a change again if it is computed again", async () => {
   const [state, resource, announced] = [stateWithTransactions(), { type: "broker", name: "1" }, []]

@@ -5,10 +5,10 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { CopyConfirmations } from "#core/produce/copy-confirmations.ts"
 import { batchOf, commitOf, runOf, settle } from "../log/log-builders.ts"
-import { stateWithTransactions } from "../log/transaction-driver.ts"
+import { stateWithTransactions } from "../log/features/transactions/transaction-driver.ts"
 
 it.effect.each([
   { members: {}, isAtRisk: false },

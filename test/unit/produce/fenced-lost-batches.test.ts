@@ -2,7 +2,7 @@
 import { assert, it } from "vitest"
 import { LostBatches } from "#core/produce/lost-batches.ts"
 import { batchOf, TOPIC } from "../log/log-builders.ts"
-import { producerOf } from "../log/transaction-driver.ts"
+import { producerOf } from "../log/features/transactions/transaction-driver.ts"
 
 it("stops holding back the batches behind a lost one when their producer is fenced", () => {
   const producer = producerOf(1)

@@ -9,7 +9,7 @@ import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { declaredMembers, evacuatedMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { localPlacementProblem } from "#regions/local-sets.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
-import { restored } from "../log/checkpoint-builders.ts"
+import { restored } from "../log/checkpoint/checkpoint-builders.ts"
 import { TOPIC, applyEffects, batchOf, commitOf, runOf, settle, stateWithTopic } from "../log/log-builders.ts"
 
 const ZONES = ["a", "b", "c"]

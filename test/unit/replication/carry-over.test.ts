@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
-import { lastPromotionOf } from "#core/log/state/topic-ownership.ts"
+import { lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { recordCount } from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"

@@ -2,11 +2,11 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { Abandoned } from "#core/log/state/segment-risks.ts"
+import { Abandoned } from "#core/log/features/risks/segment-risks.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { findUnmoved } from "#regions/status/placement-facts.ts"
 import { watchLostRecords } from "#replication/status/lost-records.ts"
-import { stateWithProducer } from "../log/inline-builders.ts"
+import { stateWithProducer } from "../log/features/inline/inline-builders.ts"
 import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../log/log-builders.ts"
 
 /** A quorum topic with two segments of two offsets in the local set of `west`. */

@@ -19,7 +19,7 @@ import { scaled, testSeed } from "../../random-runs.ts"
 import { type Prng, streamOf } from "../../simulation/engine/prng.ts"
 import { TOPIC_ID, TransactionalPartition } from "../../transactional-partition.ts"
 import { CONSUMERS } from "../fetch/committed-consumers.ts"
-import { residentRunsOf } from "../log/inline-builders.ts"
+import { residentRunsOf } from "../log/features/inline/inline-builders.ts"
 
 const HOUR_MS = 3_600_000
 

@@ -17,7 +17,7 @@ import {
   packNow,
   residentRunsOf,
   stateWithProducer
-} from "../log/inline-builders.ts"
+} from "../log/features/inline/inline-builders.ts"
 import { idOf, NOW_MS, settle, TOPIC } from "../log/log-builders.ts"
 
 const TRANSACTIONS = 10

@@ -6,8 +6,8 @@ import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { ClusterError } from "#core/client/cluster-error.ts"
 import { type Command } from "#core/log/format/command.ts"
-import { type FeedProgress } from "#core/log/format/feed.ts"
-import { feedProgressOf } from "#core/log/state/feed-progress.ts"
+import { type FeedProgress } from "#core/log/features/feeds/format.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { readAtSeqOf } from "#core/model/copied-offset.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
@@ -21,9 +21,9 @@ import { UnconfirmedCommits } from "#replication/mirror/offsets/unconfirmed-comm
 import { reconcileHomes, undoDelayedCommits } from "#replication/mirror/offsets/group-homes.ts"
 import { toLocalOffset, toSourceOffset } from "#replication/mirror/offsets/translation.ts"
 import { readSourceGroups } from "#replication/mirror/source-groups.ts"
-import { promotionCommandOf } from "../log/feed-builders.ts"
+import { promotionCommandOf } from "../log/features/feeds/feed-builders.ts"
 import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../log/log-builders.ts"
-import { GROUP, offsetOf, stateWithTransactions } from "../log/transaction-driver.ts"
+import { GROUP, offsetOf, stateWithTransactions } from "../log/features/transactions/transaction-driver.ts"
 
 const BROKER = { host: "source", port: 9092 }
 const LATEST = -1

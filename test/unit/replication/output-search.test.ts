@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { make as makeMemoryBucket } from "#backends/object/memory.ts"
-import { partitionKeyOf, type PlannedOutput } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf, type PlannedOutput } from "#core/log/features/rewrites/format.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { AT_BASE_OFFSET, writeInt64 } from "#core/records/batch-header.ts"
 import { SEGMENT_TAIL_BYTES } from "#core/segment/segment-format.ts"

@@ -1,7 +1,7 @@
 /** Checks which bytes of a local bucket set the input reader of rewrites requests, inside and outside the set's region. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { type RewritePlan } from "#core/log/format/rewrite.ts"
+import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { crc32c } from "#core/records/crc32c.ts"

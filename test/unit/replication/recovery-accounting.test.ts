@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { uuidToBase64 } from "#core/model/uuid.ts"
-import { outputIdOf } from "#core/log/format/rewrite.ts"
+import { outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { decodeSegmentList, encodeSegmentList, periodOf } from "#core/log/format/segment-list.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identity.ts"

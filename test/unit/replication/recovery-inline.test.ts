@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { withLimits } from "../../limits.ts"
-import { setInlineOf } from "../log/inline-builders.ts"
+import { setInlineOf } from "../log/features/inline/inline-builders.ts"
 import { produced, sequenced } from "./recovery-world.ts"
 import { makeTransactionWorld } from "./transaction-world.ts"
 

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { REGIONS_RESOURCE } from "#core/log/state/quorum-members.ts"
+import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { bucketMembersOf, withBucketMembers } from "#regions/bucket-members.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"

@@ -5,10 +5,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { fedBackTopicsOf, unconfirmedMirrorOf } from "#core/log/state/topic-ownership.ts"
+import { fedBackTopicsOf, unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
 import * as config from "#core/model/mirror-config.ts"
 import { forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
-import { promotionCommandOf } from "../log/feed-builders.ts"
+import { promotionCommandOf } from "../log/features/feeds/feed-builders.ts"
 import { idOf, TOPIC } from "../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
 

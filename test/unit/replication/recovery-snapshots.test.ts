@@ -1,7 +1,7 @@
 /** Goal: a recovery keeps the snapshots of the backup, and does not extend them to the recovered records. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { requestOf } from "../log/snapshot-builders.ts"
+import { requestOf } from "../log/features/snapshots/snapshot-builders.ts"
 import { makeRecoveryWorld, produced } from "./recovery-world.ts"
 
 it.live("a recovery keeps a taken snapshot, and takes a pending one before it restores records", () =>

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { type Absence } from "#replication/repair/orphans.ts"
-import { NOTHING_ABANDONED } from "#core/log/state/segment-risks.ts"
+import { NOTHING_ABANDONED } from "#core/log/features/risks/segment-risks.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { repairBudgetOf } from "#replication/copies/copy-engine.ts"

@@ -15,7 +15,7 @@ import { profileWith } from "../../profiles.ts"
 import { advanceUntil } from "../../until.ts"
 import { batchOf, commitOf, createTopicOf, runOf } from "../log/log-builders.ts"
 import { agentOf, inTime, makeWorld, setClock } from "../log/log-harness.ts"
-import { ProducerDriver } from "../log/transaction-driver.ts"
+import { ProducerDriver } from "../log/features/transactions/transaction-driver.ts"
 
 /** Starts a sequencer and a second agent, which gets the commands. The topic "orders" has five records. */
 const start = Effect.fnUntraced(function* (formatUpgradeDelayMs = 0, retentionCheckMs = 500) {

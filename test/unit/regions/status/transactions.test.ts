@@ -17,7 +17,7 @@ import { observeTransactions } from "#replication/status/transaction-metrics.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { sampleStatus, sampleTransactions } from "../../../status-samples.ts"
 import { observedMetrics } from "../../bin/observed-metrics.ts"
-import { addMarkers, packNow, stateWithProducer } from "../../log/inline-builders.ts"
+import { addMarkers, packNow, stateWithProducer } from "../../log/features/inline/inline-builders.ts"
 import { batchOf, commitOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
 
 /** Opens a transaction of the producer "payments" with five records in partition 0. */

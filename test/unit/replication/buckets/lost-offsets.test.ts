@@ -3,10 +3,10 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { planCached } from "#core/fetch/fetch-plan.ts"
-import { Abandoned } from "#core/log/state/segment-risks.ts"
+import { Abandoned } from "#core/log/features/risks/segment-risks.ts"
 import { listLostOffsets } from "#replication/buckets/lost-offsets.ts"
 import { abandonText } from "../../../../bin/commands/region/abandon-text.ts"
-import { addMarkers, BOTH_PARTITIONS, packNow, stateWithProducer } from "../../log/inline-builders.ts"
+import { addMarkers, BOTH_PARTITIONS, packNow, stateWithProducer } from "../../log/features/inline/inline-builders.ts"
 import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../log/log-builders.ts"
 
 /** Appends one run to partition 0 for each letter: a marker (m), or two offsets in set `local=west` (l) or `quorum` (q). */

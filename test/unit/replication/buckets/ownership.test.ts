@@ -6,7 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { TestClock } from "effect/testing"
-import { UnpackedEntries } from "#core/log/state/inline-runs.ts"
+import { UnpackedEntries } from "#core/log/features/inline/inline-runs.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import * as faulty from "../../../faulty-object-store.ts"
 import * as memory from "#backends/object/memory.ts"

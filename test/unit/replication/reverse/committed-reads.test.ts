@@ -5,7 +5,7 @@ import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { Budget } from "#core/model/budget.ts"
 import { readCommitted } from "#replication/mirror/reverse/committed-reads.ts"
 import { batchOf, commitOf, runOf, settle, TOPIC } from "../../log/log-builders.ts"
-import { stateWithTransactions } from "../../log/transaction-driver.ts"
+import { stateWithTransactions } from "../../log/features/transactions/transaction-driver.ts"
 
 it("refuses a partition that was pinned to another region after its check had started", async () => {
   const state = stateWithTransactions()

@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { FedPartition } from "#replication/mirror/reverse/fed-partition.ts"
 import { feedLimits } from "#replication/mirror/reverse/limits.ts"
-import { feedUpdateOf, promotionRecordOf } from "../../log/feed-builders.ts"
+import { feedUpdateOf, promotionRecordOf } from "../../log/features/feeds/feed-builders.ts"
 import { stateWithTopic, TOPIC } from "../../log/log-builders.ts"
 
 const ROUTE = { leader: { host: "old", port: 1 }, topicId: TOPIC }

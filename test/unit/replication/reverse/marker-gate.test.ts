@@ -11,7 +11,7 @@ import {
   packNow,
   setInlineOf,
   stateWithProducer
-} from "../../log/inline-builders.ts"
+} from "../../log/features/inline/inline-builders.ts"
 import { NOW_MS, settle, TOPIC } from "../../log/log-builders.ts"
 
 /** The partition has a record at offset 0, and an unpacked marker after it. */

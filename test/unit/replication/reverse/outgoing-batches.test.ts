@@ -3,7 +3,7 @@
  * Method: stored batches are converted, and the results are parsed again.
  */
 import { assert, describe, it } from "vitest"
-import { type FeedPosition } from "#core/log/format/feed.ts"
+import { type FeedPosition } from "#core/log/features/feeds/format.ts"
 import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"

@@ -1,0 +1,106 @@
+/**
+ * Inline runs [pure]: small runs whose bytes are stored in the log entry that commits them, so that they need no PUT
+ * before the commit and no GET before a read. Transaction markers are written in this way, and so are the small batches
+ * of topics with `meridian.inline=true`. Requires format level 5.
+ *
+ * A few seconds later, the sequencer's agent writes the inline runs of many entries to one ordinary segment, which is
+ * called a "pack". The `runs-packed` effect then points the runs at the pack, and agents release the bytes.
+ *
+ * If no quorum of buckets accepts a pack, the index flush must not wait for it, because all producers would eventually
+ * stop. The pack is then "deferred": the runs are pointed at it as usual, but the log state holds its bytes until the
+ * `pack-written` effect.
+ *
+ * Invariant: a run is packed before it moves to an index page. Index pages, segment lists, rewrites and garbage
+ * collection therefore never see an inline run.
+ */
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type RunSummary } from "../../format/command.ts"
+import { type RunsInlined } from "../../format/effect.ts"
+import { type InlineIdentity } from "./inline-id.ts"
+import { type TopicPartition } from "../transactions/format.ts"
+
+export { isPackId, packIdOf } from "#core/segment/pack-id.ts"
+
+/**
+ * Commits producers' batches without a segment. The command has an id like a segment, and the same kind of result. If
+ * every batch is `declined`, the command has appended nothing and never will.
+ */
+export interface CommitInline extends InlineIdentity {
+  readonly kind: "commit-inline"
+  /** The sender's previous inline commit, if the sender does not know its result yet. */
+  readonly previousId: Uuid | undefined
+  /** The runs cover these bytes, which must not be a lease of the buffer pool. */
+  readonly bytes: Buffer
+  readonly runs: ReadonlyArray<RunSummary>
+}
+
+/** The runs list all batches of the command, but `bytes` has only the accepted ones, so it may be empty. */
+export interface InlineCommitted extends InlineIdentity, Omit<RunsInlined, "kind"> {
+  readonly kind: "inline-committed"
+}
+
+/** Records that a commit was declined. The id comes from `declinedIdOf`. */
+export interface InlineDeclined extends InlineIdentity {
+  readonly kind: "inline-declined"
+}
+
+/** The location in a pack of one partition's inline runs. The runs follow each other in offset order. */
+export interface PackedPartition extends TopicPartition {
+  readonly byteOffset: number
+  readonly byteLength: number
+}
+
+/** A segment that holds the inline runs of the entries from `firstSeq` to `throughSeq`. */
+export interface Pack extends SegmentAddress {
+  readonly firstSeq: number
+  readonly throughSeq: number
+  /** The buckets of its quorum. There are none if the pack is deferred. */
+  readonly ackedBuckets: ReadonlyArray<string>
+  readonly segmentBytes: number
+  /** See CommitSegment.blockOffsets. */
+  readonly blockOffsets: ReadonlyArray<number>
+  readonly partitions: ReadonlyArray<PackedPartition>
+}
+
+export interface PackRuns {
+  readonly kind: "pack-runs"
+  readonly pack: Pack
+  /** The whole segment, if the pack is deferred. */
+  readonly deferredBytes?: Uint8Array
+}
+
+/**
+ * `overtaken` means that `firstSeq` is not the oldest entry with inline runs, because this pack or another one has
+ * already been accepted. `too-late` means that the pack's creation time is outside the orphan horizon.
+ */
+export interface PackRunsResult {
+  readonly result: "packed" | "overtaken" | "too-late"
+}
+
+export interface RunsPacked {
+  readonly kind: "runs-packed"
+  readonly pack: Pack
+}
+
+export interface DeferredPack extends SegmentAddress {
+  readonly bytes: Uint8Array
+}
+
+/** Follows the `runs-packed` effect of its pack. */
+export interface PackDeferred extends DeferredPack {
+  readonly kind: "pack-deferred"
+}
+
+/** Reports that a deferred pack has reached its quorum. Any other pack is ignored, so the command is safe to repeat. */
+export interface ConfirmPack {
+  readonly kind: "confirm-pack"
+  readonly segmentId: Uuid
+  readonly ackedBuckets: ReadonlyArray<string>
+}
+
+export interface PackWritten extends Omit<ConfirmPack, "kind"> {
+  readonly kind: "pack-written"
+}
+
+export type PackEffect = RunsPacked | PackDeferred | PackWritten

@@ -1,0 +1,225 @@
+/** Tracks the inline runs that have not been packed yet, and points them at their pack [pure]. See format.ts. */
+import { assert } from "#core/model/assert.ts"
+import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
+import { combineCrc32c } from "#core/records/crc32c-combine.ts"
+import { type RunsInlined } from "../../format/effect.ts"
+import { type InlineCommitted, type Pack, type DeferredPack, type PackEffect } from "./format.ts"
+import { partitionKeyOf } from "../rewrites/format.ts"
+import { type RunRef, type SegmentRef } from "../../format/run-ref.ts"
+import { type LogState, type PartitionState } from "../../state/log-state.ts"
+import { type PartitionLog } from "../../state/partition-log.ts"
+
+export type InlineEffect = RunsInlined | InlineCommitted
+
+/** An entry whose inline runs have not been packed yet. */
+export interface InlineEntry {
+  readonly seq: number
+  readonly appendTimeMs: number
+  readonly byteLength: number
+}
+
+/** A deferred pack, with the seq of the entry that deferred it. */
+export interface HeldPack extends DeferredPack {
+  readonly seq: number
+}
+
+export class UnpackedEntries {
+  /** The total size of the entries' inline runs, which every agent holds in memory. */
+  byteLength = 0
+  /** The packs that no quorum of buckets has yet, by id, oldest first. */
+  readonly deferred = new Map<Uuid, HeldPack>()
+  /** No later entry contains a producer's records. It is 0 if no entry ever did. */
+  lastRecordsSeq = 0
+  private list: Array<InlineEntry> = []
+
+  /** The entries, oldest first. The array is valid until the next entry is applied. */
+  get entries(): ReadonlyArray<InlineEntry> {
+    return this.list
+  }
+
+  /** The seq of the oldest entry, or Infinity if all runs are packed. */
+  get firstSeq(): number {
+    return this.list[0]?.seq ?? Infinity
+  }
+
+  get deferredBytes(): number {
+    return this.deferred.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
+  }
+
+  /** The time since which the oldest inline run or deferred pack has been waiting for the buckets, if there is one. */
+  get waitingSinceMs(): number | undefined {
+    return this.deferred.values().next().value?.createdAtMs ?? this.list[0]?.appendTimeMs
+  }
+
+  add(seq: number, { kind, appendTimeMs, bytes: { byteLength } }: InlineEffect): void {
+    if (byteLength === 0) return
+    if (kind === "inline-committed") this.lastRecordsSeq = seq
+    const before = this.list.at(-1)?.seq === seq ? this.list.pop()!.byteLength : 0
+    this.list.push({ seq, appendTimeMs, byteLength: before + byteLength })
+    this.byteLength += byteLength
+  }
+
+  defer(seq: number, { segmentId, createdAtMs, bucketSet, bytes }: DeferredPack): void {
+    // The bytes are copied, so that they do not keep the whole entry in memory.
+    this.deferred.set(segmentId, { segmentId, createdAtMs, bucketSet, bytes: Buffer.from(bytes), seq })
+    if (this.lastRecordsSeq > 0) this.lastRecordsSeq = seq
+  }
+
+  replaceWith(entries: ReadonlyArray<InlineEntry>): void {
+    this.list = [...entries]
+    this.byteLength = entries.reduce((sum, { byteLength }) => sum + byteLength, 0)
+  }
+}
+
+export interface UnpackedView extends Readonly<Omit<UnpackedEntries, "add" | "defer" | "replaceWith" | "deferred">> {
+  readonly deferred: ReadonlyMap<Uuid, HeldPack>
+}
+
+/**
+ * Returns the stand-in for a segment that the runs of this effect refer to until they are packed. The stand-in of
+ * transaction markers has the id zero.
+ */
+export const inlineSegmentOf = ({ bytes, appendTimeMs, ...effect }: InlineEffect, seq: number): SegmentRef => ({
+  segmentId: effect.kind === "inline-committed" ? effect.segmentId : UUID_ZERO,
+  seq,
+  createdAtMs: appendTimeMs,
+  bucketSet: "",
+  ackedBuckets: [],
+  segmentBytes: bytes.length,
+  blockOffsets: [0, bytes.length],
+  appendTimeMs,
+  inlineBytes: bytes
+})
+
+/** Returns the seq of the partition's last unpacked transaction marker, if it has one from `fromSeq` on. */
+export const lastUnpackedMarkerSeqOf = (partition: PartitionState, fromSeq: number): number | undefined => {
+  if (partition.lastInlineSeq < fromSeq) return undefined
+  const start = partition.countThrough(fromSeq - 1)
+  for (let index = partition.runCount - 1; index >= start; index -= 1) {
+    const { segmentId, seq } = partition.run(index).segment
+    if (segmentId === UUID_ZERO) return seq
+  }
+  return undefined
+}
+
+interface StoredTopics<Partition = PartitionLog> {
+  readonly storedTopics: () => ReadonlyArray<{ readonly partitions: ReadonlyArray<Partition> }>
+}
+
+type SeqRange = Pick<Pack, "firstSeq" | "throughSeq">
+
+export interface InlineRunsOfPartition<Partition = PartitionLog> {
+  readonly partition: Partition
+  /** The runs in offset order. */
+  readonly runs: ReadonlyArray<RunRef>
+}
+
+/** Returns the inline runs of a range of entries, in order of topic id and partition. */
+export const inlineRunsIn = <Partition extends PartitionState>(
+  state: StoredTopics<Partition>,
+  range: SeqRange
+): ReadonlyArray<InlineRunsOfPartition<Partition>> => {
+  const found: Array<InlineRunsOfPartition<Partition>> = []
+  for (const topic of state.storedTopics()) {
+    for (const partition of topic.partitions) {
+      if (partition.lastInlineSeq < range.firstSeq) continue
+      const runs: Array<RunRef> = []
+      const end = partition.countThrough(range.throughSeq)
+      for (let index = partition.countThrough(range.firstSeq - 1); index < end; index += 1) {
+        const run = partition.run(index)
+        if (run.segment.inlineBytes !== undefined) runs.push(run)
+      }
+      if (runs.length > 0) found.push({ partition, runs })
+    }
+  }
+  return found
+}
+
+/** Returns the stand-in segment of each transaction marker that is not packed yet. */
+export const unpackedMarkersOf = (state: LogState): ReadonlyArray<SegmentRef> =>
+  inlineRunsIn(state, { firstSeq: state.unpacked.firstSeq, throughSeq: state.seq })
+    .flatMap(({ runs }) => runs.map(({ segment }) => segment))
+    .filter(({ segmentId }) => segmentId === UUID_ZERO)
+
+/**
+ * Returns the start of each partition's runs in the pack. Throws unless the pack has room for exactly those runs. The
+ * pack may also contain partitions whose topic has been purged since it was written.
+ */
+const placeInPack = (
+  state: StoredTopics,
+  pack: Pack
+): ReadonlyArray<InlineRunsOfPartition & { byteOffset: number }> => {
+  const places = new Map(pack.partitions.map((place) => [partitionKeyOf(place), place]))
+  return inlineRunsIn(state, pack).map(({ partition, runs }) => {
+    const key = partitionKeyOf({ topicId: partition.topic.topicId, partition: partition.partition })
+    const byteLength = runs.reduce((sum, run) => sum + run.byteLength, 0)
+    const place = places.get(key)
+    assert(place?.byteLength === byteLength, `pack ${pack.segmentId} does not hold the inline runs of ${key}`)
+    return { partition, runs, byteOffset: place.byteOffset }
+  })
+}
+
+export const checkPack = (state: StoredTopics, pack: Pack): void => void placeInPack(state, pack)
+
+interface PackedState extends StoredTopics {
+  readonly seq: number
+  readonly unpacked: UnpackedEntries
+  residentRuns: number
+}
+
+export const applyPackEffect = (state: PackedState, effect: PackEffect): void => {
+  if (effect.kind === "runs-packed") applyPack(state, effect.pack)
+  else if (effect.kind === "pack-deferred") state.unpacked.defer(state.seq, effect)
+  else state.unpacked.deferred.delete(effect.segmentId)
+}
+
+/**
+ * Points the inline runs at the pack. Each produce request has added a run, so consecutive runs of a partition become
+ * one run, with the seq and the append time of the last. If the pack has only markers for a partition, they stay apart.
+ */
+const applyPack = (state: PackedState, pack: Pack): void => {
+  const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = pack
+  const segments = new Map<number, SegmentRef>()
+  const packedSegment = ({ seq, appendTimeMs }: SegmentRef): SegmentRef => {
+    if (!segments.has(seq)) {
+      segments.set(seq, {
+        segmentId,
+        seq,
+        createdAtMs,
+        bucketSet,
+        ackedBuckets,
+        segmentBytes,
+        blockOffsets,
+        appendTimeMs
+      })
+    }
+    return segments.get(seq)!
+  }
+  for (const { partition, runs, byteOffset: start } of placeInPack(state, pack)) {
+    const hasRecords = runs.some(({ segment }) => segment.segmentId !== UUID_ZERO)
+    const moved: Array<RunRef> = []
+    let byteOffset = start
+    for (const run of runs) {
+      const packed = { ...run, segment: packedSegment(run.segment), byteOffset }
+      const isJoined = hasRecords && continues(moved.at(-1), run, partition.logStartOffset)
+      moved.push(isJoined ? join(moved.pop()!, packed) : packed)
+      byteOffset += run.byteLength
+    }
+    partition.moveRuns(moved)
+    state.residentRuns -= runs.length - moved.length
+  }
+  state.unpacked.replaceWith(state.unpacked.entries.filter(({ seq }) => seq > pack.throughSeq))
+}
+
+/** A run before the log start is not joined with the next, because the log start's byte position is that of a run. */
+const continues = (before: RunRef | undefined, run: RunRef, logStartOffset: number): boolean =>
+  before?.nextOffset === run.baseOffset && (run.baseOffset > logStartOffset || run.nextOffset <= logStartOffset)
+
+const join = (first: RunRef, second: RunRef): RunRef => ({
+  ...first,
+  segment: second.segment,
+  byteLength: first.byteLength + second.byteLength,
+  crc: combineCrc32c(first.crc, second.crc, second.byteLength),
+  nextOffset: second.nextOffset,
+  maxTimestampMs: Math.max(first.maxTimestampMs, second.maxTimestampMs)
+})

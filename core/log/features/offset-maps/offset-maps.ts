@@ -1,0 +1,143 @@
+/**
+ * Records how the offsets of a promoted partition correspond to those at its mirror's source [pure]. See
+ * docs/internals/decisions/0045-reverse-feed.md. replication/mirror/offsets/translation.ts reads these maps.
+ *
+ * A map is a list of *jumps*, across all terms. From a jump on, the records of both clusters correspond one to one,
+ * until one cluster reaches the next jump. The other cluster's remaining offsets before that jump have no counterpart:
+ *
+ *     this cluster   0 1 2 m 4 5 . . 6 7       m: a transaction marker, which is not fed
+ *     the source     0 1 2 . 3 4 f f 7 8       f: a foreign record
+ *     jumps          (0, 0) (4, 3) (6, 7)
+ *
+ * A partition without a map has identical offsets. The log state holds only the newest jumps, and the older ones are
+ * in pages in the database (checkpoint/jump-page.ts).
+ *
+ * Invariant: a jump is recorded in the same entry as the change that causes it, and never changes afterwards.
+ */
+import { type FeedAdvanced, type OffsetPair } from "../feeds/format.ts"
+import { type Jumps, type LateRecordsCarried, type OffsetMapEffect, type PagedRange } from "./format.ts"
+import { logLimits } from "../../limits.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type PromotionRecord, shiftOf, termOf, termStartOf } from "../ownership/topic-ownership.ts"
+import { type TopicState } from "../../state/topic-state.ts"
+
+/**
+ * Late records that were carried over. They start at `sourceOffset` at the source, but follow the records that this
+ * cluster had received in the meantime. A group below `offset` in this cluster has not consumed all of them.
+ */
+export type Detour = OffsetPair
+
+export interface OffsetMap extends PagedRange {
+  /** The jumps from the start of page `nextPage` on. The list is never empty. */
+  readonly jumps: Jumps
+  /** The source offset at which the last step of a carry-over ended, or 0. */
+  readonly carriedOffset: number
+  /** In ascending order. */
+  readonly detours: ReadonlyArray<Detour>
+}
+
+/** This number is part of the stored format. */
+export const JUMPS_PER_PAGE = 256
+
+const IDENTICAL = { firstPage: 0, nextPage: 0, jumps: [0, 0], carriedOffset: 0, detours: [] }
+
+export const residentJumpsOf = ({ jumps }: OffsetMap): number => jumps.length / 2
+
+/** Returns the number of pages that could be written. A page ends with the first jump of the next page. */
+export const fullPagesOf = (map: OffsetMap): number => Math.floor((residentJumpsOf(map) - 1) / JUMPS_PER_PAGE)
+
+/** Maps are replaced instead of modified, so a reader can keep one while it waits for a page. */
+export class OffsetMaps {
+  readonly #byTopic = new Map<Uuid, Map<number, OffsetMap>>()
+
+  get(topicId: Uuid, partition: number): OffsetMap {
+    return this.#byTopic.get(topicId)?.get(partition) ?? { topicId, partition, ...IDENTICAL }
+  }
+
+  #noteFed({ updates }: FeedAdvanced): void {
+    for (const { topicId, partition, jumps, progress } of updates)
+      this.#extend(topicId, partition, [...jumps, progress])
+  }
+
+  /** The abort markers of a promotion exist only in this cluster. */
+  notePromoted({ topicId, offsets, sourceOffsets }: PromotionRecord): void {
+    for (const [partition, offset] of offsets.entries()) {
+      this.#extend(topicId, partition, [{ offset, sourceOffset: sourceOffsets[partition]! }])
+    }
+  }
+
+  /** After a rollback, the map continues with the shift of the new term. */
+  noteConfigured(topic: TopicState): void {
+    if (termOf(topic) === 0) return
+    for (const each of topic.partitions) {
+      const offset = termStartOf(each)
+      this.#extend(topic.topicId, each.partition, [{ offset, sourceOffset: offset - shiftOf(each) }])
+    }
+  }
+
+  apply(effect: OffsetMapEffect | FeedAdvanced): void {
+    if (effect.kind === "feed-advanced") return this.#noteFed(effect)
+    if (effect.kind === "late-records-carried") return this.#carry(effect)
+    for (const range of effect.ranges) this.#page(range)
+  }
+
+  notePurged(topicId: Uuid): void {
+    this.#byTopic.delete(topicId)
+  }
+
+  /** Returns the maps of all partitions that have one. */
+  capture(): ReadonlyArray<OffsetMap> {
+    return [...this.#byTopic.values()].flatMap((partitions) => [...partitions.values()])
+  }
+
+  replaceWith(all: ReadonlyArray<OffsetMap>): void {
+    this.#byTopic.clear()
+    for (const map of all) this.#set(map)
+  }
+
+  /** Adds the points that lie ahead of the last jump, and that it does not already imply. */
+  #extend(topicId: Uuid, partition: number, points: ReadonlyArray<OffsetPair>): void {
+    const map = this.get(topicId, partition)
+    const added = map.jumps.slice(-2)
+    for (const { offset, sourceOffset } of points) {
+      const [here, there] = [offset - added.at(-2)!, sourceOffset - added.at(-1)!]
+      if (here >= 0 && there >= 0 && here !== there) added.push(offset, sourceOffset)
+    }
+    if (added.length > 2) this.#set({ ...map, jumps: map.jumps.concat(added.slice(2)) })
+  }
+
+  #page({ topicId, partition, firstPage, nextPage }: PagedRange): void {
+    const map = this.get(topicId, partition)
+    const pages = Math.min(nextPage - map.nextPage, fullPagesOf(map))
+    if (pages <= 0) return
+    this.#set({
+      ...map,
+      firstPage: Math.min(Math.max(firstPage, map.firstPage), map.nextPage + pages),
+      nextPage: map.nextPage + pages,
+      jumps: map.jumps.slice(2 * pages * JUMPS_PER_PAGE)
+    })
+  }
+
+  #carry({ topicId, partition, step, endOffset }: LateRecordsCarried): void {
+    const map = this.get(topicId, partition)
+    const detours =
+      endOffset === 0 ? map.detours : withDetour(map, { offset: endOffset, sourceOffset: step.fromOffset })
+    this.#set({ ...map, carriedOffset: step.nextOffset, detours })
+  }
+
+  #set(map: OffsetMap): void {
+    this.#byTopic.set(map.topicId, (this.#byTopic.get(map.topicId) ?? new Map()).set(map.partition, map))
+  }
+}
+
+/**
+ * At the limit, the two adjacent detours that span the fewest source offsets are merged. A group between them then
+ * consumes more records again, but skips none.
+ */
+const withDetour = (map: OffsetMap, added: Detour): ReadonlyArray<Detour> => {
+  const detours = [...map.detours, added]
+  if (detours.length <= logLimits.detoursMax) return detours
+  const spans = detours.slice(1).map(({ sourceOffset }, index) => sourceOffset - detours[index]!.sourceOffset)
+  const first = spans.indexOf(Math.min(...spans))
+  return detours.toSpliced(first, 2, { ...detours[first]!, offset: detours[first + 1]!.offset })
+}

@@ -1,0 +1,61 @@
+/**
+ * Decides the commands that complete moves, and keeps topics and evacuations apart [pure]. It is part of decide.ts.
+ *
+ * Invariant: no topic is pinned to an evacuated region. Agents check this before they submit a command, and explain the
+ * refusal. The rules here catch the commands that an agent has checked against an outdated log state.
+ */
+import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
+import { ALL_BROKERS, type ConfigResource, type Configs, type Configure, type ResultOf } from "../../format/command.ts"
+import { type LogEffect } from "../../format/effect.ts"
+import { type EndMove, type ListSharedRanges } from "./format.ts"
+import { bucketMembersIn, evacuatedRegionsOf, REGIONS_RESOURCE } from "./quorum-members.ts"
+import { localSetOf, parsePlacement, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { type DecideContext } from "../../sequencer/decide-context.ts"
+
+export const endMove = ({ overlay, effects }: DecideContext, command: EndMove): ResultOf<EndMove> => {
+  if (!overlay.moves.canEnd(command)) return { result: "outdated" }
+  effects.push({ ...command, kind: "move-ended" })
+  return { result: "ended" }
+}
+
+export const listSharedRanges = ({ effects }: DecideContext, command: ListSharedRanges): ResultOf<ListSharedRanges> => {
+  effects.push({ ...command, kind: "shared-ranges-listed" })
+  return { result: "listed" }
+}
+
+/** A recovery must pin a topic whatever the state of its region, or agents would copy its records to all regions. */
+export const isEvacuated = ({ overlay, isRecovery }: DecideContext, region: string | undefined): boolean =>
+  region !== undefined && !isRecovery && evacuatedIn(overlay.configsOf(REGIONS_RESOURCE)).includes(region)
+
+/** Returns whether the change pins topics to an evacuated region, or evacuates a region that topics need. */
+export const conflictsWithEvacuation = (context: DecideContext, { resource, before, after }: Configure): boolean => {
+  if (isResource(resource, REGIONS_RESOURCE)) {
+    const earlier = evacuatedIn(before)
+    return evacuatedIn(after).some((region) => !earlier.includes(region) && isNeeded(context, region))
+  }
+  const region = regionPinnedBy(resource, after)
+  return region !== regionPinnedBy(resource, before) && isEvacuated(context, region)
+}
+
+const evacuatedIn = (configs: Configs): ReadonlyArray<string> => evacuatedRegionsOf(bucketMembersIn(configs))
+
+const isResource = (resource: ConfigResource, { type, name }: ConfigResource): boolean =>
+  resource.type === type && resource.name === name
+
+/** Returns the region to which these configs pin their topic, or all new topics. */
+const regionPinnedBy = (resource: ConfigResource, configs: Configs): string | undefined => {
+  if (resource.type === "topic") return pinnedRegionOf(new Map(configs))
+  if (!isResource(resource, ALL_BROKERS)) return undefined
+  const placement = parsePlacement(new Map(configs).get(DEFAULT_PLACEMENT_CONFIG) ?? "")
+  return placement?.kind === "local" ? placement.region : undefined
+}
+
+const isNeeded = ({ overlay, effects }: DecideContext, region: string): boolean =>
+  regionPinnedBy(ALL_BROKERS, overlay.configsOf(ALL_BROKERS)) === region ||
+  overlay.mayHaveRecordsIn(localSetOf(region)) ||
+  effects.some((effect) => regionPinnedIn(effect) === region)
+
+const regionPinnedIn = (effect: LogEffect): string | undefined => {
+  if (effect.kind === "topic-created") return pinnedRegionOf(new Map(effect.configs))
+  return effect.kind === "configured" ? regionPinnedBy(effect.resource, effect.configs) : undefined
+}

@@ -1,0 +1,90 @@
+/**
+ * Keeps the sequencer from acknowledging anything on the strength of a copy that may be lost [pure]. It is part of
+ * decide.ts (docs/internals/decisions/0056).
+ *
+ * A duplicate appends nothing, so its acknowledgement vouches for the original's bytes. The sequencer cannot know
+ * whether a region is lost, so it requires that the original is as durable as the retry:
+ *
+ *     the original is                                  the retry gets
+ *     abandoned                                        outOfOrderSequence
+ *     only in a region that did not write the retry    originalAtRisk, until it is copied or abandoned
+ *     anywhere else                                    its result as a duplicate
+ *
+ * Where the log state does not show the original's place, the rules refuse, and the agent looks it up
+ * (core/agent/retry-review.ts). The agent also checks that its own region still has an original.
+ */
+import { type BatchResult } from "../../format/batch-result.ts"
+import { type BatchSummary, type CommitBatches, type TopicPartition } from "../../format/command.ts"
+import { LEVEL_OF_LOST_COPIES } from "../../format/format-level.ts"
+import { type PartitionRange } from "./format.ts"
+import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
+import { endOffsetOf, originalOffsetsOf } from "../../state/producer-states.ts"
+import { overlaps } from "./segment-risks.ts"
+import { type StateOverlay } from "../../state/state-overlay.ts"
+import { type TransactionalProducer } from "../transactions/transaction-table.ts"
+import { regionOfLocalSet } from "#core/model/topic-placement.ts"
+import { type DecideContext } from "../../sequencer/decide-context.ts"
+
+/** Returns the reason why a duplicate must not be acknowledged, or undefined if it may be. */
+export const duplicateRefusal = (
+  context: DecideContext,
+  retry: CommitBatches,
+  { topicId, partition: index }: TopicPartition,
+  batch: BatchSummary
+): Exclude<BatchResult, "accepted"> | undefined => {
+  const { overlay } = context
+  const partition = overlay.storedPartition(topicId, index)!
+  const firstOffset = partition.transactionStartOf(batch.producerId) ?? partition.logStartOffset
+  const producer = decidingProducerOf((key) => partition.producer(key), batch)!
+  const offsets = originalOffsetsOf(producer, batch, firstOffset)
+  const original = { topicId, partition: index, ...offsets }
+  if (overlay.risks.abandoned.lastRangeIn(original) !== undefined) return "outOfOrderSequence"
+  const own = retry.kind === "commit-segment" ? (retry.atRiskIn ?? regionOfLocalSet(retry.bucketSet)) : undefined
+  const regions = [...overlay.soleRegionsOf(original), ...soleRegionsInEntry(context, original)]
+  if (regions.every((region) => region === own)) return undefined
+  // Older agents do not know the exact result. They also return a retriable error for the other one.
+  return overlay.formatLevel >= LEVEL_OF_LOST_COPIES ? "originalAtRisk" : "snapshotPending"
+}
+
+/** The counterpart of `soleRegionsOf` for the commits of the entry that is being decided. */
+const soleRegionsInEntry = ({ effects }: DecideContext, range: PartitionRange): ReadonlyArray<string> =>
+  effects.flatMap((effect, index) => {
+    if (effect.kind !== "segment-committed") return []
+    const next = effects[index + 1]
+    const region = next?.kind === "segment-at-risk" ? next.segment.region : regionOfLocalSet(effect.bucketSet)
+    if (region === undefined) return []
+    const run = effect.runs.find((each) => each.topicId === range.topicId && each.partition === range.partition)
+    if (run === undefined || run.baseOffset < 0) return []
+    const nextOffset = run.batches.reduce((offset, { offsetCount }) => offset + offsetCount, run.baseOffset)
+    return overlaps({ baseOffset: run.baseOffset, nextOffset }, range) ? [region] : []
+  })
+
+/** Returns whether offsets were abandoned between the first and the last record of the open transaction in a partition. */
+export const mayHaveLostRecords = (overlay: StateOverlay, producer: TransactionalProducer): boolean => {
+  const { abandoned } = overlay.risks
+  if (abandoned.all.length === 0) return false
+  return spansOf(overlay, producer).some((span) => abandoned.lastRangeIn(span) !== undefined)
+}
+
+/** Returns whether an entry after `checkedSeq` may have given the open transaction records that only one region has. */
+export const hasUncheckedRecords = (
+  context: DecideContext,
+  producer: TransactionalProducer,
+  checkedSeq: number
+): boolean => {
+  const { overlay } = context
+  return spansOf(overlay, producer).some((span) => {
+    const unchecked = { ...span, baseOffset: Math.max(span.baseOffset, overlay.endOffsetAt(span, checkedSeq)) }
+    if (unchecked.baseOffset >= unchecked.nextOffset) return false
+    return overlay.soleRegionsOf(unchecked).length + soleRegionsInEntry(context, unchecked).length > 0
+  })
+}
+
+/** Returns the offsets from the first to the last record of the open transaction, for each partition. */
+const spansOf = (overlay: StateOverlay, { producerId, open }: TransactionalProducer): ReadonlyArray<PartitionRange> =>
+  (open?.partitions() ?? []).flatMap((place) => {
+    const partition = overlay.storedPartition(place.topicId, place.partition)
+    const baseOffset = partition?.transactionStartOf(producerId)
+    const nextOffset = endOffsetOf(partition?.producer(producerId))
+    return baseOffset === undefined ? [] : [{ ...place, baseOffset, nextOffset }]
+  })

@@ -1,0 +1,189 @@
+/** The part of the log state that knows which segments are at risk, and which are abandoned [pure]. See format.ts. */
+import {
+  type Abandonment,
+  type LostRange,
+  type OffsetRange,
+  type PartitionRange,
+  type RiskEffect,
+  type SegmentAtRisk
+} from "./format.ts"
+import { partitionKeyOf, type RewritePlan, spansOf } from "../rewrites/format.ts"
+import { localSetOf } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type SegmentAddress } from "#core/ports/segment-store.ts"
+
+/** A partition of the log state, as far as this file needs it. */
+interface Partition {
+  readonly topic: { readonly topicId: Uuid }
+  readonly partition: number
+}
+
+export const overlaps = (left: OffsetRange, right: OffsetRange): boolean =>
+  Math.max(left.baseOffset, right.baseOffset) < Math.min(left.nextOffset, right.nextOffset)
+
+/** Everything that operators have given up. The object is replaced, never modified. */
+export class Abandoned {
+  /** The abandonments, oldest first. */
+  readonly all: ReadonlyArray<Abandonment>
+  readonly #segmentIds = new Set<Uuid>()
+  /** For each local set, the creation time up to which its segments are abandoned. */
+  readonly #throughMs = new Map<string, number>()
+  /** The ranges of each partition with lost offsets, and the ranges among them that may span intact records. */
+  readonly #ranges = new Map<string, Array<LostRange>>()
+  readonly #joined = new Set<LostRange>()
+
+  constructor(all: ReadonlyArray<Abandonment>) {
+    this.all = all
+    for (const { region, segmentIds, localThroughMs, topics, isJoined } of all) {
+      for (const segmentId of segmentIds) this.#segmentIds.add(segmentId)
+      const set = localSetOf(region)
+      this.#throughMs.set(set, Math.max(localThroughMs, this.#throughMs.get(set) ?? -1))
+      for (const { topicId, ranges } of topics) {
+        for (const range of ranges) {
+          const key = `${topicId}/${range.partition}`
+          if (!this.#ranges.has(key)) this.#ranges.set(key, [])
+          this.#ranges.get(key)!.push(range)
+          if (isJoined) this.#joined.add(range)
+        }
+      }
+    }
+  }
+
+  /** Returns whether the segment's runs are gaps. No bucket is read for them, even if one has the segment again. */
+  has({ segmentId, bucketSet, createdAtMs }: SegmentAddress): boolean {
+    if (this.all.length === 0) return false
+    return this.#segmentIds.has(segmentId) || createdAtMs <= this.throughMsOf(bucketSet)
+  }
+
+  /** Returns the creation time up to which all segments of the set are abandoned, or -1. */
+  throughMsOf(bucketSet: string): number {
+    return this.#throughMs.get(bucketSet) ?? -1
+  }
+
+  /** Returns whether the partition has lost offsets. It stays true after their runs have been rewritten. */
+  affects({ topic, partition }: Partition): boolean {
+    return this.all.length > 0 && this.#ranges.has(`${topic.topicId}/${partition}`)
+  }
+
+  /** Returns a recorded range without intact records that contains the offset. */
+  gapAt({ topic, partition }: Partition, offset: number): LostRange | undefined {
+    const ranges = this.#ranges.get(`${topic.topicId}/${partition}`)
+    return ranges?.find((range) => range.baseOffset <= offset && offset < range.nextOffset && !this.#joined.has(range))
+  }
+
+  /** Returns the first offset, from this one on, that is in no gap. */
+  skipGaps(partition: Partition, fromOffset: number): number {
+    let offset = fromOffset
+    for (let gap; (gap = this.gapAt(partition, offset)) !== undefined;) offset = gap.nextOffset
+    return offset
+  }
+
+  /** Returns the offset after the last one below `endOffset` that is certainly not lost. */
+  intactEndOf({ topic: { topicId }, partition }: Partition, endOffset: number): number {
+    for (let nextOffset = endOffset; ;) {
+      const lost = this.lastRangeIn({ topicId, partition, baseOffset: nextOffset - 1, nextOffset })
+      if (lost === undefined) return nextOffset
+      nextOffset = lost.baseOffset
+    }
+  }
+
+  /** Returns the parts of the recorded ranges that lie within these offsets. */
+  rangesIn({ topic, partition }: Partition, within: OffsetRange): ReadonlyArray<OffsetRange> {
+    return (this.#ranges.get(`${topic.topicId}/${partition}`) ?? [])
+      .filter((range) => overlaps(range, within))
+      .map(({ baseOffset, nextOffset }) => ({
+        baseOffset: Math.max(baseOffset, within.baseOffset),
+        nextOffset: Math.min(nextOffset, within.nextOffset)
+      }))
+  }
+
+  /** Returns the last recorded range that overlaps these offsets. If there is none, none of them is lost. */
+  lastRangeIn(offsets: PartitionRange): LostRange | undefined {
+    return this.#ranges.get(partitionKeyOf(offsets))?.findLast((range) => overlaps(range, offsets))
+  }
+}
+
+export const NOTHING_ABANDONED = new Abandoned([])
+
+/** Returns the number of items that the log state holds for an abandonment. */
+export const itemsOfAbandonment = ({ segmentIds, topics }: Abandonment): number =>
+  topics.reduce((items, { ranges }) => items + ranges.length, 1 + segmentIds.length)
+
+/** Returns whether the plan rewrites any of the listed offsets. */
+export const coversLostOffsets = (plan: RewritePlan, { topics }: Pick<Abandonment, "topics">): boolean =>
+  topics.some(({ topicId, ranges }) =>
+    ranges.some(({ partition, baseOffset, nextOffset }) => {
+      const span = spansOf(plan).get(partitionKeyOf({ topicId, partition }))
+      return span !== undefined && span.baseOffset < nextOffset && baseOffset < span.nextOffset
+    })
+  )
+
+export interface SegmentRisks {
+  /** The segments at risk by id, in commit order. */
+  readonly atRisk: Map<Uuid, SegmentAtRisk>
+  abandoned: Abandoned
+}
+
+export const applyRiskEffect = (state: SegmentRisks, effect: RiskEffect): void => {
+  if (effect.kind === "segment-at-risk") return void state.atRisk.set(effect.segment.segmentId, effect.segment)
+  const { segmentIds } = effect.kind === "copies-confirmed" ? effect : effect.abandonment
+  for (const segmentId of segmentIds) state.atRisk.delete(segmentId)
+  if (effect.kind === "region-abandoned") state.abandoned = new Abandoned([...state.abandoned.all, effect.abandonment])
+}
+
+/** What would be lost with a region, apart from the topics that are pinned to it. */
+export interface RegionRisk {
+  readonly region: string
+  readonly segments: number
+  readonly bytes: number
+  /** The age of the oldest segment. */
+  readonly oldestAgeMs: number
+}
+
+/** Returns the regions that have segments at risk, sorted by name. `nowMs` is the log's time. */
+export const risksByRegion = (
+  { atRisk }: { readonly atRisk: ReadonlyMap<Uuid, SegmentAtRisk> },
+  nowMs: number
+): ReadonlyArray<RegionRisk> =>
+  Array.from(
+    Map.groupBy(atRisk.values(), ({ region }) => region),
+    ([region, segments]) => ({
+      region,
+      segments: segments.length,
+      bytes: segments.reduce((sum, { segmentBytes }) => sum + segmentBytes, 0),
+      oldestAgeMs: segments.reduce((ageMs, { createdAtMs }) => Math.max(ageMs, nowMs - createdAtMs), 0)
+    })
+  ).sort((left, right) => (left.region < right.region ? -1 : 1))
+
+/** Tracks the changes of one entry (state-overlay.ts). */
+export class RisksOverlay {
+  abandoned: Abandoned
+  readonly #atRisk: ReadonlyMap<Uuid, SegmentAtRisk>
+  /** Whether a segment is at risk, for the segments whose state the entry has changed. */
+  readonly #changed = new Map<Uuid, boolean>()
+
+  constructor({ atRisk, abandoned }: SegmentRisks) {
+    this.#atRisk = atRisk
+    this.abandoned = abandoned
+  }
+
+  isAtRisk(segmentId: Uuid): boolean {
+    return this.#changed.get(segmentId) ?? this.#atRisk.has(segmentId)
+  }
+
+  add(segmentId: Uuid): void {
+    this.#changed.set(segmentId, true)
+  }
+
+  /** Ends the segment's risk, and returns whether it was at risk. */
+  end(segmentId: Uuid): boolean {
+    const wasAtRisk = this.isAtRisk(segmentId)
+    this.#changed.set(segmentId, false)
+    return wasAtRisk
+  }
+
+  abandon(abandonment: Abandonment): void {
+    for (const segmentId of abandonment.segmentIds) this.end(segmentId)
+    this.abandoned = new Abandoned([...this.abandoned.all, abandonment])
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Decides the commit of a segment [pure]: it assigns offsets, detects the duplicates of idempotent producers, and
+ * admits batches to their transactions. It is part of decide.ts.
+ */
+import { limits } from "#core/model/limits.ts"
+import { logLimits } from "../../limits.ts"
+import { type BatchResult, isDuplicate } from "../../format/batch-result.ts"
+import {
+  type BatchSummary,
+  type CommitBatches,
+  type CommitSegment,
+  type ResultOf,
+  type RunSummary
+} from "../../format/command.ts"
+import { type CommitEffect, type CommittedRun, type ExcludedBatch, type SegmentCommitted } from "../../format/effect.ts"
+import { resultsOfRun } from "./run-results.ts"
+import { type PartitionOverlay } from "../../state/partition-overlay.ts"
+import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "../../state/producer-states.ts"
+import { removedAtMsOf } from "../placement/quorum-members.ts"
+import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
+import { mayBeUntracked } from "../../state/untracked-producers.ts"
+import { addCarriedSequences, isOvertakenByRetry } from "../offset-maps/carried-sequences.ts"
+import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { duplicateRefusal } from "../risks/lost-copy-rules.ts"
+import { isHeldByRollback, mirrorRefusal } from "../ownership/mirror-rules.ts"
+import { isNextCarryStep, takeCarryStep } from "../offset-maps/feature.ts"
+import { transactionalBatchRefusal } from "../transactions/transaction-rules.ts"
+
+type Exclusion = Omit<ExcludedBatch, "index">
+
+export const commitSegment = (context: DecideContext, command: CommitSegment): ResultOf<CommitSegment> => {
+  const { overlay, effects, databaseMs, entries } = context
+  const first = overlay.segment(command.segmentId, entries)
+  if (first !== undefined) return resultOfCommit(first)
+  // This refusal has no effect, because the same command may be accepted later.
+  if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")
+  const runs = decideRuns(context, command)
+  const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = command
+  const effect: SegmentCommitted = {
+    kind: "segment-committed",
+    segmentId,
+    createdAtMs,
+    bucketSet,
+    ackedBuckets,
+    segmentBytes,
+    blockOffsets,
+    appendTimeMs: databaseMs,
+    runs
+  }
+  overlay.addSegment(effect)
+  effects.push(effect)
+  const { atRiskIn: region } = command
+  if (region !== undefined && runs.some(({ baseOffset }) => baseOffset >= 0)) {
+    overlay.risks.add(segmentId)
+    const segment = { segmentId, createdAtMs, bucketSet, segmentBytes, ackedBuckets, region }
+    effects.push({ kind: "segment-at-risk", segment })
+  }
+  return resultOfCommit(effect)
+}
+
+/** Decides each batch. The batches of a commit that is too late are all refused. */
+export const decideRuns = (context: DecideContext, command: CommitBatches): ReadonlyArray<CommittedRun> =>
+  isTooLate(context, command) || hasOutdatedQuorum(context, command)
+    ? command.runs.map((run) => refuseRun(run, "tooLate"))
+    : command.runs.map((run) => decideRun(context, command, run))
+
+export const isAheadOfClock = ({ nowMs, reportedMs }: DecideContext, { createdAtMs }: CommitBatches): boolean =>
+  createdAtMs > Math.max(nowMs, reportedMs) + logLimits.segmentAheadMaxMs
+
+export const isTooLate = ({ overlay, nowMs }: DecideContext, command: CommitBatches): boolean =>
+  command.createdAtMs + limits.orphanHorizonMs < nowMs ||
+  !overlay.isCommittable(command.createdAtMs) ||
+  (command.kind === "commit-segment" && overlay.risks.abandoned.has(command))
+
+/** An evacuation does not wait for the copies of segments that were created after its notice period. */
+const hasOutdatedQuorum = ({ overlay, isRecovery }: DecideContext, command: CommitBatches): boolean =>
+  command.kind === "commit-segment" &&
+  !isRecovery &&
+  command.ackedBuckets.some((bucket) => {
+    const removedAtMs = removedAtMsOf(overlay.regionConfigs, bucket, command.bucketSet) ?? Infinity
+    return command.createdAtMs > removedAtMs + logLimits.evacuationNoticeMs
+  })
+
+export const resultOfCommit = (effect: CommitEffect): ResultOf<CommitSegment> => ({
+  runs: effect.runs.map((run) => resultsOfRun(run, effect.appendTimeMs))
+})
+
+/** Returns one of the results that are never stored in a run, for all batches. */
+export const refuseAll = (command: CommitBatches, batchResult: "clockAhead" | "declined"): ResultOf<CommitSegment> => ({
+  runs: command.runs.map((run) => run.batches.map(() => ({ result: batchResult, baseOffset: -1, appendTimeMs: -1 })))
+})
+
+const NOTHING_EXCLUDED: ReadonlyArray<ExcludedBatch> = []
+
+const decideRun = (context: DecideContext, command: CommitBatches, run: RunSummary): CommittedRun => {
+  const { overlay, databaseMs, isRecovery } = context
+  const topic = overlay.topic(run.topicId)
+  if (topic === undefined) return refuseRun(run, "unknownTopic")
+  const partition = topic.partition(run.partition)
+  if (partition === undefined) return refuseRun(run, "unknownPartition")
+  const baseOffset = partition.nextOffset
+  const isRecoveredCopy = isRecovery && run.copied?.expectedOffset === baseOffset
+  const ofMirror = isRecoveredCopy ? undefined : mirrorRefusal(overlay, run, baseOffset)
+  if (ofMirror !== undefined) return refuseRun(run, ofMirror)
+  if (run.carried !== undefined && !isNextCarryStep(overlay, run, run.carried)) return refuseRun(run, "notNext")
+  if (isOvertakenByRetry(partition, run)) return refuseRun(run, "notNext")
+  const appendTimeMs = run.timestampType === "append" ? databaseMs : -1
+  const moment = { seq: overlay.appliedSeq + 1, atMs: databaseMs }
+  let excluded: Array<ExcludedBatch> | undefined
+  for (let index = 0; index < run.batches.length; index += 1) {
+    const batch = run.batches[index]!
+    const refused = exclusionOf(context, run, partition, batch)
+    if (refused === undefined) {
+      partition.addBatch(batch, appendTimeMs)
+      if (batch.transaction?.kind === "records") overlay.transactions.noteRecords(batch.producerId, run, moment)
+      continue
+    }
+    if (isDeferredFirstBatch(batch, refused.result)) partition.expectFirstBatch(batch)
+    // A recovery acknowledges nothing.
+    const unsafe =
+      isDuplicate(refused.result) && !isRecovery ? duplicateRefusal(context, command, run, batch) : undefined
+    excluded ??= []
+    excluded.push({ index, ...(unsafe === undefined ? refused : refusal(unsafe)) })
+  }
+  const isAnyAccepted = partition.nextOffset > baseOffset
+  const decided = committed(run, isAnyAccepted ? baseOffset : -1, excluded ?? NOTHING_EXCLUDED)
+  if (!isAnyAccepted || run.carried === undefined) return decided
+  takeCarryStep(context, run, run.carried, partition.nextOffset)
+  const carriedSequences = addCarriedSequences(partition, run, baseOffset)
+  return carriedSequences.length === 0 ? decided : { ...decided, carriedSequences }
+}
+
+/** Returns the reason why the batch is excluded, or undefined if it is accepted. */
+const exclusionOf = (
+  { overlay, isRecovery, omitted }: DecideContext,
+  run: RunSummary,
+  partition: PartitionOverlay,
+  batch: BatchSummary
+): Exclusion | undefined => {
+  if (run.copied === undefined && !isRecovery && isHeldByRollback(overlay, run, batch.producerId))
+    return refusal("held")
+  if (batch.producerId < 0) return omitted?.has(batch) === true ? refusal("duplicateWithoutOffset") : undefined
+  const transactionStart = partition.transactionStartOf(batch.producerId)
+  if (batch.transaction === undefined) {
+    if (mayBeUntracked(overlay.issuer, (key) => partition.producer(key), batch)) return refusal("unverifiable")
+    // A transaction that a mirror has copied does not count, because its producer id is one of the source cluster.
+    const isInTransaction =
+      transactionStart !== undefined && overlay.transactions.ofProducer(batch.producerId) !== undefined
+    return isInTransaction ? refusal("notInTransaction") : sequenceExclusion(partition, batch)
+  }
+  // A recovery has checked the sequences itself, and the transactional ids may be lost.
+  if (isRecovery) return omitted?.has(batch) === true ? refusal("notInTransaction") : undefined
+  const ofTransaction = transactionalBatchRefusal(overlay, run, batch)
+  if (ofTransaction !== undefined) return refusal(ofTransaction)
+  if (overlay.isHeldBack(batch.producerId, run.topicId)) return refusal("snapshotPending")
+  const hasOwnEpoch = batch.transaction.kind === "records" && batch.transaction.addsPartition
+  const mustBeFirst = hasOwnEpoch || partition.nextOffset === 0
+  if (mustBeFirst && batch.baseSequence > 0 && partition.producer(batch.producerId) === undefined) {
+    return refusal("outOfOrderSequence")
+  }
+  const exclusion = sequenceExclusion(partition, batch)
+  return isOfEarlierTransaction(exclusion, transactionStart) ? refusal("outOfOrderSequence") : exclusion
+}
+
+/** Returns the reason why the batch's sequences exclude it, or undefined if they are the next ones. */
+export const sequenceExclusion = (
+  partition: Pick<PartitionOverlay, "producer">,
+  batch: BatchSummary
+): Exclusion | undefined => {
+  const known = decidingProducerOf((key) => partition.producer(key), batch)
+  if (known === undefined) return undefined
+  const at = duplicateIndexOf(known, batch)
+  if (at >= 0) return { result: "duplicate", baseOffset: known.batches[at + 2]!, appendTimeMs: known.batches[at + 3]! }
+  const batchResult = sequenceResult(known, batch)
+  return batchResult === "accepted" ? undefined : refusal(batchResult)
+}
+
+/**
+ * Returns whether a batch repeats sequences that an earlier transaction used. A client that has given up on a batch may
+ * reuse its sequences for other records. If those were acknowledged as duplicates, the transaction would commit without
+ * them.
+ */
+const isOfEarlierTransaction = (exclusion: Exclusion | undefined, transactionStart: number | undefined): boolean => {
+  if (exclusion?.result === "duplicate") return exclusion.baseOffset < (transactionStart ?? Infinity)
+  return exclusion?.result === "duplicateWithoutOffset" && transactionStart === undefined
+}
+
+const refusal = (batchResult: Exclude<BatchResult, "accepted">): Exclusion => ({
+  result: batchResult,
+  baseOffset: -1,
+  appendTimeMs: -1
+})
+
+const refuseRun = (run: RunSummary, batchResult: Exclude<BatchResult, "accepted">): CommittedRun =>
+  committed(
+    run,
+    -1,
+    run.batches.map((_batch, index) => ({ index, ...refusal(batchResult) }))
+  )
+
+const committed = (run: RunSummary, baseOffset: number, excluded: ReadonlyArray<ExcludedBatch>): CommittedRun => {
+  const { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, copied } = run
+  const plain = { topicId, partition, byteOffset, byteLength, crc, timestampType, batches, baseOffset, excluded }
+  return copied === undefined ? plain : { ...plain, copied }
+}

@@ -1,0 +1,45 @@
+/**
+ * Replica assignments that clients declared in CreateTopics and CreatePartitions [pure]. They affect only Metadata
+ * responses, for tools that wait until they see their assignment.
+ *
+ * They are stored as configs of a broker that cannot exist, because agents of every version preserve broker configs:
+ *
+ *     resource `replicas/TOPIC_ID`   key `3,1,2` (node ids, in order)   value `0,3,6` (partitions)
+ */
+import { type ConfigResource } from "../../format/command.ts"
+import { type LogState } from "../../state/log-state.ts"
+
+type Configs = ReadonlyMap<string, string>
+/** The node ids of each partition. */
+export type Assignment = ReadonlyMap<number, ReadonlyArray<number>>
+
+const PREFIX = "replicas/"
+
+export const assignmentResourceOf = (topicId: string): ConfigResource => ({ type: "broker", name: PREFIX + topicId })
+
+/** Returns the ids of the topics that have an assignment, oldest first. Some of these topics may not exist. */
+export const assignedTopicIds = (state: Pick<LogState, "configured">): ReadonlyArray<string> =>
+  state.configured("broker").flatMap(({ name }) => (name.startsWith(PREFIX) ? [name.slice(PREFIX.length)] : []))
+
+export const assignmentOf = (state: Pick<LogState, "configsOf">, topicId: string): Assignment =>
+  decodeAssignment(state.configsOf(assignmentResourceOf(topicId)))
+
+/** The log state replaces a resource's configs instead of modifying them, so each map has to be decoded only once. */
+const decoded = new WeakMap<Configs, Assignment>()
+
+export const decodeAssignment = (configs: Configs): Assignment => {
+  const known = decoded.get(configs)
+  if (known !== undefined) return known
+  const assignment = new Map<number, ReadonlyArray<number>>()
+  for (const [key, partitions] of configs) {
+    const nodeIds = key.split(",").map(Number)
+    for (const partition of partitions.split(",")) assignment.set(Number(partition), nodeIds)
+  }
+  decoded.set(configs, assignment)
+  return assignment
+}
+
+export const encodeAssignment = (assignment: Assignment): Configs => {
+  const byList = Map.groupBy(assignment.keys(), (partition) => assignment.get(partition)!.join())
+  return new Map([...byList].map(([list, partitions]) => [list, partitions.join()]))
+}

@@ -1,0 +1,27 @@
+/**
+ * Keeps zombies fenced after their transactional id has been evicted (upkeep/transactional-id-eviction.ts) [pure].
+ *
+ * As in Kafka, a producer whose id has expired may bump its epoch and continue. After an eviction, that would revive a
+ * producer that was fenced seconds ago, or let a producer abort and repeat a transaction that has committed. Producer
+ * ids only rise, so one number covers all earlier producers of all evicted ids.
+ */
+import { type ConfigResource, type Configure } from "../../format/command.ts"
+import { type LogState } from "../../state/log-state.ts"
+import { type Issuer, producerIdKindOf } from "../../state/producer-id-ranges.ts"
+
+/** This reserved broker stores the highest evicted producer id. */
+const EVICTED_RESOURCE: ConfigResource = { type: "broker", name: "evicted-producers" }
+const HIGHEST = "highest"
+
+const highestEvictedOf = (state: Pick<LogState, "configsOf">): number =>
+  Number(state.configsOf(EVICTED_RESOURCE).get(HIGHEST) ?? -1)
+
+/** Returns the command that must have succeeded before the transactional ids of these producers are evicted. */
+export const buildEvictionFence = (state: LogState, producerIds: ReadonlyArray<number>): Configure => {
+  const highest = producerIds.reduce((left, right) => Math.max(left, right), highestEvictedOf(state))
+  const before = [...state.configsOf(EVICTED_RESOURCE)]
+  return { kind: "configure", resource: EVICTED_RESOURCE, before, after: [[HIGHEST, String(highest)]] }
+}
+
+export const mayBeEvicted = (state: Issuer, producerId: number): boolean =>
+  producerId <= highestEvictedOf(state) && producerIdKindOf(state, producerId) !== "foreign"

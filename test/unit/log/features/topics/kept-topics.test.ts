@@ -1,0 +1,175 @@
+/**
+ * Goal: a deleted topic comes back whole within its grace, and never after it.
+ * Method: commands are decided and applied one entry at a time; a second log state follows by checkpoints alone.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
+import { type Command } from "#core/log/format/command.ts"
+import { decodeEntry } from "#core/log/format/entry.ts"
+import { createLogState, LogStopped, type MutableLogState } from "#core/log/state/log-state.ts"
+import { purgeTopics } from "#core/log/upkeep/topic-purger.ts"
+import { changeLimits } from "../../../../limits.ts"
+import { digest } from "../../../../log-digest.ts"
+import { applyEffects, batchOf, commitOf, createTopicOf, idempotent, idOf, NOW_MS } from "../../log-builders.ts"
+import { runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { readGoldenBytes } from "../../goldens.ts"
+
+const DAY_MS = 86_400_000
+const DELETE: Command = { kind: "delete-topic", topicId: TOPIC, mayBeDone: false }
+const restore = (name: string): Command => ({ kind: "restore-topic", topicId: TOPIC, name })
+const POSITION = { topicId: TOPIC, partition: 0, offset: 2, leaderEpoch: 0, metadata: "mine", expiresAtMs: -1 }
+
+const written = (level = 4): MutableLogState => {
+  const state = stateWithTopic()
+  settle(state, [{ kind: "raise-format", level }])
+  settle(state, [
+    commitOf(1, [runOf([idempotent(7, 0, 0, 3)])]),
+    { kind: "commit-offsets", epoch: 0, groupId: "billing", offsets: [POSITION] }
+  ])
+  return state
+}
+
+const configure = (state: MutableLogState, name: string, value: string): void =>
+  void applyEffects(state, [{ kind: "configured", resource: { type: "topic", name: TOPIC }, configs: [[name, value]] }])
+
+const purge = (state: MutableLogState, steadyMs: number | undefined): void =>
+  Effect.runSync(
+    purgeTopics({
+      state,
+      steadyMs: () => steadyMs,
+      submit: (command) => Effect.sync(() => settle(state, [command])[0] as never)
+    })
+  )
+
+const flush = (state: MutableLogState): void => void settle(state, [{ kind: "indexed", throughSeq: state.seq }])
+
+describe("a deleted topic", () => {
+  it("comes back with its records, producers and positions", () => {
+    const state = written()
+    settle(state, [DELETE])
+    assert.deepEqual([state.topics(), state.group("billing"), state.residentRuns], [[], undefined, 1])
+    assert.deepEqual(settle(state, [restore("orders"), restore("orders")]), [
+      { result: "restored" },
+      { result: "restored" }
+    ])
+    const partition = state.topicByName("orders")!.partitions[0]!
+    assert.deepEqual([partition.highWatermark, partition.runCount, partition.expectedSequence(7, 0)], [3, 1, 3])
+    assert.include(state.group("billing")!.offsets.get(TOPIC, 0), { offset: 2, metadata: "mine" })
+  })
+
+  it("needs another name where its own is taken, and its id is given to no other", () => {
+    const state = written()
+    settle(state, [DELETE])
+    assert.include(settle(state, [createTopicOf("other")])[0], { result: "exists" })
+    const results = settle(state, [createTopicOf("orders", 2), restore("orders"), restore("old-orders")])
+    assert.deepEqual(results.slice(1), [{ result: "exists" }, { result: "restored" }])
+    assert.deepEqual(
+      state.topics().map(({ topicId }) => topicId),
+      [TOPIC, idOf("topic", 2)]
+    )
+  })
+
+  it("takes no records", () => {
+    const state = written()
+    settle(state, [DELETE])
+    assert.nestedPropertyVal(
+      settle(state, [commitOf(2, [runOf([idempotent(7, 0, 3)])])]),
+      "0.runs.0.0.result",
+      "unknownTopic"
+    )
+  })
+
+  it("does not come back after its grace, nor without one", () => {
+    const state = written()
+    settle(state, [DELETE])
+    assert.deepEqual(settle(state, [restore("orders")], NOW_MS + DAY_MS), [{ result: "unknown" }])
+    const strict = written()
+    configure(strict, "meridian.delete.grace.ms", "0")
+    settle(strict, [DELETE])
+    assert.deepEqual(settle(strict, [restore("orders")]), [{ result: "unknown" }])
+  })
+
+  it("comes back as an ordinary topic where a mirror wrote to it", () => {
+    const state = written()
+    configure(state, "meridian.mirror", "old")
+    const copied = { expectedOffset: 3, transactions: [{ kind: "begun", producerId: 9, offset: 3 }] } as const
+    settle(state, [commitOf(2, [runOf([batchOf({ offsetCount: 2 })], { copied })])])
+    settle(state, [DELETE])
+    settle(state, [restore("orders")])
+    assert.equal(state.topicById(TOPIC)!.configs.size, 0)
+    const { firstOpenOffset, aborted } = state.topicById(TOPIC)!.partitions[0]!.transactions!
+    assert.deepEqual([firstOpenOffset, aborted], [undefined, [{ producerId: 9, firstOffset: 3, lastOffset: 4 }]])
+  })
+
+  it("is purged when its grace is surely over and its runs have left memory", () => {
+    const state = written()
+    settle(state, [DELETE])
+    purge(state, NOW_MS + DAY_MS)
+    assert.equal(state.keptTopics.size, 1)
+    flush(state)
+    for (const steadyMs of [undefined, NOW_MS + DAY_MS - 1]) purge(state, steadyMs)
+    assert.equal(state.keptTopics.size, 1)
+    purge(state, NOW_MS + DAY_MS)
+    assert.deepEqual([state.storedTopics(), state.residentRuns, state.deletedTopicIds.has(TOPIC)], [[], 0, true])
+  })
+
+  it("is not purged by a command that meant an earlier deletion", () => {
+    const state = written()
+    const late: Command = { kind: "purge-topic", topicId: TOPIC, deletedAtMs: NOW_MS }
+    settle(state, [DELETE])
+    assert.deepEqual(settle(state, [restore("orders"), late])[1], { result: "unknown" })
+    settle(state, [DELETE], NOW_MS + 1)
+    assert.deepEqual(settle(state, [late]), [{ result: "unknown" }])
+  })
+
+  it("is gone at once before format level 4, and where too much is kept", () => {
+    const [old, full] = [written(3), written()]
+    settle(old, [DELETE])
+    const turnBack = changeLimits({ keptPartitionsMax: 1 })
+    try {
+      settle(full, [DELETE])
+    } finally {
+      turnBack()
+    }
+    assert.deepEqual([old.storedTopics(), full.storedTopics()], [[], []])
+  })
+
+  it("has the bytes in entries that it was released with", () => {
+    assert.deepEqual(decodeEntry(readGoldenBytes("entry-v1-kept-topics")), [
+      { kind: "topic-kept", topicId: TOPIC, deletedAtMs: NOW_MS, untilMs: NOW_MS + DAY_MS },
+      { kind: "topic-restored", topicId: TOPIC, name: "back", restoredAtMs: NOW_MS },
+      { kind: "topic-purged", topicId: TOPIC }
+    ])
+  })
+
+  it("is kept only by the entry that deletes it", () => {
+    const kept = { kind: "topic-kept", topicId: TOPIC, deletedAtMs: 1, untilMs: 2 } as const
+    assert.throws(() => applyEffects(written(), [kept]), LogStopped, /kept topic must be deleted/)
+  })
+
+  it("is the same for agents that come by checkpoints, from whichever step", () => {
+    const steps: ReadonlyArray<Command> = [
+      DELETE,
+      restore("renamed"),
+      DELETE,
+      { kind: "purge-topic", topicId: TOPIC, deletedAtMs: NOW_MS }
+    ]
+    const state = written()
+    const images = [{ chunks: encodeCheckpoint(state), digest: digest(state) }]
+    for (const step of steps) {
+      settle(state, [step])
+      images.push({ chunks: encodeCheckpoint(state), digest: digest(state) })
+    }
+    for (const [index, from] of images.entries()) {
+      for (const to of images.slice(index + 1)) {
+        const other = createLogState(0)
+        restoreLogState(other, from.chunks)
+        const before = other.storedTopicById(TOPIC)
+        restoreLogState(other, to.chunks)
+        assert.equal(digest(other), to.digest)
+        assert.strictEqual(other.storedTopicById(TOPIC) ?? before, before, "the index flusher holds it")
+      }
+    }
+  })
+})

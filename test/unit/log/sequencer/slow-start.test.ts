@@ -1,0 +1,105 @@
+/**
+ * Goal: an agent starts however slow its link to the database is, as long as it gets further.
+ * Method: a log with a checkpoint in many chunks, on a store whose answers take seconds of virtual time.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect, Exit } from "effect"
+import { withLimits } from "../../../limits.ts"
+import { digest } from "../../../log-digest.ts"
+import { type MutableLogState } from "#core/log/state/log-state.ts"
+import { limits } from "#core/model/limits.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
+import { batchOf, commitOf, createTopicOf, runOf } from "../log-builders.ts"
+import { agentOf, inTime, makeWorld, nowMs, setClock, type Store } from "../log-harness.ts"
+
+const CHUNK_MS = 4_000
+
+const indexFlusher = { keepEntries: 4, keepMs: 10, intervalMs: 20, checkpointEntries: 5, keepRows: 5 }
+
+/** A log whose newest checkpoint takes longer to read than a start may take without progress. */
+const withLargeCheckpoint = Effect.gen(function* () {
+  yield* setClock
+  yield* withLimits({ checkpointChunkBytesMax: 100 })
+  const world = yield* makeWorld
+  const first = yield* inTime(agentOf(world, { indexFlusher }))
+  yield* inTime(first.log.submit(createTopicOf("orders")))
+  for (let segment = 1; segment <= 60; segment++) {
+    const createdAtMs = first.log.nowMs()
+    yield* inTime(first.log.submit(commitOf(segment, [runOf([batchOf()])], { createdAtMs })))
+  }
+  yield* inTime(Effect.sleep(1_000))
+  const [newest] = yield* Effect.orDie(world.store.checkpoints(0))
+  assert.isAbove(newest!.chunkCount * CHUNK_MS, logLimits.logStartMs * 1.2)
+  return { world, first, chunkCount: newest!.chunkCount }
+})
+
+/** `fault`: of the calls for chunks, by their number. */
+const slowStore = (store: Store, fault: (call: number) => Effect.Effect<void, MetadataError> = () => Effect.void) => {
+  const counts = { calls: 0, chunks: 0 }
+  const slow: Store = {
+    ...store,
+    readCheckpointChunk: (asked) =>
+      Effect.suspend(() => {
+        counts.calls += 1
+        return Effect.andThen(fault(counts.calls), Effect.delay(store.readCheckpointChunk(asked), CHUNK_MS))
+      }).pipe(Effect.tap(() => Effect.sync(() => (counts.chunks += 1))))
+  }
+  return { slow, counts }
+}
+
+const unavailable = new MetadataError({
+  reason: "Unavailable",
+  outcome: "definite",
+  operation: "readCheckpointChunk",
+  cause: "reset"
+})
+
+describe("a start", () => {
+  it.effect("reads a large checkpoint over a slow link, and once, though calls fail on the way", () =>
+    Effect.gen(function* () {
+      const { world, first, chunkCount } = yield* withLargeCheckpoint
+      const { slow, counts } = slowStore(world.store, (call) => (call % 10 === 0 ? unavailable : Effect.void))
+      const startMs = yield* nowMs
+      const late = yield* inTime(agentOf(world, { store: slow, region: "west" }))
+      assert.isAbove((yield* nowMs) - startMs, logLimits.logStartMs)
+      assert.strictEqual(counts.chunks, chunkCount)
+      assert.strictEqual(digest(late.log.state as MutableLogState), digest(first.log.state as MutableLogState))
+    })
+  )
+
+  it.effect("is given up where nothing more comes", () =>
+    Effect.gen(function* () {
+      const { world } = yield* withLargeCheckpoint
+      const { slow } = slowStore(world.store, (call) => (call > 5 ? Effect.never : Effect.void))
+      const startMs = yield* nowMs
+      const exit = yield* inTime(Effect.exit(agentOf(world, { store: slow, region: "west" })))
+      assert.isTrue(Exit.isFailure(exit))
+      assert.isBelow((yield* nowMs) - startMs, 2 * logLimits.logStartMs + 5 * CHUNK_MS)
+    })
+  )
+
+  it.effect("asks for fewer rows where many take longer than a call has", () =>
+    Effect.gen(function* () {
+      yield* setClock
+      const world = yield* makeWorld
+      const first = yield* inTime(agentOf(world))
+      yield* inTime(first.log.submit(createTopicOf("orders")))
+      for (let segment = 1; segment <= 40; segment++) {
+        const createdAtMs = first.log.nowMs()
+        yield* inTime(first.log.submit(commitOf(segment, [runOf([batchOf()])], { createdAtMs })))
+      }
+      const slow: Store = {
+        ...world.store,
+        read: (range) =>
+          Effect.flatMap(world.store.read(range), (rows) =>
+            rows.length <= 10 ? Effect.succeed(rows) : Effect.andThen(Effect.sleep(limits.metadataTimeoutMs), timedOut)
+          )
+      }
+      const late = yield* inTime(agentOf(world, { store: slow, region: "west" }))
+      assert.strictEqual(digest(late.log.state as MutableLogState), digest(first.log.state as MutableLogState))
+    })
+  )
+})
+
+const timedOut = new MetadataError({ reason: "TimedOut", outcome: "definite", operation: "read", cause: "slow" })

@@ -1,0 +1,94 @@
+/** Tests the limit on committed offsets, which follows the members' memory, and the usage of the log state's limits. */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { logLimits } from "#core/log/limits.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
+import { offsetsMaxOf } from "#core/log/features/groups/group-limits.ts"
+import { stateMemoryOf } from "#core/log/sequencer/resident-limits.ts"
+import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
+import { ROLES, sessionWith } from "#core/model/agent-profile.ts"
+import { GiB } from "#core/model/byte-units.ts"
+import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
+import { withLimits } from "../../../limits.ts"
+import { memberOf } from "../../../profiles.ts"
+import { idOf, NOW_MS, settle, stateWithTopic, TOPIC } from "../log-builders.ts"
+
+const commitOf = (groupId: string, partitions: ReadonlyArray<number>) => ({
+  kind: "commit-offsets",
+  epoch: 0,
+  groupId,
+  offsets: partitions.map((partition) => ({
+    topicId: TOPIC,
+    partition,
+    offset: 1,
+    leaderEpoch: 0,
+    metadata: "",
+    expiresAtMs: -1
+  }))
+})
+
+const OLDER = memberOf(1, "east", "older")
+const withGiB = (gib: number) => ({ session: sessionWith(OLDER.session, { roles: ROLES, memoryBytes: gib * GiB }) })
+
+describe("the limit on committed offsets", () => {
+  it("follows the smallest member, between the limit of older versions and the ceiling", () => {
+    const clusters = [[withGiB(4), withGiB(2)], [withGiB(4), OLDER], [withGiB(0.5)], [withGiB(64)]]
+    const millions = clusters.map((members) => offsetsMaxOf(stateMemoryOf({ formatLevel: 5 }, members)) / 1e6)
+    assert.deepStrictEqual(millions, [2, 1, 1, 8])
+  })
+
+  it("stays at the limit of older versions while a rollback is possible", () => {
+    assert.equal(offsetsMaxOf(stateMemoryOf({ formatLevel: 4 }, [withGiB(8)])), 1_000_000)
+  })
+
+  it("lets groups keep committing their partitions after it has fallen below the number of offsets", () => {
+    const state = stateWithTopic()
+    settle(state, [commitOf("g", [0, 1])])
+    const resultsAt = (offsetsMax: number) =>
+      decide(state, [commitOf("g", [0, 1]), commitOf("h", [0])], { nowMs: NOW_MS, offsetsMax }).results.map(
+        ({ result }) => result
+      )
+    assert.deepStrictEqual(resultsAt(3), ["committed", "committed"])
+    assert.deepStrictEqual(resultsAt(1), ["committed", "full"])
+  })
+
+  it.effect("does not reject the offsets that a recovery restores", () =>
+    Effect.gen(function* () {
+      yield* withLimits({ offsetsMax: 1 })
+      const resultOf = (isRecovery: boolean) =>
+        decide(stateWithTopic(), [commitOf("g", [0, 1])], { nowMs: NOW_MS, isRecovery }).results[0].result
+      assert.deepStrictEqual([resultOf(false), resultOf(true)], ["full", "committed"])
+    })
+  )
+})
+
+it.effect("the log state reports the usage of its limits", () =>
+  Effect.gen(function* () {
+    yield* withLimits({ groupOffsetsMax: 4, groupsMax: 10, segmentsRemembered: 100 })
+    const state = stateWithTopic()
+    settle(state, [commitOf("g", [0, 1]), commitOf("h", [0])])
+    state.producersByOwner.add(7, 50_000)
+    state.producersByOwner.add(8, 125_000)
+    // These 50 segments are those of the last 10 minutes, so one minute needs 5 of the 100 ids.
+    state.segments.advance(state.timeMs)
+    for (let number = 0; number < logLimits.segmentsRemembered / 2; number++) {
+      const effect = { segmentId: idOf("segment", number), createdAtMs: NOW_MS }
+      state.segments.add(effect, { seq: 1, effectIndex: 0, entry: new Uint8Array() })
+    }
+    const usages = new LimitUsages()
+    yield* Effect.provideService(
+      trackStateLimits(state, () => 30),
+      LimitUsage,
+      usages
+    )
+    usages.sample(true)
+    assert.deepStrictEqual(usages.ratios(), {
+      segment_rate: 0.05,
+      committed_offsets: 0.1,
+      group_offsets: 0.5,
+      groups: 0.2,
+      producers: 0.5,
+      transactional_ids: 0
+    })
+  })
+)

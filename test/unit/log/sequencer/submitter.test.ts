@@ -1,0 +1,139 @@
+/**
+ * Goal: a command that was sent before never fails as definite: the sequencer that answers does not know of earlier deliveries.
+ * The submitter backs off only while the sequencer decides nothing.
+ * Method: the submitter alone, with sequencers that give the planned replies.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Clock, Effect } from "effect"
+import { encodeResult } from "#core/log/format/command-bytes.ts"
+import { type CommitLogError } from "#core/log/commit-log.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type LogPeers, LogPeerError, type SubmitReply } from "#core/log/log-peers.ts"
+import { type LogTail } from "#core/log/tail/log-tail.ts"
+import { type Sequencer } from "#core/log/sequencer/sequencer.ts"
+import { Submitter, type SubmitOutcome } from "#core/log/sequencer/submitter.ts"
+import { batchOf, commitOf, runOf } from "../log-builders.ts"
+import { inTime, setClock } from "../log-harness.ts"
+
+const HOLDER = { name: "b", session: "b".repeat(32), region: "home", nodeId: 2 }
+const COMMAND = commitOf(1, [runOf([batchOf()])])
+const REFUSED: SubmitReply = { kind: "failed", reason: "Unavailable", outcome: "definite", why: "a right is missing" }
+const TOO_LATE: SubmitReply = {
+  kind: "result",
+  seq: 5,
+  result: encodeResult(COMMAND, {
+    runs: COMMAND.runs.map(({ batches }) =>
+      batches.map(() => ({ result: "tooLate" as const, baseOffset: -1, appendTimeMs: -1 }))
+    )
+  })
+}
+
+const QUEUE_FULL: SubmitReply = { kind: "refused", why: "overloaded" }
+
+/** Starts a submitter. `replyTo` gets the number of the stream and of the command on it; "lost" ends the stream without a reply. */
+const startSubmitter = Effect.fnUntraced(function* (
+  replyTo: (stream: number, command: number) => SubmitReply | "lost"
+) {
+  yield* setClock
+  const clock = yield* Clock.Clock
+  const state = { seq: 10, epoch: 1, holder: HOLDER }
+  const tail = { ended: undefined, state, onApplied() {}, onEpoch() {}, onEnded() {}, noteTailSeq() {} }
+  const sequencer = { isHolder: false, isActing: false, onChange() {} }
+  const openedAtMs: Array<number> = []
+  const lost = new LogPeerError({ reason: "Unreachable", member: "b", cause: new Error("lost") })
+  const peers = {
+    self: { name: "a", session: "a".repeat(32), region: "west", nodeId: 1 },
+    homeRegion: "home",
+    members: () => [HOLDER],
+    openStream: () =>
+      Effect.sync(() => {
+        const stream = openedAtMs.push(clock.currentTimeMillisUnsafe()) - 1
+        let sent = 0
+        const send = () => {
+          const reply = replyTo(stream, sent++)
+          return reply === "lost" ? Effect.fail(lost) : Effect.succeed(reply)
+        }
+        return { onClosed() {}, send }
+      })
+  }
+  const submitter = new Submitter({
+    tail: tail as unknown as LogTail,
+    sequencer: sequencer as unknown as Sequencer,
+    peers: peers as unknown as LogPeers["Service"],
+    clock
+  })
+  yield* Effect.forkChild(submitter.run, { startImmediately: true })
+  const submit = Effect.callback<SubmitOutcome>((resume) => {
+    submitter.submit(COMMAND, (said) => resume(Effect.succeed(said)))
+  })
+  return { submit, openedAtMs }
+})
+
+/** Each stream gets the next reply. */
+const submitOne = Effect.fnUntraced(function* (replies: ReadonlyArray<SubmitReply | "lost">) {
+  const { submit, openedAtMs } = yield* startSubmitter((stream) => replies[stream]!)
+  const outcome = yield* inTime(submit)
+  return { outcome, opened: openedAtMs.length }
+})
+
+const errorOf = (outcome: SubmitOutcome): CommitLogError => {
+  assert("error" in outcome)
+  return outcome.error
+}
+
+describe("a command that was sent", () => {
+  it.effect("once fails as the sequencer says", () =>
+    Effect.gen(function* () {
+      const { outcome } = yield* submitOne([REFUSED])
+      assert.strictEqual(errorOf(outcome).outcome, "definite")
+    })
+  )
+
+  it.effect("before may be in the log, whatever the next sequencer could not do", () =>
+    Effect.gen(function* () {
+      const { outcome, opened } = yield* submitOne(["lost", REFUSED])
+      assert.strictEqual(opened, 2)
+      assert.strictEqual(errorOf(outcome).outcome, "indefinite")
+    })
+  )
+
+  it.effect("once is too late for certain; after a resend an earlier attempt may have been in time", () =>
+    Effect.gen(function* () {
+      const once = yield* submitOne([TOO_LATE])
+      assert.isTrue("result" in once.outcome)
+      const again = yield* submitOne(["lost", TOO_LATE])
+      assert.strictEqual(errorOf(again.outcome).outcome, "indefinite")
+    })
+  )
+})
+
+describe("the pause after a refusal", () => {
+  const DECIDED: SubmitReply = {
+    kind: "result",
+    seq: 5,
+    result: encodeResult(COMMAND, { runs: [[{ result: "accepted", baseOffset: 0, appendTimeMs: -1 }]] })
+  }
+  const pausesOf = (timesMs: ReadonlyArray<number>): ReadonlyArray<number> =>
+    timesMs.slice(1).map((timeMs, index) => timeMs - timesMs[index]!)
+
+  it.effect("stays short while a sequencer with a full queue decides one command of each stream", () =>
+    Effect.gen(function* () {
+      const { submit, openedAtMs } = yield* startSubmitter((_, command) => (command === 0 ? DECIDED : QUEUE_FULL))
+      yield* inTime(
+        Effect.all(
+          Array.from({ length: 8 }, () => submit),
+          { concurrency: "unbounded" }
+        )
+      )
+      assert.deepEqual(pausesOf(openedAtMs), Array<number>(7).fill(logLimits.submitRetryMs))
+    })
+  )
+
+  it.effect("doubles up to its limit while the sequencer decides nothing", () =>
+    Effect.gen(function* () {
+      const { submit, openedAtMs } = yield* startSubmitter((stream) => (stream === 7 ? DECIDED : QUEUE_FULL))
+      yield* inTime(submit)
+      assert.deepEqual(pausesOf(openedAtMs), [20, 40, 80, 160, 320, 500, 500])
+    })
+  )
+})
