@@ -2,7 +2,7 @@
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { firstItemsText } from "./status/words.ts"
+import { firstItemsText } from "#core/model/text/formatting.ts"
 
 type State = Pick<LogState, "topics" | "usedLocalSets">
 

@@ -4,8 +4,8 @@ import { availableParallelism } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { defineConfig } from "vitest/config"
-import { LongestFirst } from "./longest-first.ts"
-import { scaled } from "./random-runs.ts"
+import { LongestFirst } from "./runner/longest-first.ts"
+import { scaled } from "./support/random-runs.ts"
 
 const root = fileURLToPath(new URL("..", import.meta.url))
 
@@ -31,8 +31,8 @@ export default defineConfig({
     ],
     // Without this cache, a child process spends half of its time reading and compiling the same sources again.
     env: { NODE_COMPILE_CACHE: join(root, "node_modules/.cache/node-compile") },
-    setupFiles: ["test/setup.ts"],
-    reporters: ["./test/quiet-reporter.ts"],
+    setupFiles: ["test/runner/setup.ts"],
+    reporters: ["./test/runner/quiet-reporter.ts"],
     silent: "passed-only",
     sequence: { sequencer: LongestFirst },
     // This timeout only catches hangs. It is generous, because a busy machine can be arbitrarily slow.

@@ -6,7 +6,7 @@
 import { Effect } from "effect"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
 import {

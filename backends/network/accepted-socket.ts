@@ -1,8 +1,8 @@
 /** Makes accepted sockets, with or without TLS, read directly into buffers that their owner provides. */
 import * as net from "node:net"
 import { MessageChannel, type MessagePort, type Transferable } from "node:worker_threads"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink } from "#core/ports/network.ts"
 import { makeBaseTransport } from "./socket-transport.ts"
 

@@ -5,7 +5,7 @@
 import type { Socket } from "node:net"
 import { isDeepStrictEqual } from "node:util"
 import { receiveMessageOnPort } from "node:worker_threads"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, TlsIdentity } from "#core/ports/network.ts"
 import type { ChannelHandler, ServedChannel, ThreadService } from "../threads/serve.ts"
 import { reopen, SinkReads } from "./accepted-socket.ts"

@@ -11,7 +11,7 @@
  * - A connection that holds no copy can always read, so the clients that have used up the thread's limit block nobody.
  * - Unless the thread is waiting for a reply, it reports each byte within `progressMs`.
  */
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink } from "#core/ports/network.ts"
 import type { Received } from "./connection-messages.ts"
 import { FrameBoundaries } from "./frame-boundaries.ts"

@@ -1,6 +1,6 @@
 /** Adapts Node's sockets to the transports in core/ports/network.ts. */
 import type * as net from "node:net"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import type { Transport } from "#core/ports/network.ts"
 
 /** Returns the parts of a transport that incoming and outgoing connections have in common. */

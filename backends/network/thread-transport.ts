@@ -9,8 +9,8 @@
  */
 import type { Socket } from "node:net"
 import { assert } from "#core/model/assert.ts"
-import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
-import { bytesOf, copyChunks } from "#core/model/copy-bytes.ts"
+import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import type { AcceptedTransport, ByteSink, Handshake, ServerTls } from "#core/ports/network.ts"
 import type { ThreadPool } from "../threads/thread-pool.ts"
 import type { Channel, WorkerThread } from "../threads/worker-thread.ts"

@@ -11,8 +11,8 @@
  * clients report an error if that alert is missing.
  */
 import type { TLSSocket } from "node:tls"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { ChunkCursor } from "#core/model/chunk-cursor.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { ChunkCursor } from "#backends/chunk-cursor.ts"
 import type { AcceptedTransport } from "#core/ports/network.ts"
 import { makeAcceptedTransport, type SinkReads } from "./accepted-socket.ts"
 import { networkLimits } from "./limits.ts"

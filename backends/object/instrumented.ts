@@ -7,7 +7,7 @@
 import { Effect, Exit } from "effect"
 import { type ObjectStoreCounters, type OperationCounters } from "#core/ports/object-store-counters.ts"
 import { type ObjectStore, type ObjectStoreError, ObjectStoreReason } from "#core/ports/object-store.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 
 interface InstrumentedObjectStore {
   readonly store: ObjectStore

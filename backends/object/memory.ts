@@ -15,7 +15,7 @@ import {
 } from "#core/ports/object-store.ts"
 import { directoriesOf } from "./key-directories.ts"
 import { checkingRequests, invalidRequest, type ListRequest, type PutMode } from "./request-check.ts"
-import { copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange, targetOf } from "./bytes.ts"
 
 export const make = ({ bucket }: { readonly bucket: string }): ObjectStore => {

@@ -9,7 +9,7 @@ import { Effect } from "effect"
 import { type ByteRange, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { BUCKET_MARKER, TEMPORARY_DIRECTORY } from "./directory/layout.ts"
 
 export type ObjectOperation = ObjectStoreError["operation"]

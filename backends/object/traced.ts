@@ -2,7 +2,7 @@
 import { type Effect } from "effect"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { noTracing, type SpanSpec, type Tracing } from "#core/telemetry/tracing.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 
 export const traced = (inner: ObjectStore, tracing: Tracing): ObjectStore => {
   if (tracing === noTracing) return inner

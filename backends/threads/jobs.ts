@@ -1,7 +1,7 @@
 /** Implements core/ports/workers.ts with a thread pool. job-service.ts is the thread's side. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import { isShared } from "#core/model/buffer-pool.ts"
+import { isShared } from "#core/model/memory/buffer-pool.ts"
 import type { Job, StatefulJob } from "#core/model/job.ts"
 import { inlineWorkers, WorkerLost, type Workers, WorkPriority } from "#core/ports/workers.ts"
 import { JOB_SERVICE, type JobRequest, type JobResult } from "./job-service.ts"

@@ -12,8 +12,8 @@
  * so it must not import Effect.
  */
 import type { Transferable } from "node:worker_threads"
-import { isShared } from "#core/model/buffer-pool.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { isShared } from "#core/model/memory/buffer-pool.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import type { WorkPriority } from "#core/ports/workers.ts"
 
 export interface ThreadData {

@@ -4,7 +4,7 @@
  */
 import { parentPort, type Transferable, workerData } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { lowerPriority } from "./background-priority.ts"
 import { threadLimits } from "./limits.ts"
 import { type FromThread, Outbox, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"

@@ -7,7 +7,7 @@
  *   hung thread may wake up, so its channels fail at once, but their buffers are released only when it exits.
  */
 import { type Transferable, Worker } from "node:worker_threads"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { watchThread } from "../running-threads.ts"
 import { threadLimits } from "./limits.ts"

@@ -1,5 +1,5 @@
 /** Derives an agent's region, zone and client listeners from its flags and the topology [pure]. */
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type LogFormat } from "#core/telemetry/log.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"

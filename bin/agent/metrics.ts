@@ -26,7 +26,7 @@ import { programLimits } from "../limits.ts"
 import { type OwnedBucket } from "#replication/buckets/ownership.ts"
 import { observeGarbageCollection } from "#replication/garbage-collection/metrics.ts"
 import { type InstrumentedMetadata } from "./instrumented-metadata.ts"
-import { observeMirrors } from "#replication/mirror/metrics.ts"
+import { observeMirrors } from "#replication/mirror/status/metrics.ts"
 import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
 import { observeTransactions } from "#replication/status/transaction-metrics.ts"
 

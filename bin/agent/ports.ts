@@ -5,7 +5,7 @@
  */
 import { hostname } from "node:os"
 import { Effect } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type ListenError } from "#core/ports/network.ts"
 import { type ClientListener } from "#regions/topology/listeners.ts"
 import { type Topology } from "#regions/topology/topology.ts"

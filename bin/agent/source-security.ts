@@ -12,8 +12,8 @@ import { makeOidcTokenSource, withSystemCas } from "#backends/logins/oidc-token.
 import { type ClientSecurity, type SaslLogin } from "#core/client/security.ts"
 import { definedFields } from "#core/model/json.ts"
 import { type BearerToken, type LoginSource } from "#core/ports/login-source.ts"
-import { type MirrorSecurity, textFieldsOf } from "#replication/mirror/mirror-security.ts"
-import { type ResolveSecurity } from "#replication/mirror/mirror-source.ts"
+import { type MirrorSecurity, textFieldsOf } from "#replication/mirror/document/mirror-security.ts"
+import { type ResolveSecurity } from "#replication/mirror/source/mirror-source.ts"
 import { resolveText } from "../stores/resolve-text.ts"
 
 type Texts = { readonly [Field in keyof MirrorSecurity]?: string }

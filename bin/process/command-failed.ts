@@ -3,7 +3,7 @@
  * (flags, files, ports), and 1 otherwise.
  */
 import { Schema } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 
 export class CommandFailed extends Schema.TaggedError<CommandFailed>()("CommandFailed", {

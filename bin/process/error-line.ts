@@ -4,7 +4,7 @@
  * With `--log-format json` they are JSON, so that a log collector can also parse an agent's last line. The flag is
  * searched for in the raw arguments, because the error may be that the arguments cannot be parsed.
  */
-import { escapeInvisible } from "#core/model/user-text.ts"
+import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { type EventName, LOG_EVENTS } from "#core/telemetry/log-events.ts"
 import { renderJson } from "#core/telemetry/log.ts"
 

@@ -7,7 +7,7 @@
  */
 import { Effect, Exit, Scope } from "effect"
 import { type StoreAccess } from "#backends/object/store-access.ts"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

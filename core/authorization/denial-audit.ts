@@ -6,7 +6,7 @@
  */
 import { type Client } from "#core/security/acl-index.ts"
 import { type Operation, type Resource, type ResourceType } from "#core/security/acl.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { authorizationLimits } from "./limits.ts"
 
 export interface Denial extends Client, Resource {

@@ -7,7 +7,7 @@
  * never removes it.
  */
 import { assert } from "#core/model/assert.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 
 export interface Address {
   readonly host: string

@@ -1,6 +1,6 @@
 /** Why an operation on a cluster failed, after all retries. */
 import { Schema } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 
 export class ClusterError extends Schema.TaggedError<ClusterError>()("ClusterError", {
   reason: Schema.Literals([

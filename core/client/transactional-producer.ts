@@ -19,9 +19,9 @@ import { type ClientError } from "./client-error.ts"
 import { type Cluster } from "./cluster.ts"
 import { type ClusterError } from "./cluster-error.ts"
 import { atCoordinator } from "./coordinators.ts"
-import { fetchGroupOffsets, PENDING_OFFSET } from "./groups.ts"
+import { fetchGroupOffsets, PENDING_OFFSET } from "./admin/groups.ts"
 import { checkErrorCode, retrying, unavailable } from "./leaders.ts"
-import { type PartitionOffset } from "./list-offsets.ts"
+import { type PartitionOffset } from "./admin/list-offsets.ts"
 import { type ProducerBatch, sendBatch } from "./producer.ts"
 
 export interface TransactionalProducer {

@@ -2,7 +2,7 @@
  * Selects a partition's input runs for one plan of a compaction or a move, and groups them into pieces that each become
  * one output run [pure].
  */
-import { groupsWithin } from "#core/model/sized-groups.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { compactionLimits } from "./limits.ts"
 
 export interface InputRun {

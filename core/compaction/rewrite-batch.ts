@@ -8,7 +8,7 @@
  * - The same arguments produce the same bytes on every agent. A compressed batch is therefore recompressed with our own
  *   LZ4 encoder, whatever its original codec, if that makes it smaller.
  */
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { CODEC_LZ4, CODEC_NONE } from "#core/records/codec-id.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"

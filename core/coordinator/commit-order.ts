@@ -15,7 +15,7 @@
 import { type OffsetToCommit } from "#core/log/format/command.ts"
 import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { type RequestOrigin } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"

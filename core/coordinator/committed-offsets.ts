@@ -17,7 +17,7 @@ import {
   type TopicPartition,
   type OffsetToCommit
 } from "#core/log/format/command.ts"
-import { groupsWithin } from "#core/model/sized-groups.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { type OrderedCommit, writerIdOfMember } from "./commit-order.ts"
 import { type GroupClient, UNKNOWN_ORIGIN } from "./group-api.ts"

@@ -8,7 +8,7 @@
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type Observation } from "#core/telemetry/metrics.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 
 const OTHER_GROUPS = "(other)"
 

@@ -5,8 +5,8 @@
 import { Effect, Layer } from "effect"
 import { type UnpackedView } from "#core/log/features/inline/inline-runs.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { type SegmentCheck, SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 
 export const layer: Layer.Layer<SegmentStore, never, SegmentStore | FollowedLog> = Layer.effect(

@@ -11,12 +11,12 @@
 import { Effect } from "effect"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { isLongRun } from "./blocks.ts"
+import { isLongRun } from "./cache/blocks.ts"
 import { type WantedBlock } from "./fetch-blocks.ts"
 import { planCached, type PlannedFetch, type PlannedPartition } from "./fetch-plan.ts"
 import { type IndexPages } from "./index-pages.ts"
 import { fetchLimits } from "./limits.ts"
-import { type RunsOfBlock } from "./read-ahead.ts"
+import { type RunsOfBlock } from "./cache/read-ahead.ts"
 import { type RunReader } from "./run-reader.ts"
 
 export interface ReadServices {

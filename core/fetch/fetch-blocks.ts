@@ -11,12 +11,12 @@
  *   of the region can hold the blocks (`RunReader.fetchSpanBytes`), up to `fetchLimits.fetchSpanBlocksMax` blocks.
  */
 import { type RunRef } from "#core/log/state/log-state.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Hold } from "#core/server/request.ts"
-import { blockIndexOf, detach, handOver, isLongRun } from "./blocks.ts"
+import { blockIndexOf, detach, handOver, isLongRun } from "./cache/blocks.ts"
 import { fetchLimits } from "./limits.ts"
 
 export interface WantedBlock {

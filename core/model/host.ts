@@ -4,6 +4,9 @@
  * resolved.
  */
 
+/** The highest TCP port. */
+export const PORT_MAX = 65_535
+
 const IPV4_MAPPED = /^::ffff:([\da-f]{1,4}):([\da-f]{1,4})$/
 
 /**

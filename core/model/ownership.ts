@@ -87,7 +87,7 @@ export interface LinkNotes {
   readonly sourceTopicId: string | undefined
   /** The partitions whose mirroring has stopped, because the source no longer has the history that was copied. */
   readonly diverged: ReadonlyArray<number>
-  /** The offsets below which the mirror may have missed a tombstone (replication/mirror/missed-tombstones.ts). */
+  /** The offsets below which the mirror may have missed a tombstone (replication/mirror/copy/missed-tombstones.ts). */
   readonly unverifiedEnds: ByPartition
   /** Whether the mirror has copied transactional batches. */
   readonly isTransactional: boolean

@@ -8,7 +8,7 @@
  */
 import { Context, Effect, Layer } from "effect"
 import { Budget } from "#core/model/budget.ts"
-import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/blocks.ts"
+import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/cache/blocks.ts"
 import { type Hold } from "#core/server/request.ts"
 import { RunReader } from "#core/fetch/run-reader.ts"
 import { isCount } from "#core/model/assert.ts"

@@ -1,5 +1,5 @@
 /**
- * Implements BlockPeers (core/fetch/block-peers.ts), which uses the other agents of a region as a block cache. Blocks
+ * Implements BlockPeers (core/fetch/cache/block-peers.ts), which uses the other agents of a region as a block cache. Blocks
  * travel on dedicated links.
  *
  * A block's owner is one of the live agents that serve clients in this agent's region or zone (see `scope`), possibly
@@ -11,8 +11,8 @@
  * run-reader.ts limits the number of requests and the total size of their responses.
  */
 import { Clock, Effect, Layer } from "effect"
-import { type BlockOwner, BlockPeers, BlockRequestFailed, type OwnerResponse } from "#core/fetch/block-peers.ts"
-import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/blocks.ts"
+import { type BlockOwner, BlockPeers, BlockRequestFailed, type OwnerResponse } from "#core/fetch/cache/block-peers.ts"
+import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/cache/blocks.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"

@@ -1,7 +1,7 @@
 /** Sends forwarded PUTs to another agent, and handles the forwarded PUTs of other agents (docs/internals/decisions/0041). */
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
-import { type ForwardedPut, type ForwardedPuts } from "#core/ports/forwarded-puts.ts"
+import { type ForwardedPut, type ForwardedPuts } from "#core/ports/relayed-puts.ts"
 import { type ForwardedPutOutcome } from "#core/ports/segment-store.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"

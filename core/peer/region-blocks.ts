@@ -4,7 +4,7 @@
  */
 import { Layer } from "effect"
 import { layer as runReaderLayer, type RunReader, type RunReaderOptions } from "#core/fetch/run-reader.ts"
-import { WrittenSegments } from "#core/fetch/written-segments.ts"
+import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { type FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"

@@ -19,7 +19,7 @@ interface Connected {
   /**
    * Writes the chunks, which must not be modified until `taken` is called. `taken` is called when the operating system
    * has the last byte, or the connection has closed. If the result is `full`, wait for `onDrain` before writing much
-   * more. The transport holds its own references to leased chunks (core/model/buffer-pool.ts).
+   * more. The transport holds its own references to leased chunks (core/model/memory/buffer-pool.ts).
    */
   readonly write: (chunks: ReadonlyArray<Uint8Array>, taken: () => void) => "more" | "full"
   /** Stops reading until `resume` is called. Bytes that were already read may still be delivered. */

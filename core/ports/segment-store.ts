@@ -93,7 +93,7 @@ export class SegmentStore extends Context.Service<
     /**
      * Writes the segment to all buckets of its set concurrently, and returns once a quorum of them, in distinct failure
      * domains, has it. The other PUTs continue in the background, and a PUT that fails is recorded as a missing copy.
-     * The chunks must never be modified. If they are leased (core/model/buffer-pool.ts), the caller holds its reference
+     * The chunks must never be modified. If they are leased (core/model/memory/buffer-pool.ts), the caller holds its reference
      * until the effect has completed, and each PUT holds its own.
      */
     readonly write: (
@@ -104,7 +104,7 @@ export class SegmentStore extends Context.Service<
     /**
      * Reads a byte range that passes `isValid`, trying the nearest bucket first. If a bucket lacks the object, fails,
      * or returns corrupt bytes, the problem is reported and the next bucket is tried. The caller must release the
-     * returned buffer (core/model/buffer-pool.ts).
+     * returned buffer (core/model/memory/buffer-pool.ts).
      */
     readonly read: (
       address: SegmentAddress & { readonly ackedBuckets: ReadonlyArray<string> },

@@ -25,7 +25,7 @@ export interface CommitPath {
 }
 
 /**
- * A faster path for the lane of the placement `quorum` (replication/forwarding). Without it, that lane uses the segment
+ * A faster path for the lane of the placement `quorum` (replication/relay). Without it, that lane uses the segment
  * store and the commit log directly, as the other lanes do.
  */
 export const QuorumLanePath = Context.Reference<CommitPath | undefined>("meridian/core/produce/QuorumLanePath", {

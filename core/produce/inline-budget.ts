@@ -10,7 +10,7 @@
  * - After a batch that is too large, the small batches of the same partition go to segments for a while too.
  */
 import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { produceLimits } from "./limits.ts"

@@ -14,7 +14,7 @@ import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/form
 import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
 import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { REFUSED, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"

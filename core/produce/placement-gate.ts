@@ -19,7 +19,7 @@
 import { Effect } from "effect"
 import { unavailable } from "#core/log/commit-log.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"

@@ -12,9 +12,9 @@
  * - The id of a segment whose write has failed is never reused.
  */
 import { Clock, Deferred, Effect, type Exit, Fiber, Latch, type Scope } from "effect"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
-import { WrittenSegments } from "#core/fetch/written-segments.ts"
+import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
 import { assert } from "#core/model/assert.ts"
@@ -23,7 +23,7 @@ import { bucketSetOf, placementText, type TopicPlacement } from "#core/model/top
 import { Entropy } from "#core/ports/entropy.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { type CommitPath, QuorumLanePath, type ReadyToCommit } from "./commit-path.ts"
-import { LostBatches } from "./lost-batches.ts"
+import { LostBatches } from "./retries/lost-batches.ts"
 import { keyOf } from "./produced-batch.ts"
 import {
   type BatchFailure,

@@ -10,11 +10,11 @@ import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isHeldForRollback, linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type Retry } from "#core/records/compare-records.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type BatchOutcome, DEFERRED, type Lane } from "./lanes.ts"
-import { type LostBatches } from "./lost-batches.ts"
+import { type LostBatches } from "./retries/lost-batches.ts"
 import { type LaneServices } from "./segment-lane.ts"
 
 export interface WriteForwarding {
@@ -39,7 +39,7 @@ export interface SharedIds {
 
 /**
  * A source without topic ids has accepted the batch at an offset that the mirror had already passed. Either the batch
- * repeats a direct write, or the topic was recreated. Only the stored records can decide (core/agent/produce-confirmation.ts).
+ * repeats a direct write, or the topic was recreated. Only the stored records can decide (core/produce/retries/produce-confirmation.ts).
  */
 export interface PassedResult extends BatchCommitResult {
   readonly isPassed: true

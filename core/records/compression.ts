@@ -9,7 +9,7 @@
  */
 import zlib from "node:zlib"
 import { assertCount } from "#core/model/assert.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "./codec-id.ts"
 import { recordLimits } from "./limits.ts"
 import { decompressLz4Frame, type Lz4Header } from "./lz4-frame.ts"

@@ -4,14 +4,14 @@
  * A native module computes it for long inputs. For short inputs the native call costs more than it saves, so they use
  * slicing-by-8 in JavaScript. If the module is missing, all inputs use the JavaScript version.
  */
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { loadNativeModule } from "./native-module.ts"
 
 interface NativeCrc {
   readonly crc32c: (bytes: Uint8Array, initialState?: number) => number
 }
 
-/** The native module is faster from this size on (test/bench/records.bench.ts). */
+/** The native module is faster from this size on (test/bench/requests/records.bench.ts). */
 const NATIVE_BYTES_MIN = 256
 const REVERSED_POLYNOMIAL = 0x82f63b78
 

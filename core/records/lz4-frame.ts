@@ -17,7 +17,7 @@
  * A length of 15 in either half of the token continues in bytes of 255, followed by one smaller byte. The last sequence
  * has only literals.
  */
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { RecordError } from "./record-error.ts"
 import { type ScratchBuffer, wordsOf } from "./scratch-buffer.ts"
 import { copyLiterals, copyMatch } from "./word-copy.ts"

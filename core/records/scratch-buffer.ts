@@ -7,7 +7,7 @@
  * The buffer still contains earlier batches, which may belong to other clients. A decoder must therefore write every
  * byte of the length that it reports, and may copy only from bytes that it has written.
  */
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 
 /** The buffer is this much longer than its capacity, so that a copy in whole words may write beyond its last byte. */
 export const SLACK_BYTES = 16

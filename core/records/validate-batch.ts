@@ -18,7 +18,7 @@
  *
  * A topic may opt out of the checks of records (`isHeaderTrusted`). The checks of the size, CRC and header always apply.
  */
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "./batch-header.ts"
 import { CARRIED_EPOCH, isCarriedBatch } from "./carried-batch.ts"

@@ -9,7 +9,7 @@
  * the work must be safe to do twice.
  */
 import { Cause, Effect, Result, type Scope } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { isOwner, type OwnerCandidate } from "#core/model/rendezvous.ts"
 import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"

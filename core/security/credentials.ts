@@ -4,11 +4,11 @@
  *     key             value
  *     MECHANISM:USER  ITERATIONS,SALT,STORED KEY,SERVER KEY     the mechanism by its id, bytes in base64
  *     decoy           a random secret, from which all agents derive the same salt for a user that does not exist
- *     direct-change   the author of the last change made without an agent, as JSON (core/agent/direct-change-audit.ts)
+ *     direct-change   the author of the last change made without an agent, as JSON (core/agent/security/direct-change-audit.ts)
  */
 import { logLimits } from "#core/log/limits.ts"
 import { rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { saslLimits } from "./sasl/limits.ts"
 import { SCRAM, type ScramCredential, type ScramMechanism, scramMechanismOf } from "./scram.ts"
 

@@ -10,7 +10,7 @@
  *
  * The caller decides when to seal, and must seal when `add` refuses a batch.
  */
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"

@@ -10,7 +10,7 @@
  * An ordinary response proves nothing, because clients send requests without waiting for earlier responses.
  * core/agent/late-requests uses this knowledge.
  */
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { serverLimits } from "./limits.ts"
 
 /** A time without requests that was long enough for the client to give up on the connection. */
@@ -41,7 +41,7 @@ export class ConnectionHistory {
   readonly openedAtMs: number
   /** The seq at which an offset commit of a non-member last outlasted the close wait. It dates only such commits. */
   nonMemberSeq = 0
-  /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/replicas.ts). */
+  /** Whether the client has produced or fetched while the agent served only pinned topics (core/agent/topics/replicas.ts). */
   hasUsedPinnedLeader = false
   #sentAfterSeq: number
   #requestCount = 0

@@ -15,7 +15,7 @@
  * The connection knows nothing about APIs. `RequestDispatcher` runs the requests.
  */
 import { type Effect, Exit, type Fiber } from "effect"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type AcceptedTransport } from "#core/ports/network.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { ConnectionHistory } from "./connection-history.ts"

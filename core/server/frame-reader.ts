@@ -14,9 +14,9 @@
  * complete, so that unauthenticated clients hold none of the shared request budget. The reader then stops until
  * `proceed` is called, because the outcome of that frame determines which frames may follow.
  */
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { MiB } from "#core/model/byte-units.ts"
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
 import { serverLimits } from "./limits.ts"
 

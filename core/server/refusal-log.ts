@@ -4,7 +4,7 @@
  */
 import { type Clock, Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { hostOfPeer } from "#core/model/host.ts"

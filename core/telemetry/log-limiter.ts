@@ -2,8 +2,8 @@
  * Limits repeated log events to one per key in each interval of `pauseMs` [pure]. Each logged event reports how many
  * events were suppressed since the previous one. Only the `keysMax` most recently logged keys are remembered.
  */
-import { BoundedMap } from "#core/model/bounded-map.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 
 interface LogLimits {
   /** With Infinity, each key is logged only once, unless it is evicted because of `keysMax`. */

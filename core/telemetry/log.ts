@@ -7,7 +7,7 @@
  */
 import { Cause, type Layer, Logger, type LogLevel, References } from "effect"
 import { limits } from "#core/model/limits.ts"
-import { escapeInvisible, truncate, truncateStrings } from "#core/model/user-text.ts"
+import { escapeInvisible, truncate, truncateStrings } from "#core/model/text/user-text.ts"
 import { telemetryLimits } from "./limits.ts"
 
 export type LogFormat = "json" | "pretty"

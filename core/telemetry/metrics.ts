@@ -12,13 +12,10 @@
  */
 import type { Attributes, Histogram, MeterProvider, Observable, ObservableCallback } from "@opentelemetry/api"
 import { Context, Effect, Layer, type Scope } from "effect"
-import { truncate } from "#core/model/user-text.ts"
-import { BUCKET_METRICS } from "./bucket-metrics.ts"
-import { GARBAGE_COLLECTION_OBSERVED } from "./garbage-collection-metrics.ts"
-import { COMPACTION_METRICS } from "./compaction-metrics.ts"
-import { DATABASE_METRICS } from "./database-metrics.ts"
-import { GROUP_OBSERVED } from "./group-metrics.ts"
-import { SCRUB_OBSERVED } from "./scrub-metrics.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { BUCKET_METRICS } from "./metrics/buckets.ts"
+import { DATABASE_METRICS } from "./metrics/database.ts"
+import { GROUP_OBSERVED } from "./metrics/groups.ts"
 import {
   type HistogramSpec,
   type MetricSpec,
@@ -28,24 +25,17 @@ import {
   gauge,
   shownAs,
   spec
-} from "./metric-spec.ts"
-import { PACK_OBSERVED } from "./pack-metrics.ts"
-import { PEER_METRICS } from "./peer-metrics.ts"
-import { PRINCIPAL_METRICS } from "./principal-metrics.ts"
-import { PROCESS_METRICS } from "./process-metrics.ts"
-import { LISTENER_METRICS } from "./listener-metrics.ts"
-import { FETCH_SESSION_METRICS } from "./fetch-session-metrics.ts"
-import { LOGIN_METRICS } from "./login-metrics.ts"
-import { MIRROR_METRICS } from "./mirror-metrics.ts"
-import { REPAIR_METRICS } from "./repair-metrics.ts"
-import { COPY_LAG, RISK_OBSERVED } from "./risk-metrics.ts"
-import { REWRITE_METRICS } from "./rewrite-metrics.ts"
-import { MOVE_METRICS } from "./tiering-metrics.ts"
+} from "./metrics/metric-spec.ts"
+import { STORAGE_METRICS } from "./metrics/storage.ts"
+import { PEER_METRICS } from "./metrics/peers.ts"
+import { PROCESS_METRICS } from "./metrics/process.ts"
+import { CLIENT_METRICS } from "./metrics/clients.ts"
+import { MIRROR_METRICS } from "./metrics/mirrors.ts"
+import { COPY_LAG, COPY_METRICS } from "./metrics/copies.ts"
 import { Series } from "./series.ts"
-import { TOPIC_METRICS } from "./topic-metrics.ts"
-import { ACL_METRICS } from "./acl-metrics.ts"
-import { SNAPSHOT_COUNTERS, SNAPSHOT_OBSERVED } from "./snapshot-metrics.ts"
-import { TRANSACTION_COUNTERS, TRANSACTION_OBSERVED } from "./transaction-metrics.ts"
+import { TOPIC_METRICS } from "./metrics/topics.ts"
+import { SNAPSHOT_COUNTERS, SNAPSHOT_OBSERVED } from "./metrics/snapshots.ts"
+import { TRANSACTION_COUNTERS, TRANSACTION_OBSERVED } from "./metrics/transactions.ts"
 
 /** The monotonic counters. Each one is a field of `Counters`. */
 export const COUNTERS = {
@@ -167,19 +157,9 @@ export const OBSERVED = {
     "bucket",
     "kind"
   ),
-  ...REPAIR_METRICS,
-  ...RISK_OBSERVED,
-  ...LISTENER_METRICS,
-  ...FETCH_SESSION_METRICS,
-  ...PRINCIPAL_METRICS,
-  ...ACL_METRICS,
-  ...LOGIN_METRICS,
-  ...SCRUB_OBSERVED,
-  ...PACK_OBSERVED,
-  ...REWRITE_METRICS,
-  ...GARBAGE_COLLECTION_OBSERVED,
-  ...MOVE_METRICS,
-  ...COMPACTION_METRICS,
+  ...COPY_METRICS,
+  ...CLIENT_METRICS,
+  ...STORAGE_METRICS,
   ...MIRROR_METRICS,
   lateCopyBytes: gauge(
     "meridian_late_copy_bytes",

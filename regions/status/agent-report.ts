@@ -8,7 +8,7 @@
  */
 import { Option, Schema } from "effect"
 import { parseJson } from "#core/model/json.ts"
-import { truncateStrings } from "#core/model/user-text.ts"
+import { truncateStrings } from "#core/model/text/user-text.ts"
 
 const Count = Schema.Finite
 
@@ -136,7 +136,7 @@ export const AgentReport = Schema.Struct({
   peers: Schema.optionalKey(
     Schema.Struct({ mode: Schema.String, proven: Schema.Array(Schema.String), lacks: Schema.Array(Schema.String) })
   ),
-  /** Present if the cluster has mirrors. replication/mirror/mirror-report.ts has the schema. */
+  /** Present if the cluster has mirrors. replication/mirror/status/mirror-report.ts has the schema. */
   mirrors: Schema.optionalKey(Schema.Array(Schema.Unknown))
 })
 export type AgentReport = typeof AgentReport.Type

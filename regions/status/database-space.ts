@@ -8,7 +8,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { Effect, Exit, Option } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"

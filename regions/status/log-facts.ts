@@ -5,7 +5,7 @@ import { unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownershi
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type BucketMembers, bucketMembersOf } from "#regions/bucket-members.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type PartitionLags } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"
 import { partitionLags, partitionShare } from "./partition-lag.ts"

@@ -11,7 +11,7 @@ import {
   type SyncProgress,
   type TopicPlan
 } from "./mirror-plan.ts"
-import { agoText, countText, durationText, firstItemsText, plural } from "./words.ts"
+import { agoText, countText, durationText, firstItemsText, plural } from "#core/model/text/formatting.ts"
 
 interface StepWords {
   /** A few words for a table cell. */

@@ -17,7 +17,8 @@ import {
 import { statusLimits } from "./limits.ts"
 import { type TopicFacts } from "./log-facts.ts"
 import { type PlacedCluster } from "./placement-status.ts"
-import { bytesText, sinceOf } from "./words.ts"
+import { bytesText } from "#core/model/text/formatting.ts"
+import { sinceOf } from "./words.ts"
 
 interface Known extends PlacedCluster {
   readonly placements: ReadonlyArray<PlacementStatus>

@@ -3,7 +3,8 @@ import { type Reporter } from "./agent-report.ts"
 import { type StatusProblem, type TransactionsStatus } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"
 import { type OpenTransactionFacts, type TransactionFacts } from "./transaction-facts.ts"
-import { durationText, plural, roundRate, sinceOf } from "./words.ts"
+import { durationText, plural } from "#core/model/text/formatting.ts"
+import { roundRate, sinceOf } from "./words.ts"
 
 export const transactionsOf = (
   facts: TransactionFacts,

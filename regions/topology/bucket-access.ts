@@ -6,7 +6,7 @@
  * bucket need no secrets, and an agent notices when a file contains a new secret.
  */
 import { type Problem, didYouMean, showValue } from "#core/config/problem.ts"
-import { isAzureEmulator } from "#core/model/azure-endpoint.ts"
+import { isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
 import { hasReferences } from "./references.ts"
 import { isOfAws, isOfGoogle } from "./store-url.ts"
 import { type TopologyDocument } from "./schema.ts"

@@ -6,7 +6,7 @@
  * fails. Each guest listener therefore needs a port that all clients of that region can reach.
  */
 import { type Problem } from "#core/config/problem.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { agentRegionFault, type NamedRegion } from "./agent-regions.ts"
 import { fillReferences, type ReferenceValues } from "./references.ts"

@@ -6,7 +6,7 @@
  *
  * Error messages do not quote a host, because it may be part of a misplaced password.
  */
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 export interface PostgresAddress {

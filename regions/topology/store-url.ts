@@ -15,8 +15,7 @@
  * Google "About Cloud Storage buckets", Azure "Naming and referencing containers"), so that an invalid name fails here
  * instead of causing a 404 in a running agent.
  */
-import { partitionOfHost, partitionOfRegion } from "#core/model/aws-partition.ts"
-import { isAzureEmulator } from "#core/model/azure-endpoint.ts"
+import { partitionOfHost, partitionOfRegion, isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
 import { didYouMean, showValue } from "#core/config/problem.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"

@@ -1,6 +1,6 @@
 /** Parses YAML 1.2, or JSON, which is a subset of it [pure]. Error messages include the line and column. */
 import { Yaml } from "effect/encoding"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 
 type YamlValue = { readonly value: unknown } | { readonly problem: string }
 

@@ -33,7 +33,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { promotedTopicsOf } from "../mirror/carry-over/late-ranges.ts"
 import { mirrorsOf, topicsOfMirror } from "../mirror/mirrors-in-log.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
-import { withoutEvacuated } from "../quorum/placement.ts"
+import { withoutEvacuated } from "../quorum/expected-buckets.ts"
 import { bucketLimits } from "./limits.ts"
 import { findLiveSegments, listLostOffsets } from "./lost-offsets.ts"
 import {

@@ -13,7 +13,7 @@ import { storedTopicText } from "#regions/status/words.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
-import { allBucketsOf } from "../quorum/placement.ts"
+import { allBucketsOf } from "../quorum/expected-buckets.ts"
 
 const UNTIL_MOVED = "until `meridian storage status` shows that their records have moved"
 

@@ -16,7 +16,7 @@
 import { Effect, type Scope } from "effect"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type ObjectStoreCounters } from "#core/ports/object-store-counters.ts"
 import { type Bucket, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"

@@ -16,7 +16,7 @@ import { type CommandArguments, type CommandRefused, invalid, unavailable } from
 import { agentLimits } from "#core/agent/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"

@@ -15,7 +15,7 @@
  */
 import { Clock, Effect, Result } from "effect"
 import { type Settings } from "#core/config/settings.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"

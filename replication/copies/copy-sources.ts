@@ -3,7 +3,7 @@ import { type Bucket } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { type ReadPlace, distanceOf } from "../quorum/bucket-distance.ts"
-import { allBucketsOf } from "../quorum/placement.ts"
+import { allBucketsOf } from "../quorum/expected-buckets.ts"
 
 export interface CopyPlace extends ReadPlace {
   readonly buckets: ReadonlyArray<Bucket>

@@ -3,7 +3,7 @@
  * pause.
  */
 import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 
 /** If there are more than `namesMax` names, the oldest one is forgotten. */
 export class Pauses {

@@ -5,7 +5,7 @@
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { durationText } from "#regions/status/words.ts"
+import { durationText } from "#core/model/text/formatting.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { isRetainedTooBriefly } from "#replication/merge/merge-backlog.ts"

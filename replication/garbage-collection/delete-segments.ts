@@ -13,7 +13,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { allBucketsOf, withoutEvacuated } from "#replication/quorum/placement.ts"
+import { allBucketsOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { withRetries } from "#replication/scrub/bucket-scrub.ts"
 import { laterLogText, readRestoreGuards } from "#replication/scrub/restore-guard.ts"

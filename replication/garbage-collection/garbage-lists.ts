@@ -12,7 +12,7 @@ import { Effect } from "effect"
 import { decodeSegmentList, encodeSegmentList, type ListedSegment } from "#core/log/format/segment-list.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { sizedGroupsOf } from "#core/model/sized-groups.ts"
+import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {

@@ -18,7 +18,7 @@ import { type JoinedPiece, piecesOf, type RewritePlan } from "#core/log/features
 import { logLimits } from "#core/log/limits.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { sizedGroupsOf } from "#core/model/sized-groups.ts"
+import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
 import { bytesOfRuns, pieceOf } from "../rewrite/stored-runs.ts"

@@ -22,7 +22,7 @@ import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
-import { membersOf } from "../quorum/placement.ts"
+import { membersOf } from "../quorum/expected-buckets.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { isRetainedTooBriefly, unrewrittenBytesOf } from "./merge-backlog.ts"
 

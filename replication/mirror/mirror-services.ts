@@ -1,6 +1,6 @@
 /** The services of an agent that mirrors use. */
 import { type Clock } from "effect"
-import { type PlacementCheck } from "#core/agent/placement-check.ts"
+import { type PlacementCheck } from "#core/agent/topics/placement-check.ts"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
@@ -9,8 +9,8 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
-import { type CopyBuffer } from "./copy-buffer.ts"
-import { type MirrorDocument } from "./mirror-document.ts"
+import { type CopyBuffer } from "./copy/copy-buffer.ts"
+import { type MirrorDocument } from "./document/mirror-document.ts"
 
 export interface MirrorServices {
   readonly log: CommitLog["Service"]

@@ -1,5 +1,5 @@
 /** Reads how a mirror topic relates to its source topic (core/model/ownership.ts) [pure]. */
-import { type PartitionOffset, type PartitionPlace } from "#core/client/list-offsets.ts"
+import { type PartitionOffset, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { linkOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"

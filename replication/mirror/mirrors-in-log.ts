@@ -10,9 +10,9 @@ import { type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { MIRROR_PREFIX, mirrorResource } from "#core/log/features/ownership/reserved-names.ts"
 import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./mirror-document.ts"
+import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
 import { sourceNameOf } from "./mirrored-topic.ts"
-import { type Missed, missedIn } from "./missed-offsets.ts"
+import { type Missed, missedIn } from "./copy/missed-offsets.ts"
 
 export interface Mirror {
   readonly document: MirrorDocument

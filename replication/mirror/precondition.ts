@@ -17,7 +17,7 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Outcome } from "#core/protocol/outcome.ts"
 import { mirrorLimits } from "./limits.ts"
-import { type MirrorDocument } from "./mirror-document.ts"
+import { type MirrorDocument } from "./document/mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { mirrorIn, mirrorResource, pauseIn } from "./mirrors-in-log.ts"
 

@@ -17,8 +17,8 @@
  * - A bad copy is counted, reported for repair, and logged once, together with other bad copies in its bucket.
  */
 import { Cause, Clock, Effect, Exit, type Fiber, Latch, Option, type Scope } from "effect"
-import { BoundedMap } from "#core/model/bounded-map.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import {
@@ -35,10 +35,10 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ReadPlace, distanceOf } from "./bucket-distance.ts"
 import { type BucketSet, type BucketState, type QuorumCounters } from "./bucket-state.ts"
 import { extraGetMs, extraHedgeMs } from "./timeouts.ts"
-import { getLeased } from "./leased-get.ts"
+import { getLeased } from "./pooled-get.ts"
 import { quorumLimits } from "./limits.ts"
 import { type ReportMissing } from "./missing-copies.ts"
-import { bucketsOf, isUnexpectedAbsence } from "./placement.ts"
+import { bucketsOf, isUnexpectedAbsence } from "./expected-buckets.ts"
 
 interface ReaderOptions extends ReadPlace {
   readonly states: ReadonlyMap<string, BucketState>

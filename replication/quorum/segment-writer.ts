@@ -30,8 +30,8 @@
  * If the caller is interrupted, its copies continue. The segment then becomes an orphan, like any uncommitted segment.
  */
 import { Cause, Clock, Effect, Exit, Fiber, Latch, Option, type Scope } from "effect"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"

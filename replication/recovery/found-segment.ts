@@ -23,7 +23,7 @@ import { decodeFooter, encodeSegmentTail, type SegmentIndex } from "#core/segmen
 import { assert } from "#core/model/assert.ts"
 import { type LateRange } from "../mirror/carry-over/late-ranges.ts"
 import { readLateRange } from "../mirror/carry-over/late-records.ts"
-import { buildCopy, isPromotionMarker } from "../mirror/copied-batches.ts"
+import { buildCopy, isPromotionMarker } from "../mirror/copy/copied-batches.ts"
 import { findForwarded } from "../mirror/forward/copied-sequences.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"

@@ -25,7 +25,7 @@ import { periodOf } from "#core/log/format/segment-list.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { noteProgress, readProgress } from "../copies/progress.ts"
-import { isMemberOf } from "../quorum/placement.ts"
+import { isMemberOf } from "../quorum/expected-buckets.ts"
 import { readExpectations } from "../scrub/expectations.ts"
 import { listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
 

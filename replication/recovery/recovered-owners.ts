@@ -32,9 +32,9 @@ import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
 import { claimsOn } from "../mirror/ownership/name-claims.ts"
 import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
-import { buildPromotionNote } from "../mirror/promoted-topics.ts"
+import { buildPromotionNote } from "../mirror/promotion/promoted-topics.ts"
 import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
-import { configsAfter } from "../mirror/topic-changes.ts"
+import { configsAfter } from "../mirror/ownership/topic-changes.ts"
 import { replaceTopicConfigs, type TopicParts } from "./recovered-topics.ts"
 
 interface OwnerParts extends TopicParts {

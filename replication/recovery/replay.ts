@@ -22,7 +22,7 @@ import { type PartitionState, type TopicState } from "#core/log/state/log-state.
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"

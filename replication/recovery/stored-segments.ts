@@ -8,7 +8,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { allBucketsOf } from "../quorum/placement.ts"
+import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { recoveryLimits } from "./limits.ts"
 import { listSegments, type StoredSegment } from "./unknown-segments.ts"
 

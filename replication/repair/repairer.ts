@@ -32,7 +32,7 @@ import {
   noteResult
 } from "../copies/copy-engine.ts"
 import { replaceCopy } from "../copies/copy-replacement.ts"
-import { type Stay } from "../quorum/placement.ts"
+import { type Stay } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
 import { type ScrubSource, lookUpSegment } from "../scrub/expectations.ts"
 import { Backlog } from "./backlog.ts"

@@ -8,9 +8,9 @@
  */
 import { acceptedBatches, isRunValid, type RunContents } from "#core/fetch/run-bytes.ts"
 import type { RunRef } from "#core/log/format/run-ref.ts"
-import { copyInto } from "#core/model/copy-bytes.ts"
+import { copyInto } from "#core/model/memory/copy-bytes.ts"
 import type { Job } from "#core/model/job.ts"
-import { packRows, unpackRows } from "#core/model/number-table.ts"
+import { packRows, unpackRows } from "#replication/rewrite/number-table.ts"
 import { BATCH_HEADER_BYTES, walkBatches } from "#core/records/batch-header.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
 import { crc32c } from "#core/records/crc32c.ts"

@@ -10,7 +10,7 @@ import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { comparePartitions, partitionKeyOf, type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { groupsWithin } from "#core/model/sized-groups.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { rewriteLimits } from "./limits.ts"
 
 /**

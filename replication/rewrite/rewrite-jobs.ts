@@ -1,6 +1,6 @@
 /** What merging and compaction need to give work to worker threads (core/ports/workers.ts). */
 import { Effect, type Scope, Semaphore } from "effect"
-import { bufferPool, LEASED_BYTES_MIN } from "#core/model/buffer-pool.ts"
+import { bufferPool, LEASED_BYTES_MIN } from "#core/model/memory/buffer-pool.ts"
 import { type WorkerLost } from "#core/ports/workers.ts"
 import { RewriteFailed } from "./rewrite-kind.ts"
 

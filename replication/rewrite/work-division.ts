@@ -11,7 +11,7 @@ import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
-import { membersOf } from "../quorum/placement.ts"
+import { membersOf } from "../quorum/expected-buckets.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
 

@@ -34,7 +34,7 @@ import {
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type CopyBudget, type CopyEngine, makeCopyEngine } from "../copies/copy-engine.ts"
 import { noteProgress, readProgress } from "../copies/progress.ts"
-import { isMemberOf, withoutEvacuated } from "../quorum/placement.ts"
+import { isMemberOf, withoutEvacuated } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
 import { type CopyPlace } from "../copies/copy-sources.ts"
 import { repairersOf } from "../repair/repair-plan.ts"

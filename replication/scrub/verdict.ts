@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { CLUSTER_KEY } from "#replication/buckets/bucket-identity.ts"
 import { WRITE_CHECK_PREFIX } from "#replication/quorum/write-check.ts"
 import { type ScrubFinding } from "./bucket-scrub.ts"

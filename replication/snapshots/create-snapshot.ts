@@ -15,7 +15,7 @@ import { findRetainedStarts, type RetentionParts } from "#core/log/upkeep/retent
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { rangesOf, type SnapshotRanges } from "./snapshot-report.ts"
 

@@ -2,7 +2,7 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { partitionCountOf, type Snapshot } from "#core/log/features/snapshots/snapshots.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { isoTime } from "#regions/status/words.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
 
 interface SnapshotHead {
   readonly name: string

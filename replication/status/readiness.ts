@@ -13,7 +13,7 @@
  */
 import { Clock, Effect, type Scope } from "effect"
 import { LogCheck } from "#core/log/log-check.ts"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type ObjectStore, type ObjectStoreError, PROBE_KEY } from "#core/ports/object-store.ts"

@@ -10,7 +10,7 @@ import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { incarnationName } from "../buckets/incarnation.ts"
 import { readProgress } from "../copies/progress.ts"
-import { membersOf } from "../quorum/placement.ts"
+import { membersOf } from "../quorum/expected-buckets.ts"
 import { emptiedName, movedName } from "./tiering-plan.ts"
 import { type Tiering } from "./tiering.ts"
 

@@ -25,7 +25,7 @@ import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { ALL_GAP_KINDS, isInGap, readGaps } from "../recovery/gap-notes.ts"
-import { withoutEvacuated } from "../quorum/placement.ts"
+import { withoutEvacuated } from "../quorum/expected-buckets.ts"
 import { recordMissing } from "../scrub/bucket-scrub.ts"
 import { readLists } from "../scrub/expectations.ts"
 import { isNewestLog } from "../scrub/restore-guard.ts"

@@ -1,6 +1,6 @@
 /** The interface of a benchmark, and the statistics and printing helpers that all benchmarks share. */
 import { randomFillSync } from "node:crypto"
-import { buildBatch } from "../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type ThroughputOptions } from "./throughput/flags.ts"
 
 /** A benchmark's results by name. They are printed as JSON in the last line of the output. */

@@ -4,7 +4,7 @@
  */
 import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { collectGarbage } from "../collect-garbage.ts"
+import { collectGarbage } from "../support/collect-garbage.ts"
 
 const file = join(new URL(import.meta.url).searchParams.get("dir")!, String(process.pid))
 

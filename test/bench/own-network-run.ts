@@ -4,6 +4,7 @@
 import { chmodSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { fileURLToPath } from "node:url"
 import { eachLine, stop } from "../peers/child-process.ts"
 import { networkNamespacesMissing } from "../peers/network-namespace.ts"
 import { startInOwnNetwork } from "../peers/own-network.ts"
@@ -17,7 +18,7 @@ export interface ProgramOptions extends Pick<BenchmarkOptions, "dir" | "quick" |
 }
 
 /** The program gets its `ProgramOptions` as JSON, and prints its figures as the last line. */
-export const runInOwnNetwork = async (program: string, { dir, quick, cases }: BenchmarkOptions): Promise<Figures> => {
+export const runInOwnNetwork = async (program: URL, { dir, quick, cases }: BenchmarkOptions): Promise<Figures> => {
   const missing = networkNamespacesMissing() ?? postgresMissing()
   if (missing !== undefined) {
     console.log(`  left out: ${missing}`)
@@ -28,7 +29,7 @@ export const runInOwnNetwork = async (program: string, { dir, quick, cases }: Be
   const openDir = mkdtempSync(join(tmpdir(), "meridian-regions-"))
   chmodSync(openDir, 0o755)
   let figures: Figures = {}
-  const script = join(import.meta.dirname, program)
+  const script = fileURLToPath(program)
   const running = startInOwnNetwork(process.execPath, [script, JSON.stringify({ dir, openDir, quick, cases })], {
     logFile: join(dir, "regions.log"),
     onStdout: eachLine((line) => {

@@ -2,7 +2,7 @@
  * Runs the benchmarks: `npm run bench [-- --quick] [-- NAME…]`.
  *
  * It prints a table per benchmark, and finally one line of JSON with all figures. A name selects one of the benchmarks
- * listed below, or a microbenchmark (a file NAME.bench.ts in this directory). If Java or Maven is missing, the
+ * listed below, or a microbenchmark (a file NAME.bench.ts in a subdirectory). If Java or Maven is missing, the
  * benchmarks that need Apache Kafka are skipped, and the reason is printed. All child processes are killed at the end.
  *
  * The exit code is 1 if a benchmark failed, and 2 for an unknown name or an invalid flag.
@@ -14,33 +14,33 @@ import { parseArgs } from "node:util"
 import { pathToFileURL } from "node:url"
 import { kafkaMissing } from "../peers/apache-kafka/installation.ts"
 import { killAll, run } from "../peers/child-process.ts"
-import { agentGroups } from "./agent-groups.ts"
+import { agentGroups } from "./reads/agent-groups.ts"
 import { type Benchmark, type BenchmarkOptions, type Figures } from "./benchmark.ts"
-import { coldStart } from "./cold-start.ts"
-import { compaction } from "./compaction.ts"
-import { groupCommits } from "./group-commits.ts"
-import { idleConnections } from "./idle-connections.ts"
-import { latency } from "./latency.ts"
-import { memory } from "./memory.ts"
-import { mirrorFeed } from "./mirror-feed.ts"
-import { mirrorForward } from "./mirror-forward.ts"
-import { mirrorLoad } from "./mirror-load.ts"
-import { lightLoad } from "./light-load.ts"
-import { mirror } from "./mirror.ts"
-import { partitions } from "./partitions.ts"
-import { peerBytes } from "./peer-bytes.ts"
-import { rebalance } from "./rebalance.ts"
-import { returningClients } from "./returning-clients.ts"
+import { coldStart } from "./log/cold-start.ts"
+import { compaction } from "./storage/compaction.ts"
+import { groupCommits } from "./groups/group-commits.ts"
+import { idleConnections } from "./agent/idle-connections.ts"
+import { latency } from "./latency/latency.ts"
+import { memory } from "./agent/memory.ts"
+import { mirrorFeed } from "./mirror/mirror-feed.ts"
+import { mirrorForward } from "./mirror/mirror-forward.ts"
+import { mirrorLoad } from "./mirror/mirror-load.ts"
+import { lightLoad } from "./agent/light-load.ts"
+import { mirror } from "./mirror/mirror.ts"
+import { partitions } from "./agent/partitions.ts"
+import { peerBytes } from "./reads/peer-bytes.ts"
+import { rebalance } from "./groups/rebalance.ts"
+import { returningClients } from "./agent/returning-clients.ts"
 import { scale } from "./scale/scale.ts"
 import { scaleCosts } from "./scale/measure-costs.ts"
-import { soak } from "./soak.ts"
-import { startUp } from "./start-up.ts"
-import { takeover } from "./takeover.ts"
+import { soak } from "./agent/soak.ts"
+import { startUp } from "./agent/start-up.ts"
+import { takeover } from "./log/takeover.ts"
 import { parseThroughputFlags, THROUGHPUT_FLAGS, THROUGHPUT_USAGE } from "./throughput/flags.ts"
 import { produceConsume } from "./throughput/produce-consume.ts"
-import { tls } from "./tls.ts"
-import { transactions } from "./transactions.ts"
-import { abortedReads } from "./aborted-reads.ts"
+import { tls } from "./agent/tls.ts"
+import { transactions } from "./transactions/transactions.ts"
+import { abortedReads } from "./transactions/aborted-reads.ts"
 
 const suffix = ".bench.ts"
 const microDeadlineMs = 300_000
@@ -190,7 +190,7 @@ function isSize(value: number | undefined, max: number): boolean {
  * a program, and is skipped in quick mode.
  */
 function microBenchmarks(): Benchmark[] {
-  return readdirSync(import.meta.dirname)
+  return readdirSync(import.meta.dirname, { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(suffix))
     .map((file) => ({ name: basename(file, suffix), needsKafka: false, run: (options) => runFile(file, options) }))
 }

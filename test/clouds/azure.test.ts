@@ -15,9 +15,9 @@ import {
 import { Effect } from "effect"
 import * as azure from "#backends/object/azure/store.ts"
 import { PLAIN_ACCESS } from "#backends/object/store-access.ts"
-import { manyWritersContract } from "../contract/many-writers.contract.ts"
-import { assertReason } from "../contract/object-store-expectations.ts"
-import { objectStoreContract } from "../contract/object-store.contract.ts"
+import { manyWritersContract } from "../contract/object-store/many-writers.contract.ts"
+import { assertReason } from "../contract/object-store/expectations.ts"
+import { objectStoreContract } from "../contract/object-store/object-store.contract.ts"
 
 const CONTAINER = "segments"
 const endpoint = process.env["MERIDIAN_TEST_AZURE_URL"]

@@ -9,7 +9,7 @@ import { installKafka, javaArguments } from "../peers/apache-kafka/installation.
 import { kafkaTool, toolClass } from "../peers/apache-kafka/kafka.ts"
 import { type Running, start, stop } from "../peers/child-process.ts"
 import { type Need } from "../system/requirements.ts"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 
 const needs: readonly Need[] = ["kafka"]

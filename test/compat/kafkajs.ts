@@ -4,7 +4,7 @@
  */
 import { strict as assert } from "node:assert"
 import { type Consumer, Kafka, logLevel } from "kafkajs"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 
 const partitions = 6

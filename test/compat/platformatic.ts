@@ -1,7 +1,7 @@
 /** @platformatic/kafka: groups of both protocols, and the newest versions of the admin APIs. */
 import { strict as assert } from "node:assert"
 import { Admin, Consumer, Producer, stringDeserializers, stringSerializers } from "@platformatic/kafka"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 
 const partitions = 4

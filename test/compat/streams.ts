@@ -8,7 +8,7 @@ import { type Running, start, stop } from "../peers/child-process.ts"
 import { platformaticConsume, platformaticProduce } from "../peers/javascript-clients.ts"
 import { createTopic } from "../system/harness.ts"
 import { type Need } from "../system/requirements.ts"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 import { type Place, type Scenario, stepDeadlineMs } from "./scenario.ts"
 
 const needs: readonly Need[] = ["kafka"]

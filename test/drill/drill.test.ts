@@ -12,7 +12,7 @@ import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { KafkaClient } from "../integration/kafka-client.ts"
 import { freeBase } from "../integration/started-playground.ts"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 
 const REGION = "us-west-2"
 
@@ -55,7 +55,7 @@ const topicsAt = async (port: number): Promise<ReadonlyArray<string | null>> => 
   return topics.filter(({ isInternal }) => !isInternal).map(({ name }) => name)
 }
 
-// test/system/drill.ts selects the two suites by their titles.
+// test/system/regions/drill.ts selects the two suites by their titles.
 describe("a drill on its own playground", () => {
   it("loses nothing, and reports what happened", async () => {
     const reports = join(temporaryDirectory(), "reports")

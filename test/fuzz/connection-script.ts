@@ -15,7 +15,7 @@ import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { isServed, makeRegistry } from "#core/protocol/registry.ts"
 import { type Api } from "#core/protocol/schema.ts"
 import { type FuzzPeer } from "./fuzz-peer.ts"
-import { decodeRequest } from "../kafka-requests.ts"
+import { decodeRequest } from "../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 export type Expected =

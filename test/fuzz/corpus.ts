@@ -3,7 +3,7 @@
  * valid for this run's agent (its topics, its ids, and batches that it accepts), so that mutated requests get past the
  * topic lookup.
  */
-import { buildBatch } from "../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { encodeRequest } from "#core/protocol/frame.ts"
 import { type Api, isIn, type RequestInput } from "#core/protocol/schema.ts"
 import { readGoldens } from "../unit/protocol/golden-messages.ts"

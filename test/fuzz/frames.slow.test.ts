@@ -9,7 +9,7 @@
 import { Worker } from "node:worker_threads"
 import { assert, describe, it } from "vitest"
 import { type EpisodeResult, type FrameFuzzWork } from "./frame-fuzzer.ts"
-import { scaled, testSeed } from "../random-runs.ts"
+import { scaled, testSeed } from "../support/random-runs.ts"
 
 /** Each has an agent of its own. */
 const EPISODES = scaled(1)

@@ -24,11 +24,11 @@ import {
   Metrics,
   type Observation
 } from "#core/telemetry/metrics.ts"
-import { onLog } from "../log-collector.ts"
+import { onLog } from "../support/log-collector.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { ROLES } from "#core/model/agent-profile.ts"
 import { dataPlaneLayer } from "../../bin/agent/composition.ts"
-import { NO_REPAIR, surroundingsOf } from "../agent-parts.ts"
+import { NO_REPAIR, surroundingsOf } from "../support/agent-parts.ts"
 
 export interface FuzzTopic {
   readonly name: string

@@ -4,7 +4,7 @@
  */
 import { assert, it } from "vitest"
 import { serverLimits } from "#core/server/limits.ts"
-import { scaled, testSeed } from "../random-runs.ts"
+import { scaled, testSeed } from "../support/random-runs.ts"
 import { bearer, FAILURE_DELAY_MS, handshake, loginWorld, token, versions, work } from "../unit/security/login-world.ts"
 import { framed } from "../unit/server/memory-transport.ts"
 import { FuzzRandom } from "./fuzz-random.ts"

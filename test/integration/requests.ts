@@ -1,7 +1,7 @@
 /** Requests that must succeed at the first attempt. Each concerns partition 0 of its topic. */
 import { strict as assert } from "node:assert"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
-import { RESOURCE_TYPES } from "#core/agent/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
 import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -11,7 +11,7 @@ import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { TxnOffsetCommit } from "#core/protocol/api/28-txn-offset-commit.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
-import { buildBatch, type NewBatch } from "../build-batch.ts"
+import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { type KafkaClient } from "./kafka-client.ts"
 
 function succeeded<Response extends { readonly errorCode: number }>(response: Response): Response {

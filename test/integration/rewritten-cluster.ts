@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
-import { untilEffect } from "../until.ts"
+import { untilEffect } from "../support/until.ts"
 import { REGIONS, type TestCluster } from "./cluster.ts"
 
 type Agents = Pick<TestCluster, "agents" | "metadata">

@@ -6,9 +6,9 @@ import { Effect } from "effect"
 import { onTestFinished } from "vitest"
 import { PLAYGROUND_REGIONS } from "../../bin/commands/playground/plan.ts"
 import { checkPort } from "../../bin/process/port-check.ts"
-import { claimRange, PORTS_PER_RANGE } from "../free-ports.ts"
+import { claimRange, PORTS_PER_RANGE } from "../support/free-ports.ts"
 import { type MeridianProcess, startMeridian } from "../unit/bin/meridian-process.ts"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 
 export const HOST = "127.0.0.1"
 

@@ -6,7 +6,7 @@ import { strict as assert } from "node:assert"
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 import { isInstalled, start, stop } from "./child-process.ts"
 
 const programs = [process.env["MERIDIAN_TEST_CHROMIUM"], "chromium", "chromium-browser", "google-chrome"]

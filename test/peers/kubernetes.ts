@@ -7,8 +7,8 @@ import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { type Finished, run, type RunOptions, start, stop } from "./child-process.ts"
 import { installCondaPackages } from "./conda-programs.ts"
-import { freePort } from "../free-ports.ts"
-import { until } from "../until.ts"
+import { freePort } from "../support/free-ports.ts"
+import { until } from "../support/until.ts"
 
 const callDeadlineMs = 60_000
 const startDeadlineMs = 120_000

@@ -11,7 +11,7 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { sql } from "../peers/postgres/postgres.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
-import { untilEffect } from "../until.ts"
+import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const newDatabase = Effect.suspend(() => temporaryDatabase(serverUrl()))

@@ -3,9 +3,9 @@ import { join } from "node:path"
 import { assert, it } from "@effect/vitest"
 import { Effect, Redacted } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
-import { temporaryDirectory } from "../contract/metadata-store-files.ts"
+import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { untilEffect } from "../until.ts"
+import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
 it.live("the usage counts the connections of other users, against the limit for ordinary users", () =>

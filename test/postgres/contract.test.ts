@@ -3,7 +3,7 @@
  * CockroachDB where MERIDIAN_TEST_COCKROACHDB_URL names one. Method: metadata-store.contract.ts, each test on a new database.
  */
 import { Effect } from "effect"
-import { metadataStoreContract } from "../contract/metadata-store.contract.ts"
+import { metadataStoreContract } from "../contract/metadata-store/metadata-store.contract.ts"
 import { POSTGRES_URL, serverUrl, storeOn } from "./postgres-store.ts"
 
 const onServer = (...statements: ReadonlyArray<string>) => Effect.suspend(() => storeOn(serverUrl(), ...statements))

@@ -9,10 +9,10 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { nonceOf, readAll, rowOf, type Store, writeCheckpoint } from "../contract/metadata-store-rows.ts"
+import { nonceOf, readAll, rowOf, type Store, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { startFaultProxy } from "../peers/postgres/fault-proxy.ts"
 import { sql } from "../peers/postgres/postgres.ts"
-import { untilEffect } from "../until.ts"
+import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf, serverUrl, storeOn, temporaryDatabase } from "./postgres-store.ts"
 
 const proxied = Effect.gen(function* () {

@@ -1,9 +1,9 @@
-// Goal and method as of test/integration/released-data.slow.test.ts, for a database on PostgreSQL: its dump is loaded into a new one.
+// Goal and method as of test/integration/upgrade/released-data.slow.test.ts, for a database on PostgreSQL: its dump is loaded into a new one.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { it } from "@effect/vitest"
 import { Effect } from "effect"
-import { goOnWith, unpackReleasedData } from "../integration/released-data.ts"
+import { goOnWith, unpackReleasedData } from "../integration/upgrade/released-data.ts"
 import { sql } from "../peers/postgres/postgres.ts"
 import { temporaryDirectory } from "../unit/bin/temporary-directory.ts"
 import { serverUrl, temporaryDatabase } from "./postgres-store.ts"

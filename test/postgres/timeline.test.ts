@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
-import { rowOf, type Store } from "../contract/metadata-store-rows.ts"
+import { rowOf, type Store } from "../contract/metadata-store/rows.ts"
 import { sql } from "../peers/postgres/postgres.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 

@@ -3,7 +3,7 @@
  *
  * A result is recorded only if the checkout still has the planned commit and a clean tree when the step ends.
  */
-import { runInLanes } from "../simulation/runner/lanes.ts"
+import { runInLanes } from "../simulation/runner/concurrently.ts"
 import { estimateMs, formatDuration } from "./estimate.ts"
 import { type Result } from "./journal.ts"
 import { releaseLimits } from "./limits.ts"

@@ -9,8 +9,8 @@ import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3"
 import { beforeAll, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as s3 from "#backends/object/s3/store.ts"
-import { manyWritersContract } from "../contract/many-writers.contract.ts"
-import { objectStoreContract } from "../contract/object-store.contract.ts"
+import { manyWritersContract } from "../contract/object-store/many-writers.contract.ts"
+import { objectStoreContract } from "../contract/object-store/object-store.contract.ts"
 
 const endpoint = process.env["MERIDIAN_TEST_S3_URL"]
 const region = process.env["MERIDIAN_TEST_S3_REGION"] ?? "us-east-1"

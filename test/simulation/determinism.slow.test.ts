@@ -7,7 +7,7 @@
 import { execFile } from "node:child_process"
 import { fileURLToPath } from "node:url"
 import { assert, describe, it } from "@effect/vitest"
-import { scaled } from "../random-runs.ts"
+import { scaled } from "../support/random-runs.ts"
 import { SCENARIO_NAMES } from "./faults/scenarios.ts"
 import { run } from "./simulation.ts"
 

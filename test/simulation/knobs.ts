@@ -5,7 +5,7 @@
  * A limit is listed only if the product's guarantees hold for its small values. Dependencies between limits are
  * respected.
  */
-import { type LimitName } from "../limits.ts"
+import { type LimitName } from "../support/limits.ts"
 import { type Prng } from "./engine/prng.ts"
 
 export type Knobs = Partial<Readonly<Record<LimitName, number>>>

@@ -4,7 +4,7 @@
  * is run again.
  */
 import { assert, it } from "@effect/vitest"
-import { scaled, testSeed } from "../random-runs.ts"
+import { scaled, testSeed } from "../support/random-runs.ts"
 import { SCENARIO_NAMES } from "./faults/scenarios.ts"
 import { commitText } from "./runner/commit.ts"
 import { runPool } from "./runner/pool.ts"

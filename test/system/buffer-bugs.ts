@@ -1,5 +1,5 @@
 /**
- * Searches the logs of a system test for signs that an agent has misused a leased buffer (core/model/buffer-pool.ts).
+ * Searches the logs of a system test for signs that an agent has misused a leased buffer (core/model/memory/buffer-pool.ts).
  *
  * Clients retry and playgrounds restart their agents, so a test can pass in spite of such a bug. No system test damages
  * records on purpose, so any damage that an agent reports comes from an agent.

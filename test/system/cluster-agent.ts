@@ -5,7 +5,7 @@
  */
 import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
-import { until } from "../until.ts"
+import { until } from "../support/until.ts"
 
 const httpDeadlineMs = 1_000
 const readyDeadlineMs = 30_000

@@ -21,9 +21,9 @@ import {
 import { PLAYGROUND_REGIONS, topologyText } from "../../bin/commands/playground/plan.ts"
 import { startKafka, type KafkaCluster } from "../peers/apache-kafka/kafka.ts"
 import { type Running, run, start, stop } from "../peers/child-process.ts"
-import { claimRange, isFree, type PortRange } from "../free-ports.ts"
-import { type LimitName } from "../limits.ts"
-import { until } from "../until.ts"
+import { claimRange, isFree, type PortRange } from "../support/free-ports.ts"
+import { type LimitName } from "../support/limits.ts"
+import { until } from "../support/until.ts"
 import { type Agent, agentAt } from "./cluster-agent.ts"
 import { type Against } from "./requirements.ts"
 

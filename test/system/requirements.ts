@@ -22,7 +22,7 @@ import { postgresMissing } from "../peers/postgres/postgres.ts"
 import { prometheusMissing } from "../peers/prometheus.ts"
 import { pipMissing } from "../peers/python-packages.ts"
 import { releasedMeridianMissing } from "../peers/released-meridian.ts"
-import { packageRecordsMissing } from "./package-records.ts"
+import { packageRecordsMissing } from "./workload/package-records.ts"
 
 export type Need =
   | "kcat"

@@ -42,7 +42,7 @@ export async function runVitest(context: Context, options: VitestRun): Promise<v
   const { config = "test/vitest.servers.config.ts", files, exclude = [], flags = [], env, deadlineMs } = options
   const args = [join(root, "node_modules/vitest/vitest.mjs"), "run", "--config", config, ...files, ...flags]
   args.push(...exclude.map((file) => `--exclude=${file}`))
-  args.push("--reporter=./test/quiet-reporter.ts", "--reporter=json", `--outputFile=${report}`)
+  args.push("--reporter=./test/runner/quiet-reporter.ts", "--reporter=json", `--outputFile=${report}`)
   const { code, stdout, stderr } = await run(process.execPath, args, { deadlineMs, cwd: root, env, exitCodes: [0, 1] })
   const { numPassedTests, numFailedTests, numPendingTests, testResults } = JSON.parse(
     readFileSync(report, "utf8")

@@ -1,7 +1,7 @@
 /** The helpers that all tests wait with: they return the value, and a failure names what was awaited. */
 import { assert, expect, it } from "@effect/vitest"
 import { Cause, Clock, Effect } from "effect"
-import { advanceUntil, until, untilEffect } from "../until.ts"
+import { advanceUntil, until, untilEffect } from "../support/until.ts"
 
 it("until returns the first value of its condition, even zero", async () => {
   const values = [false, undefined, null, 0, 1]

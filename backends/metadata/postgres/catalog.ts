@@ -19,7 +19,7 @@ import {
   placementQueries,
   regionStatements,
   shortenLogTtl
-} from "./placement.ts"
+} from "./region-config.ts"
 import {
   confirmStatements,
   copyStatements,

@@ -18,7 +18,7 @@ import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type StatementResult } from "./connection.ts"
 import { type DialectName } from "./dialect.ts"
 import { PostgresFailure, refusal } from "./failure.ts"
-import { type LaneName } from "#backends/metadata/lanes.ts"
+import { type LaneName } from "#backends/metadata/call-classes.ts"
 import { type PostgresServers } from "./servers.ts"
 import { type Statement } from "./statements.ts"
 

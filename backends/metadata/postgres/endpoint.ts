@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
-import { isBulkLane, LANE_CONNECTIONS, type LaneName } from "#backends/metadata/lanes.ts"
+import { isBulkLane, LANE_CONNECTIONS, type LaneName } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { type DatabaseServerState } from "#core/ports/database-servers.ts"
@@ -20,7 +20,7 @@ import {
   standbyMessage,
   TOO_MANY_CONNECTIONS
 } from "./failure.ts"
-import { Lane } from "./lane.ts"
+import { Lane } from "./connection-pool.ts"
 import { type PostgresServer } from "./login.ts"
 import { sessionStatements } from "./statements.ts"
 

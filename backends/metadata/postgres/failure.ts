@@ -9,7 +9,7 @@
  *   committed. An unknown SQLSTATE guarantees nothing.
  * - The classification never depends on the text of a message, and no message contains a password.
  */
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 
 /** What a failure affects: the statement, its connection or the whole server. */

@@ -10,7 +10,7 @@ import { type ConnectionOptions, createSecureContext, getCACertificates } from "
 import { Redacted } from "effect"
 import pg from "pg"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { addressOf, INVALID_AUTHORIZATION, type PostgresFailure, refusal, type ServerName } from "./failure.ts"
 import { parserOf } from "./types.ts"
 

@@ -5,13 +5,13 @@
  * newer than this program is left unchanged.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { FORMAT_LEVEL_NOTE } from "#core/model/format-note.ts"
+import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
 import { type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNDEFINED_TABLE } from "./failure.ts"
 import { type SchemaSession, withGuard } from "./migration-guard.ts"
 import { bootstrapStatements, MIGRATIONS, migrationStatements, SCHEMA_VERSION, statementsOf } from "./migrations.ts"
-import { type Placement } from "./placement.ts"
-import { placeRegions } from "./placer.ts"
+import { type Placement } from "./region-config.ts"
+import { placeRegions } from "./configure-regions.ts"
 import { historyStatements, sessionStatements, type Statement } from "./statements.ts"
 import { versionAt } from "#backends/metadata/schema-level.ts"
 

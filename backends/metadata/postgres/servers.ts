@@ -10,7 +10,7 @@
  * - A failover must not lead to a different database, so each new connection checks the database's id.
  * - This class never sends a statement twice.
  */
-import { type LaneName } from "#backends/metadata/lanes.ts"
+import { type LaneName } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type DatabaseServer, type DatabaseServerState } from "#core/ports/database-servers.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"

@@ -6,7 +6,7 @@
  * by a pause, in which other processes can take the database's write lock.
  */
 import { Effect, Semaphore } from "effect"
-import { isBulkLane, type LaneName } from "#backends/metadata/lanes.ts"
+import { isBulkLane, type LaneName } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 
 export class BulkTurns {

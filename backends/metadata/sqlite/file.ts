@@ -12,7 +12,7 @@
  * locks on it.
  */
 import { statSync } from "node:fs"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import type { FileIdentity, Failure, SqliteOptions } from "./messages.ts"
 import { SqliteFailure } from "./open.ts"
 

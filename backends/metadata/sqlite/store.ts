@@ -32,7 +32,7 @@ import {
   makeStoreFromCalls
 } from "#backends/metadata/store-calls.ts"
 import { watchThread } from "#backends/running-threads.ts"
-import { laneOf } from "#backends/metadata/lanes.ts"
+import { laneOf } from "#backends/metadata/call-classes.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"

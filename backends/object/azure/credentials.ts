@@ -14,7 +14,7 @@
  * over TLS or to the local machine. Emulators do not support identities, so the agent does not use the machine's
  * managed identity with an emulator. Anonymous access is refused, because it does not allow writes.
  */
-import { isAzureEmulator } from "#core/model/azure-endpoint.ts"
+import { isAzureEmulator } from "#core/ports/cloud-endpoints.ts"
 import { type StoreAccess } from "#backends/object/store-access.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type AzureEnvironment, type AzureIdentity, azureIdentity, given, isPrivate } from "./identity.ts"

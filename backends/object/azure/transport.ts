@@ -19,7 +19,7 @@ import {
 } from "@azure/storage-blob"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { type HttpResponse, type HttpConnections } from "#backends/object/http/connections.ts"
 

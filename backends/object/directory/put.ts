@@ -20,7 +20,7 @@ import { blockingCalls } from "./call.ts"
 import type { DirectoryCall } from "./call.ts"
 import { DirectoryFault, errnoOf, isAbsence } from "./error.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
-import { ChunkCursor } from "#core/model/chunk-cursor.ts"
+import { ChunkCursor } from "#backends/chunk-cursor.ts"
 
 const { open, writev, fdatasync, link, rename, fstat, stat, close, unlink } = blockingCalls
 

@@ -11,8 +11,8 @@
  * gives up earlier. A slow system call therefore never reads or writes memory that has been leased again.
  */
 import { Worker } from "node:worker_threads"
-import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ByteRange, ObjectBytes } from "#core/ports/object-store.ts"

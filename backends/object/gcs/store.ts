@@ -22,7 +22,7 @@ import {
   type ObjectStore,
   type ObjectStoreError
 } from "#core/ports/object-store.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { crcText, rangeHeader } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"

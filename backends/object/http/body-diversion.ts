@@ -15,7 +15,7 @@
 import type { Agent } from "node:http"
 import type { OnReadOpts, Socket } from "node:net"
 import { KiB } from "#core/model/byte-units.ts"
-import { copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 
 const READ_BYTES = 64 * KiB
 const END_OF_HEAD = "\r\n\r\n"

@@ -1,7 +1,7 @@
 /** Connects an effect of the `ObjectStore` interface with the promise-based code of the S3, Google and Azure adapters. */
 import { Effect } from "effect"
-import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import type { ObjectStoreError } from "#core/ports/object-store.ts"
 import { WorkPriority } from "#core/ports/workers.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"

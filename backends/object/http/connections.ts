@@ -11,8 +11,8 @@
  */
 import type { IncomingHttpHeaders } from "node:http"
 import { Budget } from "#core/model/budget.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { bytesOf } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ProxyVariables } from "#backends/object/store-access.ts"

@@ -6,7 +6,7 @@
  * share one computation. The result is not kept, because the chunks may change after their PUTs have ended.
  */
 import { setImmediate } from "node:timers/promises"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import type { ObjectBody } from "#core/ports/object-store.ts"
 import { crcText } from "#backends/object/bytes.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"

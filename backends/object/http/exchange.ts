@@ -12,10 +12,10 @@
 import * as http from "node:http"
 import * as https from "node:https"
 import { type Socket } from "node:net"
-import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 import { targetOf } from "#backends/object/bytes.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { ChunkCursor } from "#core/model/chunk-cursor.ts"
+import { ChunkCursor } from "#backends/chunk-cursor.ts"
 import { BodyDiversion } from "./body-diversion.ts"
 import type { SocketPool } from "./socket-pool.ts"
 

@@ -1,7 +1,7 @@
 /** Checks that a response contains the range of the object that was requested [pure]. */
 import type { ByteRange, ObjectBytes } from "#core/ports/object-store.ts"
 import { cloudFault } from "./fault.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 
 const PAST_END = "the range starts at or after the end"

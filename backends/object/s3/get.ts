@@ -11,7 +11,7 @@
  */
 import { GetObjectCommand, type GetObjectCommandOutput, type S3Client } from "@aws-sdk/client-s3"
 import { type ByteRange, type ObjectBytes } from "#core/ports/object-store.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { rangeHeader, resolveRange } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { computeDigest } from "#backends/object/http/digest.ts"

@@ -1,5 +1,5 @@
 /** Returns the IAM action and resource that an operation on an AWS bucket needs [pure]. */
-import { partitionOfRegion } from "#core/model/aws-partition.ts"
+import { partitionOfRegion } from "#core/ports/cloud-endpoints.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
 export const s3Permission = (place: {

@@ -8,7 +8,7 @@ import { type AgentDenials, type ReportedDenial } from "#core/authorization/deni
 import { type Acl, EVERYBODY, type Resource, type ResourceType, WILDCARD } from "#core/security/acl.ts"
 import { hasOperation, operationsOf } from "#core/security/operation-set.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"
-import { isoSeconds } from "#regions/status/words.ts"
+import { isoSeconds } from "#core/model/text/formatting.ts"
 import { type ClusterFlags } from "../shared/cluster-client.ts"
 import { printable, textTable } from "../shared/output.ts"
 

@@ -1,7 +1,7 @@
 /** The flags and help of `meridian agent`. */
 import { Flag } from "effect/cli"
 import { limits } from "#core/model/limits.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { version } from "../../version.ts"
 import { HEALTH_DEFAULTS } from "../health/probe.ts"
 import {

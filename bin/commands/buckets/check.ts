@@ -7,7 +7,7 @@
  */
 import { randomBytes, randomUUID } from "node:crypto"
 import { Effect, Option, Schedule, Schema, type Scope } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type KeptOfDeleted, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
 import { inspectBucket } from "#replication/buckets/bucket-identity.ts"

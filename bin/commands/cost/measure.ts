@@ -1,6 +1,6 @@
 /** Reads the /metrics of running agents for `meridian cost`. It needs no metrics database, so it works on any cluster. */
 import { Effect } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { computeLoad, type Measured, parseSamples, type Reading } from "#replication/cost/measured-load.ts"
 import { programLimits } from "../../limits.ts"

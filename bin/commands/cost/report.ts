@@ -1,6 +1,6 @@
 /** Formats the output of `meridian cost` [pure], as tables or as one JSON document. */
 import { GiB, MiB } from "#core/model/byte-units.ts"
-import { percentText } from "#regions/status/words.ts"
+import { percentText } from "#core/model/text/formatting.ts"
 import { type PlacedReport } from "#replication/cost/by-placement.ts"
 import { COST_KINDS, HOURS_PER_MONTH, total } from "#replication/cost/cost-model.ts"
 import { type CostReport, putsPerMonth, savedPerMonth } from "#replication/cost/estimate.ts"

@@ -9,9 +9,9 @@
 import { Effect, Fiber, type Scope } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type ClusterError } from "#core/client/cluster-error.ts"
-import { eachRecord } from "#core/client/consumer.ts"
-import { fetchOnce } from "#core/client/fetch-once.ts"
-import { listOffsetsAt, type PartitionOffset } from "#core/client/list-offsets.ts"
+import { eachRecord } from "#core/client/reading/consumer.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import {
   fetchStableOffsets,
   fetchTransactionVersion,

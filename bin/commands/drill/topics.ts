@@ -1,7 +1,7 @@
 /** The drill's temporary topics. */
 import { Effect, type Scope } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
-import { createTopic, deleteTopic } from "#core/client/topics.ts"
+import { createTopic, deleteTopic } from "#core/client/admin/topics.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"

@@ -7,7 +7,7 @@
 import { get } from "node:http"
 import { parseArgs } from "node:util"
 import { isObject, parseJson } from "#core/model/json.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 
 export const PROBES = ["live", "started", "ready"] as const
 

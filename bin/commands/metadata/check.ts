@@ -15,7 +15,7 @@ import {
   type Inspection
 } from "#backends/metadata/postgres/inspection.ts"
 import { checkHost } from "#backends/metadata/sqlite/host.ts"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { survivalText } from "#regions/status/words.ts"
 import { databaseRegions, type MetadataLocation, type PostgresEndpoint } from "#regions/topology/metadata.ts"
 import { type Topology } from "#regions/topology/topology.ts"

@@ -1,6 +1,6 @@
 /** `meridian mirror carry-over`: appends the records that reached the source after the promotion to the promoted topics. */
 import { Effect } from "effect"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { type CarriedCounts, NOTHING_CARRIED, sumOfCounts } from "#replication/mirror/carry-over/carry-over.ts"
 import { type LatePartitions } from "#replication/mirror/carry-over/late-ranges.ts"
 import { programLimits } from "../../limits.ts"

@@ -7,11 +7,11 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type Problem, problemText } from "#core/config/problem.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
-import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/mirror-document.ts"
-import { type SendMirrorCommand } from "#replication/mirror/partition-check.ts"
+import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
+import { type SendMirrorCommand } from "#replication/mirror/verify/partition-check.ts"
 import {
   abandonedCopyLines,
   feedLossesOf,
@@ -19,8 +19,8 @@ import {
   nameConflictLines,
   namesText,
   problemsOf
-} from "#replication/mirror/problems.ts"
-import { EXCLUDING, isSelected } from "#replication/mirror/topic-patterns.ts"
+} from "#replication/mirror/status/problems.ts"
+import { EXCLUDING, isSelected } from "#replication/mirror/document/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/read-text-file.ts"

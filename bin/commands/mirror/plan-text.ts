@@ -16,7 +16,7 @@ import {
   STEP_WORDS,
   syncText
 } from "#regions/status/mirror-words.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 import { type Detail, shortened } from "./text.ts"

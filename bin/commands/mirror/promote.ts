@@ -3,8 +3,8 @@
  * and everything is copied, or until the agent refuses the promotion.
  */
 import { Effect } from "effect"
-import { plural } from "#regions/status/words.ts"
-import { isInProgress, type Promotion } from "#replication/mirror/promotion.ts"
+import { plural } from "#core/model/text/formatting.ts"
+import { isInProgress, type Promotion } from "#replication/mirror/promotion/promotion.ts"
 import { programLimits } from "../../limits.ts"
 import { failed } from "../../process/command-failed.ts"
 import { linesText, listed, print } from "../shared/output.ts"

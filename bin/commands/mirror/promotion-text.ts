@@ -1,11 +1,11 @@
 /** Formats the output of `meridian mirror promote` [pure]. */
-import { durationText, plural } from "#regions/status/words.ts"
+import { durationText, plural } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
-import { type MirrorStatus } from "#replication/mirror/mirror-status.ts"
-import { contactText, producersText } from "#replication/mirror/problems.ts"
-import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promoted-topics.ts"
-import { type Promotion } from "#replication/mirror/promotion.ts"
-import { changesBetween, type Snapshot } from "#replication/mirror/source-activity.ts"
+import { type MirrorStatus } from "#replication/mirror/status/mirror-status.ts"
+import { contactText, producersText } from "#replication/mirror/status/problems.ts"
+import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promotion/promoted-topics.ts"
+import { type Promotion } from "#replication/mirror/promotion/promotion.ts"
+import { changesBetween, type Snapshot } from "#replication/mirror/promotion/source-activity.ts"
 import { type Lines, linesText, listed } from "../shared/output.ts"
 import { type Detail, forecastLines, groupsText, shortened, TRANSACTIONAL } from "./text.ts"
 

@@ -1,6 +1,6 @@
 /** `meridian mirror rollback`: repeats the rollback request until the source owns the topics again, or the agent refuses. */
 import { Effect } from "effect"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { isRollbackInProgress, type Rollback, type RollbackTopic } from "#replication/mirror/ownership/rollback.ts"
 import { programLimits } from "../../limits.ts"
 import { failed } from "../../process/command-failed.ts"

@@ -1,7 +1,7 @@
 /** Formats the output of `meridian mirror status` [pure]. */
-import { bytesText, countText, durationText, plural } from "#regions/status/words.ts"
-import { type MirrorStatus, type Progress, type TopicStatus } from "#replication/mirror/mirror-status.ts"
-import { problemsOf } from "#replication/mirror/problems.ts"
+import { bytesText, countText, durationText, plural } from "#core/model/text/formatting.ts"
+import { type MirrorStatus, type Progress, type TopicStatus } from "#replication/mirror/status/mirror-status.ts"
+import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 import { groupsText, summaryText, TRANSACTIONAL } from "./text.ts"

@@ -2,13 +2,13 @@
  * Formats the output of `meridian mirror apply` and `list` [pure]. Names come from another cluster, so all output
  * passes through `linesText`, which escapes them.
  */
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { type MirrorSummary } from "#replication/mirror/commands.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
-import { type GroupSync } from "#replication/mirror/mirror-report.ts"
+import { type GroupSync } from "#replication/mirror/status/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
-import { type PlacementChange, subjectOf } from "#replication/mirror/placement-changes.ts"
-import { type SourcePreview } from "#replication/mirror/preview.ts"
+import { type PlacementChange, subjectOf } from "#replication/mirror/document/placement-changes.ts"
+import { type SourcePreview } from "#replication/mirror/document/preview.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 
 export interface Detail {

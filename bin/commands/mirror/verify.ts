@@ -1,7 +1,7 @@
 /** `meridian mirror verify`: compares each mirror topic with its source, and reports how much was compared. */
 import { Effect } from "effect"
-import { bytesText, plural } from "#regions/status/words.ts"
-import { type CheckedPartition, checkPartition, verdictOf } from "#replication/mirror/partition-check.ts"
+import { bytesText, plural } from "#core/model/text/formatting.ts"
+import { type CheckedPartition, checkPartition, verdictOf } from "#replication/mirror/verify/partition-check.ts"
 import { failed } from "../../process/command-failed.ts"
 import { linesText, print, printable } from "../shared/output.ts"
 import { patternsOf, type Send, type TopicFlags, withCluster } from "./mirror.ts"

@@ -6,7 +6,7 @@
  * any agent starts, so that a mistake produces one error line.
  */
 import { Effect, Logger, Redacted } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { isPostgresUrl, parsePostgresUrl, type PostgresLocation } from "#regions/topology/postgres-url.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"

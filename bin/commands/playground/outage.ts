@@ -8,7 +8,7 @@
 import { type ChildProcess, spawn } from "node:child_process"
 import { existsSync, renameSync } from "node:fs"
 import { Effect, type Scope } from "effect"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { programLimits } from "../../limits.ts"
 import { explainFileError } from "../../process/file-error.ts"

@@ -4,7 +4,7 @@
  * The topology file uses relative paths, so a playground's directory can be moved.
  */
 import { assert } from "#core/model/assert.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { type ClientListener, listenersOf, type TopologyListener } from "#regions/topology/listeners.ts"
 import { type TopologyRegion } from "#regions/topology/topology.ts"

@@ -1,6 +1,7 @@
 /** Formats the summary that a playground prints when it is ready: its addresses, and commands to try [pure]. */
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/security/security-protocol.ts"
-import { agentGroupText, plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
+import { agentGroupText } from "#regions/status/words.ts"
 import { shownHost } from "../../process/host-name.ts"
 import { type PlaygroundAddress } from "./address.ts"
 import { type AgentPlan } from "./plan.ts"

@@ -6,7 +6,7 @@
  */
 import { problemText } from "#core/config/problem.ts"
 import { overrideOfFlag } from "#core/config/setting-sources.ts"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { hasSasl, hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/security/security-protocol.ts"
 import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION } from "./plan.ts"

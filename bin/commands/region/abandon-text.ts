@@ -1,7 +1,7 @@
 /** Formats the output of `meridian region abandon` [pure]. */
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type AbandonResponse, type ReportedLoss } from "#replication/buckets/abandon-command.ts"
-import { isoSeconds, plural } from "#regions/status/words.ts"
+import { isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 
 /** Returns whether the loss was found by a dry run, and has not been given up yet. */

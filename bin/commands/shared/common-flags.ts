@@ -1,7 +1,7 @@
 /** The flags that several commands share, and the helpers that load and run a command's module. */
 import { Effect, Option } from "effect"
 import { Command, Flag, GlobalFlag } from "effect/cli"
-import { PORT_MAX } from "#core/model/port.ts"
+import { PORT_MAX } from "#core/model/host.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 
 /** Records whether the current command runs until it is stopped, which determines its exit code. */

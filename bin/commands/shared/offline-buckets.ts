@@ -1,6 +1,6 @@
 /** Opens the buckets for commands that work whether or not agents are running. It creates nothing. */
 import { Effect, type Scope } from "effect"
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { claimOf, clusterOf, inspectBucket } from "#replication/buckets/bucket-identity.ts"

@@ -1,6 +1,6 @@
 /** Helpers for writing a command's results to standard output, without log events. */
 import { Effect, Logger, type Scope } from "effect"
-import { escapeInvisible } from "#core/model/user-text.ts"
+import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 
 /** Runs a command without a logger, because its result contains everything that the user needs. */

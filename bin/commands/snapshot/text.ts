@@ -1,5 +1,5 @@
 /** Formats the output of `meridian snapshot` [pure]. */
-import { firstItemsText, isoSeconds, plural } from "#regions/status/words.ts"
+import { firstItemsText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { type WaitedFor } from "#replication/snapshots/create-snapshot.ts"
 import { type SnapshotRanges, type SnapshotSummary, type TopicRanges } from "#replication/snapshots/snapshot-report.ts"
 import { linesText, printable, textTable } from "../shared/output.ts"

@@ -4,12 +4,10 @@
  */
 import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#regions/status/cluster-status.ts"
 import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
+import { agoText, bytesText, countText } from "#core/model/text/formatting.ts"
 import {
   agentGroupText,
-  agoText,
   lossTone,
-  bytesText,
-  countText,
   isNear,
   limitTexts,
   peerProofTexts,

@@ -4,7 +4,7 @@
  */
 import { Effect } from "effect"
 import { agentLimits } from "#core/agent/limits.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { type StorageStatus, type Undeleted } from "#replication/garbage-collection/storage-command.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { type ClusterFlags, readClusterTarget, sendClusterCommand } from "../shared/cluster-client.ts"

@@ -1,7 +1,8 @@
 /** Formats the output of `meridian storage status` [pure]. */
 import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
-import { bytesText, countText, durationText, isoSeconds, plural, storedTopicText } from "#regions/status/words.ts"
+import { bytesText, countText, durationText, isoSeconds, plural } from "#core/model/text/formatting.ts"
+import { storedTopicText } from "#regions/status/words.ts"
 import {
   type MergeLimit,
   type PlacementStorage,

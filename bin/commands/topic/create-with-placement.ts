@@ -2,8 +2,8 @@
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { ClusterError } from "#core/client/cluster-error.ts"
-import { topicConfigs } from "#core/client/topic-configs.ts"
-import { createTopic } from "#core/client/topics.ts"
+import { topicConfigs } from "#core/client/admin/topic-configs.ts"
+import { createTopic } from "#core/client/admin/topics.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { programLimits } from "../../limits.ts"
 

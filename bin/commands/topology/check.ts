@@ -1,6 +1,6 @@
 /** `meridian topology check`: validates a topology, and the secrets and certificates that it refers to. */
 import { Clock, Effect } from "effect"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"

@@ -8,7 +8,7 @@ import { hostname, userInfo } from "node:os"
 import { Effect, Layer, type Scope } from "effect"
 import * as SystemEntropy from "#backends/entropy.ts"
 import { type CommandRefused } from "#core/agent/cluster-commands.ts"
-import { withAuthor } from "#core/agent/direct-change-audit.ts"
+import { withAuthor } from "#core/agent/security/direct-change-audit.ts"
 import {
   type ListedCredential,
   listUsers,
@@ -16,7 +16,7 @@ import {
   storeUsers,
   type StoreUsers,
   type UserChange
-} from "#core/agent/users-command.ts"
+} from "#core/agent/security/users-command.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { directLog } from "#core/log/upkeep/direct-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"

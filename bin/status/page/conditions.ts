@@ -15,7 +15,7 @@ import {
   isLive,
   isServing
 } from "#regions/status/cluster-status.ts"
-import { agoText, plural } from "#regions/status/words.ts"
+import { agoText, plural } from "#core/model/text/formatting.ts"
 
 /** Each tone is also a CSS class. */
 export type Tone = "good" | "planned" | "unknown" | "warning" | "bad"

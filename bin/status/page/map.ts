@@ -5,7 +5,7 @@
  * dots show traffic: segments written to another region's bucket, and reads from that bucket.
  */
 import { type ClusterStatus, type RegionStatus } from "#regions/status/cluster-status.ts"
-import { bytesText, countText } from "#regions/status/words.ts"
+import { bytesText, countText } from "#core/model/text/formatting.ts"
 import { isEvacuated, regionCondition } from "./conditions.ts"
 import { draw, make, setClass, setText } from "./dom.ts"
 import { type Card, type Point, stageOf, linkPath } from "./layout.ts"

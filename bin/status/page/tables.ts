@@ -13,19 +13,8 @@ import {
   type Traffic
 } from "#regions/status/cluster-status.ts"
 import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
-import {
-  agentGroupText,
-  agoText,
-  bytesText,
-  countText,
-  durationText,
-  isNear,
-  limitTexts,
-  percentText,
-  roleNotices,
-  rolesText,
-  transactionTexts
-} from "#regions/status/words.ts"
+import { agoText, bytesText, countText, durationText, percentText } from "#core/model/text/formatting.ts"
+import { agentGroupText, isNear, limitTexts, roleNotices, rolesText, transactionTexts } from "#regions/status/words.ts"
 import { agentCondition, bucketCondition, type Condition, topicCondition } from "./conditions.ts"
 import { byId, make, setText } from "./dom.ts"
 import { inNameOrder, inPartitionOrder, type Listing } from "./paging.ts"

@@ -3,7 +3,7 @@
  *
  * A request passes through these steps. The requests of one connection run the first two steps concurrently.
  * 1. If the log state may be too old to refuse the request, the handler waits for a log barrier.
- * 2. Worker threads validate the batches of a heavy request (core/produce/request-validator.ts).
+ * 2. Worker threads validate the batches of a heavy request (core/produce/admission/request-validator.ts).
  * 3. In the order of the connection's requests, the batches are admitted (produce-admission.ts) and join the open
  *    segment, without a wait in between. A pending snapshot may first delay a transactional request (snapshot-holds.ts).
  *    The batches of a mirror with `forward` go to its source instead (core/produce/write-forwarding.ts).
@@ -28,23 +28,28 @@ import { transactionalIdResource } from "#core/security/acl.ts"
 import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type WorkerLost } from "#core/ports/workers.ts"
-import { RequestValidator } from "#core/produce/request-validator.ts"
+import { RequestValidator } from "#core/produce/admission/request-validator.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { confirmState, findTopic } from "#core/server/topic-lookup.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
-import { confirmIfMissingOrDenied } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 import { defineHandler } from "../handler.ts"
 import { delayIfLate } from "../late-requests/transactions.ts"
-import { admitBatches, batchesToValidate, type PendingProduce, referenceOf } from "../produce-admission.ts"
-import { prepareConfirmation } from "../produce-confirmation.ts"
-import { allRefused, fillInOutcomes, respond, type TopicResponses } from "../produce-response.ts"
-import { needsReview, reviewRetry } from "../retry-review.ts"
-import { delayWhileHeldBack } from "../snapshot-holds.ts"
-import { isProducerOf, transactionalProducerIdsOf } from "../transactional-batches.ts"
+import {
+  admitBatches,
+  batchesToValidate,
+  type PendingProduce,
+  referenceOf
+} from "#core/produce/admission/produce-admission.ts"
+import { prepareConfirmation } from "#core/produce/retries/produce-confirmation.ts"
+import { allRefused, fillInOutcomes, respond, type TopicResponses } from "#core/produce/produce-response.ts"
+import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
+import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
+import { isProducerOf, transactionalProducerIdsOf } from "#core/produce/admission/transactional-batches.ts"
 
 export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (request, context, access) => {
   const { acks, transactionalId } = request

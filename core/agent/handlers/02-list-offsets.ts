@@ -36,8 +36,8 @@ import {
   repeatedOf
 } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
-import { isPinnedElsewhere } from "../replicas.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
+import { isPinnedElsewhere } from "../topics/replicas.ts"
 
 type PartitionRequest = RequestOf<typeof ListOffsets>["topics"][number]["partitions"][number]
 type PartitionResponse = ResponseInput<typeof ListOffsets>["topics"][number]["partitions"][number]

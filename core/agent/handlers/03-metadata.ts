@@ -39,7 +39,7 @@ import { type AgentServices, defineHandler } from "../handler.ts"
 import { EncodedReply, type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
-import { defaultReplicationFactor, describePartition } from "../replicas.ts"
+import { defaultReplicationFactor, describePartition } from "../topics/replicas.ts"
 import {
   type Certainty,
   errorOfMissing,
@@ -53,8 +53,8 @@ import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Request = RequestOf<typeof Metadata>
 type TopicResponse = ResponseInput<typeof Metadata>["topics"][number]

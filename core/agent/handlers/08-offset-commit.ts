@@ -16,7 +16,7 @@ import { MIRROR_CLIENT_HOST } from "#core/model/mirror-config.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { onGroup } from "../group-handler.ts"
+import { onGroup } from "../groups/group-handler.ts"
 import { commitUnlessLate } from "../late-requests/offsets.ts"
 import {
   type Certainty,
@@ -28,7 +28,7 @@ import {
 } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
-import { authorizeTopic, confirmIfMissingOrDenied } from "../access-checks.ts"
+import { authorizeTopic, confirmIfMissingOrDenied } from "../security/access-checks.ts"
 import { defineHandler, type AgentServices } from "../handler.ts"
 
 type Request = RequestOf<typeof OffsetCommit>

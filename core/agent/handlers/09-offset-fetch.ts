@@ -20,7 +20,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
 import { groupResource, topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type GroupRequest = RequestOf<typeof OffsetFetch>["groups"][number]
 type GroupResponse = ResponseOf<typeof OffsetFetch>["groups"][number]

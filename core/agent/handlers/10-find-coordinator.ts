@@ -19,20 +19,24 @@ import { type Access } from "#core/authorization/access.ts"
 import { type Broker } from "#core/ports/cluster-view.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
-import { transactionalIdProblem, transactionBrokerOf, waitForTransactions } from "../transaction-handler.ts"
-import { TRANSACTIONS_NOT_ENABLED } from "../transactional-batches.ts"
-import { expectMissingOffsets } from "../stalled-offsets.ts"
-import { groupBrokerOf } from "../group-handler.ts"
+import {
+  transactionalIdProblem,
+  transactionBrokerOf,
+  waitForTransactions
+} from "../transactions/transaction-handler.ts"
+import { TRANSACTIONS_NOT_ENABLED } from "#core/produce/admission/transactional-batches.ts"
+import { expectMissingOffsets } from "../transactions/stalled-offsets.ts"
+import { groupBrokerOf } from "../groups/group-handler.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { CONSUMER_OFFSETS } from "#core/model/internal-topics.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { agentLimits } from "../limits.ts"
 import { topicIdOf } from "#core/model/topic-id.ts"
-import { defaultReplicationFactor } from "../replicas.ts"
+import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { groupResource, transactionalIdResource } from "#core/security/acl.ts"
-import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1

@@ -16,7 +16,7 @@ import { joinDefaults } from "#core/groups/group-event.ts"
 import { type JoinResponse } from "#core/groups/group-types.ts"
 import { JoinGroup } from "#core/protocol/api/11-join-group.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { groupHandler, onGroup } from "../group-handler.ts"
+import { groupHandler, onGroup } from "../groups/group-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 
 export const joinGroupApi = defineGroupApi({

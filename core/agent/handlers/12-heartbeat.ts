@@ -9,7 +9,7 @@
 import { Effect } from "effect"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
-import { isGroupElsewhere, submitToCoordinator, onGroup } from "../group-handler.ts"
+import { isGroupElsewhere, submitToCoordinator, onGroup } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
 import { isStableMember } from "#core/groups/stored-members.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

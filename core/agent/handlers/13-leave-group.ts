@@ -10,7 +10,7 @@ import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { type LeaveResponse } from "#core/groups/group-types.ts"
 import { LeaveGroup } from "#core/protocol/api/13-leave-group.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
-import { groupHandler, onGroup } from "../group-handler.ts"
+import { groupHandler, onGroup } from "../groups/group-handler.ts"
 
 /** From this version on several members may leave at once. */
 const MANY_VERSION = 3

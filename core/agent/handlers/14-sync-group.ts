@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { type SyncResponse } from "#core/groups/group-types.ts"
 import { SyncGroup } from "#core/protocol/api/14-sync-group.ts"
-import { groupHandler, onGroup } from "../group-handler.ts"
+import { groupHandler, onGroup } from "../groups/group-handler.ts"
 
 const NO_BYTES = Buffer.alloc(0)
 

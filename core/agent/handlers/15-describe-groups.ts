@@ -13,7 +13,7 @@ import { describeGroup } from "#core/groups/group-views.ts"
 import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { errorMessageOf } from "#core/protocol/error-message.ts"
-import { describingHandler, withOperations } from "../group-handler.ts"
+import { describingHandler, withOperations } from "../groups/group-handler.ts"
 import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 
 type Described = ResponseInput<typeof DescribeGroups>["groups"][number]

@@ -10,11 +10,11 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { listGroups as listedGroups } from "#core/groups/group-views.ts"
 import { ListGroups } from "#core/protocol/api/16-list-groups.ts"
-import { groupBrokerOf, submitToCoordinator } from "../group-handler.ts"
+import { groupBrokerOf, submitToCoordinator } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
 import { CLUSTER, groupResource } from "#core/security/acl.ts"
-import { confirmIfDenied } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { confirmIfDenied } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 export const listGroupsApi = defineGroupApi({
   api: ListGroups,

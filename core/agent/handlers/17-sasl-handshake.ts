@@ -5,7 +5,7 @@
 import { Effect } from "effect"
 import { SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
 import { NO_HANDSHAKE_EXPECTED } from "#core/server/sasl-session.ts"
-import { OPEN } from "../access-rule.ts"
+import { OPEN } from "../security/access-rule.ts"
 import { defineHandler } from "../handler.ts"
 
 export const saslHandshake = defineHandler(SaslHandshake, OPEN, () => ({ mechanism }, { login, apiVersion, park }) => {

@@ -18,7 +18,7 @@ import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { featuresEpochOf, featuresOf } from "../features.ts"
 import { defineHandler, type Handler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { OPEN } from "../access-rule.ts"
+import { OPEN } from "../security/access-rule.ts"
 
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 

@@ -11,8 +11,8 @@ import { type ResponseInput } from "#core/protocol/schema.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { inSnapshotText } from "../snapshot-holds.ts"
-import { mirrorProblem } from "../mirrored-topics.ts"
+import { inSnapshotText } from "../topics/snapshot-holds.ts"
+import { mirrorProblem } from "../topics/mirrored-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import {
@@ -26,9 +26,9 @@ import { type Access } from "#core/authorization/access.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
-import { TOPIC_DENIED } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
-import { fedBackProblem } from "../fed-back-topics.ts"
+import { TOPIC_DENIED } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
+import { fedBackProblem } from "../topics/fed-back-topics.ts"
 
 type TopicResult = ResponseInput<typeof DeleteTopics>["responses"][number]
 

@@ -20,8 +20,8 @@ import { defineHandler } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 import { CLUSTER } from "#core/security/acl.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
-import { confirmIfDenied } from "../access-checks.ts"
-import { clusterDenial, PER_RESOURCE } from "../access-rule.ts"
+import { confirmIfDenied } from "../security/access-checks.ts"
+import { clusterDenial, PER_RESOURCE } from "../security/access-rule.ts"
 
 export const clusterCommand = defineHandler(ClusterCommand, PER_RESOURCE, ({ commands, log }) =>
   Effect.fnUntraced(function* (request, { principal, peer }, access) {

@@ -17,10 +17,10 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { dynamicConfigsOf } from "../resource-configs.ts"
-import { submitTransactionCommand } from "../transaction-handler.ts"
+import { dynamicConfigsOf } from "../topics/resource-configs.ts"
+import { submitTransactionCommand } from "../transactions/transaction-handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type RequiredPermission } from "../access-rule.ts"
+import { type RequiredPermission } from "../security/access-rule.ts"
 import { CLUSTER, transactionalIdResource } from "#core/security/acl.ts"
 
 /** No producer id, or no epoch. */

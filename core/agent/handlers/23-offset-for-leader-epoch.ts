@@ -18,7 +18,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { checkLeaderEpoch, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
 import { CLUSTER, topicResource } from "#core/security/acl.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 const NO_END = Number.MAX_SAFE_INTEGER
 

@@ -21,11 +21,11 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { CLUSTER, topicResource, transactionalIdResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
-import { confirmIfDenied, confirmIfMissingOrDenied } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { confirmIfDenied, confirmIfMissingOrDenied } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
-import { mirroredWriteRefusal } from "../mirrored-topics.ts"
-import { submitTransactionCommand, transactionalIdProblem } from "../transaction-handler.ts"
+import { mirroredWriteRefusal } from "../topics/mirrored-topics.ts"
+import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
 
 type Transaction = RequestOf<typeof AddPartitionsToTxn>["transactions"][number]
 

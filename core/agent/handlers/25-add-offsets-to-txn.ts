@@ -8,10 +8,10 @@ import { Effect } from "effect"
 import { AddOffsetsToTxn } from "#core/protocol/api/25-add-offsets-to-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { groupResource } from "#core/security/acl.ts"
-import { confirmIfDenied } from "../access-checks.ts"
+import { confirmIfDenied } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
-import { expectOffsets } from "../stalled-offsets.ts"
-import { onTransactionalId, submitTransactionCommand } from "../transaction-handler.ts"
+import { expectOffsets } from "../transactions/stalled-offsets.ts"
+import { onTransactionalId, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 
 const bodyOf = (errorCode: number) => ({ throttleTimeMs: 0, errorCode })
 

@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { defineHandler } from "../handler.ts"
-import { failedReply, onTransactionalId, submitTransactionCommand } from "../transaction-handler.ts"
+import { failedReply, onTransactionalId, submitTransactionCommand } from "../transactions/transaction-handler.ts"
 
 const PROTOCOL_2_VERSION = 5
 

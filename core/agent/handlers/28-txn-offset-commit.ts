@@ -21,10 +21,10 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { groupResource, topicResource } from "#core/security/acl.ts"
 import { type Certainty, confirmIfMissing, findPartition } from "#core/server/topic-lookup.ts"
-import { authorizeEach, confirmIfDenied } from "../access-checks.ts"
+import { authorizeEach, confirmIfDenied } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 import { stageUnlessLate } from "../late-requests/offsets.ts"
-import { onTransactionalId, transactionalIdProblem, waitForTransactions } from "../transaction-handler.ts"
+import { onTransactionalId, transactionalIdProblem, waitForTransactions } from "../transactions/transaction-handler.ts"
 
 type Request = RequestOf<typeof TxnOffsetCommit>
 type Response = ResponseInput<typeof TxnOffsetCommit>

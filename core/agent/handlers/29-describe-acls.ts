@@ -11,9 +11,9 @@ import { type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { encodeAcl } from "#core/security/acl-codes.ts"
 import { matchesFilter } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { ACLS_UNCONFIRMED, filterOf } from "../acl-requests.ts"
+import { ACLS_UNCONFIRMED, filterOf } from "../security/acl-requests.ts"
 import { defineHandler } from "../handler.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 const refused = (outcome: Outcome) => ({ throttleTimeMs: 0, ...outcome, resources: [] })
 

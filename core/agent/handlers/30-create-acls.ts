@@ -14,9 +14,9 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import { decodeAcl } from "#core/security/acl-codes.ts"
 import { auditAcls } from "#core/authorization/change-audit.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
-import { NO_AUTHORIZER } from "../acl-requests.ts"
+import { NO_AUTHORIZER } from "../security/acl-requests.ts"
 import { defineHandler } from "../handler.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 const TOO_MANY = refusal(
   errorCodes.POLICY_VIOLATION,

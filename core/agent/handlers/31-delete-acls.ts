@@ -17,9 +17,9 @@ import { confirmState } from "#core/server/topic-lookup.ts"
 import { auditAcls } from "#core/authorization/change-audit.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "../acl-requests.ts"
+import { ACLS_UNCONFIRMED, filterOf, NO_AUTHORIZER } from "../security/acl-requests.ts"
 import { defineHandler } from "../handler.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 type Request = RequestOf<typeof DeleteAcls>
 

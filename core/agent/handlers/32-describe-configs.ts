@@ -11,7 +11,7 @@
  */
 import { Effect } from "effect"
 import { brokerConfigs, clusterConfigs } from "#core/config/broker-config.ts"
-import { agentLimits } from "#core/agent/limits.ts"
+import { agentLimits } from "../limits.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
@@ -22,16 +22,16 @@ import {
   describeClientMetrics,
   describeGroupConfigs,
   describeTopicConfigs
-} from "../config-description.ts"
+} from "../topics/config-description.ts"
 import { errorMessageOf } from "#core/protocol/error-message.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { defaultReplicationFactor } from "../replicas.ts"
-import { dynamicConfigsOf, RESOURCE_TYPES } from "../resource-configs.ts"
+import { defaultReplicationFactor } from "../topics/replicas.ts"
+import { dynamicConfigsOf, RESOURCE_TYPES } from "../topics/resource-configs.ts"
 import { type Certainty, errorOfMissing, findTopic, confirmState } from "#core/server/topic-lookup.ts"
 import { type Access } from "#core/authorization/access.ts"
-import { configDenial } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { configDenial } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Resource = RequestOf<typeof DescribeConfigs>["resources"][number]
 type Result = ResponseInput<typeof DescribeConfigs>["results"][number]

@@ -14,7 +14,7 @@ import { DescribeLogDirs } from "#core/protocol/api/35-describe-log-dirs.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 const LOG_DIR = "/meridian"
 

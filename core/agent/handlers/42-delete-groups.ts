@@ -7,13 +7,13 @@
 import { Effect } from "effect"
 import { defineGroupApi } from "#core/coordinator/group-api.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
-import { submitToCoordinator } from "../group-handler.ts"
+import { submitToCoordinator } from "../groups/group-handler.ts"
 import { groupResource } from "#core/security/acl.ts"
-import { authorizeEach } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { authorizeEach } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
 
 export const deleteGroupsApi = defineGroupApi({

@@ -15,7 +15,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type Certainty, confirmState, confirmIfMissing } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 type Response = ResponseInput<typeof ElectLeaders>
 

@@ -7,11 +7,11 @@
 import { Effect } from "effect"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { alterResources, type Alteration, type ResourceKind } from "../alter-configs.ts"
+import { alterResources, type Alteration, type ResourceKind } from "../topics/alter-configs.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Operation = RequestOf<typeof IncrementalAlterConfigs>["resources"][number]["configs"][number]
 type ConfigMap = ReadonlyMap<string, string>

@@ -10,13 +10,13 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { AlterPartitionReassignments } from "#core/protocol/api/45-alter-partition-reassignments.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { brokersProblem } from "../replicas.ts"
+import { brokersProblem } from "../topics/replicas.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type Certainty, confirmIfMissing } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 type RequestedPartition = RequestOf<typeof AlterPartitionReassignments>["topics"][number]["partitions"][number]
 

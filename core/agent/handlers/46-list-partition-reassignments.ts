@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { ListPartitionReassignments } from "#core/protocol/api/46-list-partition-reassignments.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 const NONE = Effect.succeed({ throttleTimeMs: 0, errorCode: errorCodes.NONE, errorMessage: null, topics: [] })
 

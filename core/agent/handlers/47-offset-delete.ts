@@ -13,12 +13,12 @@ import { offsetDeleteProblem, offsetDeleteTopicProblem } from "#core/groups/grou
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { type RequestOf } from "#core/protocol/schema.ts"
-import { submitToCoordinator, onGroup } from "../group-handler.ts"
+import { submitToCoordinator, onGroup } from "../groups/group-handler.ts"
 import { type Certainty, findPartition, findTopic, confirmIfMissing } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
-import { authorizeEach } from "../access-checks.ts"
+import { authorizeEach } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 
 const refused = (errorCode: number) => ({ errorCode, throttleTimeMs: 0, topics: [] })

@@ -11,7 +11,7 @@ import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 const PERMISSION = onCluster<typeof DescribeClientQuotas>("DescribeConfigs", ({ errorCode }) => ({
   throttleTimeMs: 0,

@@ -13,8 +13,8 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Actor, auditChange } from "#core/authorization/change-audit.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
-import { CLUSTER_DENIED } from "../access-checks.ts"
-import { onCluster } from "../access-rule.ts"
+import { CLUSTER_DENIED } from "../security/access-checks.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 type RequestedEntry = RequestOf<typeof AlterClientQuotas>["entries"][number]
 type EntryResult = ResponseInput<typeof AlterClientQuotas>["entries"][number]

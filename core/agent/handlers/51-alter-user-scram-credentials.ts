@@ -16,10 +16,10 @@ import { credentialOf, SCRAM, scramMechanismOf } from "#core/security/scram.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type RequestContext } from "#core/server/reply.ts"
-import { onCluster } from "../access-rule.ts"
-import { changeCredentials } from "../credential-changes.ts"
+import { onCluster } from "../security/access-rule.ts"
+import { changeCredentials } from "../security/credential-changes.ts"
 import { defineHandler } from "../handler.ts"
-import { rowProblem } from "../security-tables.ts"
+import { rowProblem } from "../security/security-tables.ts"
 
 type Request = RequestOf<typeof AlterUserScramCredentials>
 type Alteration = Request["deletions" | "upsertions"][number]

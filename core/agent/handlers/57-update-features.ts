@@ -12,7 +12,7 @@ import { errorMessageOf } from "#core/protocol/error-message.ts"
 import { featuresOf } from "../features.ts"
 import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { onCluster } from "../access-rule.ts"
+import { onCluster } from "../security/access-rule.ts"
 
 type RequestedUpdate = RequestOf<typeof UpdateFeatures>["featureUpdates"][number]
 

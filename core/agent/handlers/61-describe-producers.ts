@@ -18,8 +18,8 @@ import { defineHandler } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { findPartition, confirmState } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
-import { TOPIC_DENIED } from "../access-checks.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
+import { TOPIC_DENIED } from "../security/access-checks.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
 
 type Request = RequestOf<typeof DescribeProducers>
 type PartitionResponse = ResponseInput<typeof DescribeProducers>["topics"][number]["partitions"][number]

@@ -11,11 +11,11 @@ import { ListTransactions } from "#core/protocol/api/66-list-transactions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { transactionalIdResource } from "#core/security/acl.ts"
 import { confirmState } from "#core/server/topic-lookup.ts"
-import { PER_RESOURCE } from "../access-rule.ts"
-import { groupBrokerOf } from "../group-handler.ts"
+import { PER_RESOURCE } from "../security/access-rule.ts"
+import { groupBrokerOf } from "../groups/group-handler.ts"
 import { defineHandler } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
-import { TRANSACTION_STATES, transactionStartMsOf, transactionStateOf } from "../transaction-states.ts"
+import { TRANSACTION_STATES, transactionStartMsOf, transactionStateOf } from "../transactions/transaction-states.ts"
 
 const refused = (errorCode: number) => ({
   throttleTimeMs: 0,

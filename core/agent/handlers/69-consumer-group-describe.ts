@@ -11,7 +11,7 @@ import { describeConsumerGroup } from "#core/groups/consumer/consumer-views.ts"
 import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-describe.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { errorMessageOf } from "#core/protocol/error-message.ts"
-import { describingHandler, withOperations } from "../group-handler.ts"
+import { describingHandler, withOperations } from "../groups/group-handler.ts"
 import { SUPPORTED_OPERATIONS, AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { topicResource } from "#core/security/acl.ts"
 

@@ -7,7 +7,7 @@
 import { Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { agentLimits } from "../limits.ts"
 
 export const followAborts = (log: CommitLog["Service"]): Effect.Effect<RecentAborts, never, Scope.Scope> =>

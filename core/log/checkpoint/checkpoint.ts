@@ -9,19 +9,19 @@
  * - The state is restored in place. Topics and partitions that still exist remain the same objects, because readers
  *   hold references to them. High watermarks and log starts never decrease.
  */
-import { causeText } from "#core/model/cause-text.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
 import { CheckpointError, checkpointVersionOf, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
 import { restoreSections } from "./checkpoint-sections.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type ConfigResource, type Configs, SECURITY_TABLES } from "#core/log/format/command.ts"
-import { type Configured, type LogEffect, type LogStartMoved } from "#core/log/format/effect.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
-import { type MutableLogState, type AppliedEntry } from "#core/log/state/log-state.ts"
-import { TopicLog } from "#core/log/state/topic-log.ts"
-import { type PartitionLog } from "#core/log/state/partition-log.ts"
-import { areSameConfigs, keyOfResource, sortedConfigs } from "#core/log/state/resource-configs.ts"
+import { logLimits } from "../limits.ts"
+import { type ConfigResource, type Configs, SECURITY_TABLES } from "../format/command.ts"
+import { type Configured, type LogEffect, type LogStartMoved } from "../format/effect.ts"
+import { LEVEL_OF_STORAGE } from "../format/format-level.ts"
+import { type MutableLogState, type AppliedEntry } from "../state/log-state.ts"
+import { TopicLog } from "../state/topic-log.ts"
+import { type PartitionLog } from "../state/partition-log.ts"
+import { areSameConfigs, keyOfResource, sortedConfigs } from "../state/resource-configs.ts"
 
 export { CheckpointError } from "./checkpoint-chunks.ts"
 

@@ -12,10 +12,10 @@
  * - At most `logLimits.commandsHeld` commands are held, each for about `logLimits.commandHeldMs`. They are only in
  *   memory, and are dropped when their stream closes.
  */
-import { type CommitSegment, type SentCommand } from "#core/log/format/command.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type IncomingStream, type QuorumReport } from "#core/log/log-peers.ts"
-import { type ForwardedPuts } from "#core/ports/forwarded-puts.ts"
+import { type CommitSegment, type SentCommand } from "../format/command.ts"
+import { logLimits } from "../limits.ts"
+import { type IncomingStream, type QuorumReport } from "../log-peers.ts"
+import { type ForwardedPuts } from "#core/ports/relayed-puts.ts"
 
 export type Arrival = {
   readonly atMs: number

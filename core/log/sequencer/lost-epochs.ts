@@ -6,9 +6,9 @@
  * the sequencer for at least that waiting time, its next loss is counted as its first. A restart resets the count, and
  * a handover to a preferred agent is not a loss.
  */
-import { BoundedMap } from "#core/model/bounded-map.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { type EpochHolder } from "#core/log/format/effect.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { logLimits } from "../limits.ts"
+import { type EpochHolder } from "../format/effect.ts"
 import { agentRankOf, type RegionPreference } from "./region-preference.ts"
 
 /** The maximum number of processes whose losses are tracked. */

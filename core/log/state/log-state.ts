@@ -11,9 +11,9 @@
  *
  * The state is modified in place, because it is large and rows arrive many times per second.
  */
-import { causeText } from "#core/model/cause-text.ts"
-import { SortedValues } from "#core/model/sorted-values.ts"
-import { Tally } from "#core/model/tally.ts"
+import { causeText } from "#core/model/text/cause-text.ts"
+import { SortedValues } from "#core/model/collections/sorted-values.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { assert } from "#core/model/assert.ts"

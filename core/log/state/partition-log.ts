@@ -8,7 +8,7 @@
  * while the partition has runs or producers.
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
-import { type Tally } from "#core/model/tally.ts"
+import { type Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type BatchSummary, type TransactionStep, type ForwardedBatch } from "../format/command.ts"
 import { type CommittedRun } from "../format/effect.ts"

@@ -8,7 +8,7 @@
  * The producers form a linked list, so that a batch moves its producer to the end without allocating. Most partitions
  * have few producers, and search that list. Only a partition with many producers has an index.
  */
-import { Tally } from "#core/model/tally.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type BatchSummary, type ForwardedBatch } from "../format/command.ts"
 import { type ProducerClaim } from "../features/ownership/feature.ts"

@@ -8,8 +8,8 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { logLimits } from "#core/log/limits.ts"
-import { sizedGroupsOf } from "#core/model/sized-groups.ts"
+import { logLimits } from "../limits.ts"
+import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {
   type IndexPage,

@@ -15,7 +15,7 @@ import { transactionalIdExpirationMsOf } from "#core/config/transaction-configs.
 import { type CommitLog } from "../commit-log.ts"
 import { logLimits } from "../limits.ts"
 import { type TransactionalProducer } from "../features/transactions/transaction-table.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"

@@ -6,7 +6,7 @@ import { type Clock, type Effect } from "effect"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { hostOfPeer } from "#core/model/host.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { saslLimits } from "./limits.ts"
 

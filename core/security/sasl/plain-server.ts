@@ -7,7 +7,7 @@
  */
 import { createHmac, pbkdf2 } from "node:crypto"
 import { Effect, Semaphore } from "effect"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { areSameKeys, credentialOf, SCRAM, SCRAM_MECHANISMS, type ScramCredential } from "../scram.ts"
 import { type CredentialLookup } from "./credential-lookup.ts"
 import { saslLimits } from "./limits.ts"

@@ -3,7 +3,7 @@
  * that its feed has stored. Otherwise they are all offsets after the promotion, or after the end of the feed.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -15,9 +15,9 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { awaitCondition } from "../ownership/holds.ts"
-import { promotedOf, type PromotedTopic } from "../promoted-topics.ts"
-import { listSourceTopics, type SourceTopic } from "../source-cluster.ts"
-import { isSelected } from "../topic-patterns.ts"
+import { promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
+import { listSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
+import { isSelected } from "../document/topic-patterns.ts"
 
 export interface LateRange {
   readonly fromOffset: number

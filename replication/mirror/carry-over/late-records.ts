@@ -22,7 +22,7 @@ import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
-import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source-producer-ids.ts"
+import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source/source-producer-ids.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"

@@ -16,7 +16,7 @@ import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
-import { untranslatedIdOf } from "../source-producer-ids.ts"
+import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { type PromotedPartition } from "./late-ranges.ts"
 import { type Destination, originOf } from "./late-records.ts"
 

@@ -6,7 +6,7 @@
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type BlockedForwarding } from "#regions/status/placement-facts.ts"
-import { type CollectedReports } from "../collected-reports.ts"
+import { type CollectedReports } from "../status/collected-reports.ts"
 import { divergedOf, goneText, isSealed, placeText } from "../mirrored-topic.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
 import { forwardLimits } from "./limits.ts"

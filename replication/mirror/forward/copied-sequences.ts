@@ -10,8 +10,8 @@ import { limits } from "#core/model/limits.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { collisionKeyOf, hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type Copy } from "../copied-batches.ts"
-import { clientProducerIdOf, IDS_PER_TERM } from "../source-producer-ids.ts"
+import { type Copy } from "../copy/copied-batches.ts"
+import { clientProducerIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
 
 /** How the log lists a batch. */
 type Listed = Pick<ForwardedBatch, "producerId"> & Partial<ForwardedBatch>

@@ -4,8 +4,8 @@
  */
 import { Effect, Latch } from "effect"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import {
   type BatchOutcome,
@@ -15,7 +15,7 @@ import {
   UNKNOWN_TOPIC,
   type Waiting
 } from "#core/produce/lanes.ts"
-import { type LostBatches } from "#core/produce/lost-batches.ts"
+import { type LostBatches } from "#core/produce/retries/lost-batches.ts"
 import { keyOf } from "#core/produce/produced-batch.ts"
 import { ForwardError } from "#core/produce/forward-error.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"

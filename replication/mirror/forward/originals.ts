@@ -4,9 +4,9 @@
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
-import { fetchOnce } from "#core/client/fetch-once.ts"
-import { type PartitionOffset } from "#core/client/list-offsets.ts"
-import { compareWithBatch, compareWithStored } from "#core/fetch/original-records.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
+import { compareWithBatch, compareWithStored } from "#core/produce/retries/original-records.ts"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
 import { isAmbiguousId, type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
@@ -14,7 +14,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type Retry } from "#core/records/compare-records.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
-import { untranslatedIdOf } from "../source-producer-ids.ts"
+import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { type Original, originalOf, OriginalScan, type ScanBudget } from "./original-scan.ts"
 
 type Finding = Effect.Effect<Original | undefined, Failure>

@@ -9,7 +9,7 @@
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
-import { type PartitionOffset } from "#core/client/list-offsets.ts"
+import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"

@@ -10,10 +10,10 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { missedOf, missedResource } from "../mirrors-in-log.ts"
-import { missedConfigs, missedIn, type MissedRange } from "../missed-offsets.ts"
+import { missedConfigs, missedIn, type MissedRange } from "../copy/missed-offsets.ts"
 import { hasDiverged, isTwoWay } from "../offsets/two-way-topics.ts"
 import { changeConfigsWhile, isRunning } from "../precondition.ts"
-import { readSourceOffset, readSourcePartition } from "../verify.ts"
+import { readSourceOffset, readSourcePartition } from "../verify/verify.ts"
 
 export const clearStaleNotes = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<void, Failure> {
   const { log, document } = mirror

@@ -1,9 +1,9 @@
 /** Counts the writes that this agent forwards for one mirror, for its report and its metrics [pure]. */
-import { BoundedMap } from "#core/model/bounded-map.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type Mutable } from "effect/Types"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type ForwardedWriter, type ForwardReport, type SwitchedProducer } from "../mirror-report.ts"
+import { type ForwardedWriter, type ForwardReport, type SwitchedProducer } from "../status/mirror-report.ts"
 import { forwardLimits } from "./limits.ts"
 import { switchedKeyOf, type SwitchedWrite } from "./switched-producers.ts"
 

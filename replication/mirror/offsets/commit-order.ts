@@ -14,7 +14,7 @@
  * waiting for the feed, but it may just as well be the newer commit of a group that has returned.
  */
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type GroupPartition, groupPartitionKeyOf } from "./unconfirmed-commits.ts"
 

@@ -13,7 +13,7 @@ import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts
 import { type HeldPack, unpackedMarkersOf } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { decodeFooter } from "#core/segment/segment-format.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -2,7 +2,7 @@
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { residentJumpsOf } from "#core/log/features/offset-maps/offset-maps.ts"
-import { hasOpenTransactions } from "../open-transactions.ts"
+import { hasOpenTransactions } from "../promotion/open-transactions.ts"
 import { isTransactional } from "../mirrored-topic.ts"
 
 export interface OffsetForecast {

@@ -3,7 +3,7 @@
  * They need the offsets of all groups at the source.
  */
 import { Effect } from "effect"
-import { type CommittedOffset, findGroupsWithMembers } from "#core/client/groups.ts"
+import { type CommittedOffset, findGroupsWithMembers } from "#core/client/admin/groups.ts"
 import { hasStoredMembers } from "#core/groups/stored-members.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
@@ -12,7 +12,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { placeText } from "../mirrored-topic.ts"
-import { type SourceGroups } from "../source-groups.ts"
+import { type SourceGroups } from "../source/source-groups.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
 import { findLatestCommit, findRecreated } from "./source-checks.ts"

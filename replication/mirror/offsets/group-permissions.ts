@@ -1,14 +1,14 @@
 /** Finds the groups whose offsets the mirror's user may not commit at the source, without committing any. */
 import { Effect } from "effect"
-import { commitOffsets } from "#core/client/commit-offsets.ts"
+import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../problems.ts"
-import { type SourceGroups } from "../source-groups.ts"
-import { isIncluded } from "../topic-patterns.ts"
+import { namesText } from "../status/problems.ts"
+import { type SourceGroups } from "../source/source-groups.ts"
+import { isIncluded } from "../document/topic-patterns.ts"
 import { syncedTopicsOf } from "./two-way-topics.ts"
 
 /**

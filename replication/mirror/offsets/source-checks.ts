@@ -6,7 +6,7 @@ import { linkOf, promotionOf } from "#core/log/features/ownership/topic-ownershi
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId } from "../mirrored-topic.ts"
-import { listSourceTopics } from "../source-cluster.ts"
+import { listSourceTopics } from "../source/source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
 import { findUnrecognized } from "./source-positions.ts"
 import { toSourceOffset } from "./translation.ts"

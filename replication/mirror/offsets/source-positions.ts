@@ -5,7 +5,7 @@
  * beyond their positions is therefore trusted once they advance.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"

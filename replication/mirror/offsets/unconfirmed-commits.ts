@@ -5,7 +5,7 @@
  * stored offset shows who committed it, so only this list tells a delayed request from a reset at the source.
  */
 import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 
 export type GroupPartition = Pick<PartitionOffset, "topicId" | "partition"> & { readonly groupId: string }

@@ -9,10 +9,10 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { reservationsOf, vacancyOf } from "#core/log/features/ownership/reserved-names.ts"
 import { pinIn, type Reservation } from "#core/model/ownership.ts"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { type MirrorDocument } from "../mirror-document.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorTopicsBySource, storedDocumentOf } from "../mirrors-in-log.ts"
-import { promotedOf } from "../promoted-topics.ts"
-import { isIncluded, namesBeforeRenaming, renamed } from "../topic-patterns.ts"
+import { promotedOf } from "../promotion/promoted-topics.ts"
+import { isIncluded, namesBeforeRenaming, renamed } from "../document/topic-patterns.ts"
 import { sourceNamesOf, unconfirmedTopicsOf } from "./confirm-owner.ts"
 
 /** A source topic that wants a name. In a preview, its document is newer than the stored one. */

@@ -5,16 +5,16 @@
  * retention limit, because the two clusters never apply retention at the same moment.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/list-offsets.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { plural } from "#regions/status/words.ts"
+import { plural } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { sharedEndOf, toLocalOffset } from "../offsets/translation.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
-import { namesText } from "../problems.ts"
+import { namesText } from "../status/problems.ts"
 
 /** The source lacks the partition's offsets from its log start offset up to `nextOffset`. */
 interface Gap {

@@ -6,14 +6,14 @@
  */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
-import { type FetchedOnce, fetchOnce } from "#core/client/fetch-once.ts"
-import { listOffsetsAt, type PartitionOffset } from "#core/client/list-offsets.ts"
+import { type FetchedOnce, fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
-import { isForwardedBatch } from "../source-producer-ids.ts"
+import { isForwardedBatch } from "../source/source-producer-ids.ts"
 import { type IsSwitched, type SwitchedWrite } from "../forward/switched-producers.ts"
 
 export interface DirectWrites {

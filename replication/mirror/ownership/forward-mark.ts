@@ -15,7 +15,7 @@ import { changeConfigs } from "#core/log/change-configs.ts"
 import { type Failure, requireDone } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorIn, mirrorResource, topicsOfMirror, withForwardMark } from "../mirrors-in-log.ts"
-import { updateLinks } from "../topic-changes.ts"
+import { updateLinks } from "./topic-changes.ts"
 
 /** Does nothing for a new mirror, or for one that already forwards. It is safe to repeat. */
 export const prepareForwarding = Effect.fnUntraced(function* (

@@ -1,12 +1,12 @@
 /** Checks a mirror document that removes `forward`, because producers that have moved then get a fatal error [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { type CollectedReports } from "../collected-reports.ts"
+import { type CollectedReports } from "../status/collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type MirrorDocument } from "../mirror-document.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
-import { type SourcePreview } from "../preview.ts"
-import { namesText } from "../problems.ts"
+import { type SourcePreview } from "../document/preview.ts"
+import { namesText } from "../status/problems.ts"
 
 export const removesForward = (state: LogState, { name, forward }: MirrorDocument): boolean =>
   forward !== true && mirrorIn(state.configsOf(mirrorResource(name)))?.document.forward === true

@@ -13,8 +13,8 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { isSealed } from "../mirrored-topic.ts"
-import { namesText } from "../problems.ts"
-import { changeOwnership, type EventOf } from "../topic-changes.ts"
+import { namesText } from "../status/problems.ts"
+import { changeOwnership, type EventOf } from "./topic-changes.ts"
 
 type Services = Pick<MirrorServices, "log" | "entropy">
 

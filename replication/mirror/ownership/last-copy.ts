@@ -5,7 +5,7 @@ import { type Failure, failureText } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { type Mirror } from "../mirrors-in-log.ts"
 import { type Mirrors } from "../mirrors.ts"
-import { confirmSource } from "../source-identity.ts"
+import { confirmSource } from "../source/source-identity.ts"
 
 /** Fails unless the source responds and passes `check`. */
 export const requireSource = (

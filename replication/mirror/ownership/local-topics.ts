@@ -7,11 +7,11 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type Shortened } from "#regions/status/mirror-plan.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type MirrorDocument } from "../mirror-document.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
-import { namesText } from "../problems.ts"
-import { promotedOf } from "../promoted-topics.ts"
-import { isIncluded, namesBeforeRenaming } from "../topic-patterns.ts"
+import { namesText } from "../status/problems.ts"
+import { promotedOf } from "../promotion/promoted-topics.ts"
+import { isIncluded, namesBeforeRenaming } from "../document/topic-patterns.ts"
 
 const localNamesOf = (state: LogState, { topics }: MirrorDocument): ReadonlyArray<string> => {
   const promoted = mirrorsOf(state).flatMap(({ document }) => [...promotedOf(state, document.name).values()])

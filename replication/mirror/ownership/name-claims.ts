@@ -3,8 +3,8 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { type Mirror, mirrorResource, mirrorsOf, mirrorTopicsBySource } from "../mirrors-in-log.ts"
 import { allOf, type Precondition } from "../precondition.ts"
-import { isNotPromoted, promotedOf } from "../promoted-topics.ts"
-import { isIncluded, namesBeforeRenaming } from "../topic-patterns.ts"
+import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+import { isIncluded, namesBeforeRenaming } from "../document/topic-patterns.ts"
 
 export interface NameClaim extends Mirror {
   /** The source owns the name if it has one of these topics. */

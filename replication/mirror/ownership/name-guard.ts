@@ -8,7 +8,7 @@
  * The same applies to a retired name.
  */
 import { Effect, Layer } from "effect"
-import { type Creation, NameGuard, type NameRefusal } from "#core/agent/name-guard.ts"
+import { type Creation, NameGuard, type NameRefusal } from "#core/agent/topics/name-guard.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import {

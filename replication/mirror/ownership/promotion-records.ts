@@ -20,11 +20,11 @@ import {
 import { limits } from "#core/model/limits.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type MirrorDocument } from "../mirror-document.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { isSealed, sourceNameOf } from "../mirrored-topic.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
-import { namesText } from "../problems.ts"
+import { namesText } from "../status/problems.ts"
 
 type Document = Pick<MirrorDocument, "forward" | "reverse">
 

@@ -4,7 +4,7 @@
  * have changed since the promotion.
  */
 import { Effect } from "effect"
-import { type TopicConfig } from "#core/client/topic-configs.ts"
+import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
@@ -13,16 +13,16 @@ import { type PromotionRecord } from "#core/log/features/ownership/topic-ownersh
 import { isMirrorConfig } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG, pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { hasNewId } from "#replication/mirror/mirrored-topic.ts"
-import { followedSettings } from "../followed-settings.ts"
+import { followedSettings } from "../sync/followed-settings.ts"
 import { mirrorLimits } from "../limits.ts"
-import { pinnedSettings } from "../mirror-document.ts"
+import { pinnedSettings } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../problems.ts"
+import { namesText } from "../status/problems.ts"
 import { feedStopText } from "../reverse/stop-text.ts"
 import { unfedTopicWarnings } from "./local-topics.ts"
-import { listSourceTopics, readSourceConfigs, type SourceTopic } from "../source-cluster.ts"
-import { findUnwritableTopics } from "../write-permission.ts"
+import { listSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
+import { findUnwritableTopics } from "../source/write-permission.ts"
 import { findDeletedAtSource } from "./deleted-at-source.ts"
 
 type Configs = ReadonlyMap<string, string>

@@ -1,7 +1,7 @@
 /** Compares the end offsets of mirror topics with those of their source. */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster-error.ts"
-import { listOffsetsAt, type PartitionOffset } from "#core/client/list-offsets.ts"
+import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"

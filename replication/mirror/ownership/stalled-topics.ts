@@ -6,9 +6,9 @@
  */
 import { Effect } from "effect"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { collectReports } from "../collected-reports.ts"
+import { collectReports } from "../status/collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type MirrorReport } from "../mirror-report.ts"
+import { type MirrorReport } from "../status/mirror-report.ts"
 import { copiersOf } from "../mirrored-topic.ts"
 
 interface Waiting {

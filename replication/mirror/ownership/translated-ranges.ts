@@ -6,7 +6,7 @@
  * therefore compared record by record, as a `read_committed` consumer sees them, through the partition's offset map.
  */
 import { Effect } from "effect"
-import { fetchOnce } from "#core/client/fetch-once.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -14,7 +14,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { type Comparison, type OffsetRange } from "../compare-batches.ts"
+import { type Comparison, type OffsetRange } from "../verify/compare-batches.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"

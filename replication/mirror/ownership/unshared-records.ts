@@ -7,8 +7,8 @@
  * Invariant: a record that could not be compared counts as unshared.
  */
 import { Effect } from "effect"
-import { fetchOnce } from "#core/client/fetch-once.ts"
-import { offsetAt } from "#core/client/topics.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { offsetAt } from "#core/client/admin/topics.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
@@ -19,13 +19,13 @@ import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type OffsetRange } from "../compare-batches.ts"
+import { type OffsetRange } from "../verify/compare-batches.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
-import { type PromotedTopic } from "../promoted-topics.ts"
-import { loadCommitted, readMirrorPartition } from "../verify.ts"
+import { type PromotedTopic } from "../promotion/promoted-topics.ts"
+import { loadCommitted, readMirrorPartition } from "../verify/verify.ts"
 import { eachCommittedRecord } from "./translated-ranges.ts"
 
 /** One range that contains all unshared records of a partition. It is empty if there are none. */

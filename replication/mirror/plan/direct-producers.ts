@@ -2,12 +2,12 @@
  * Remembers the producers that write to a source partition directly [pure]. It looks at the batches that the mirror
  * copies anyway, so it adds no load to the source.
  */
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type DirectProducer, type PartitionReport } from "../mirror-report.ts"
-import { isForwardedBatch } from "../source-producer-ids.ts"
+import { type DirectProducer, type PartitionReport } from "../status/mirror-report.ts"
+import { isForwardedBatch } from "../source/source-producer-ids.ts"
 import { type IsSwitched } from "../forward/switched-producers.ts"
 
 export class DirectProducers {

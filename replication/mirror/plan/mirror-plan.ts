@@ -21,19 +21,19 @@ import {
   type TopicPlan
 } from "#regions/status/mirror-plan.ts"
 import { commandOf } from "#regions/status/mirror-words.ts"
-import { isoTime } from "#regions/status/words.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type CollectedReports } from "../collected-reports.ts"
-import { buildStatus, type TopicStatus } from "../mirror-status.ts"
+import { type CollectedReports } from "../status/collected-reports.ts"
+import { buildStatus, type TopicStatus } from "../status/mirror-status.ts"
 import { type Mirror, topicsOfMirror } from "../mirrors-in-log.ts"
-import { formatLevelRefusals } from "../open-transactions.ts"
+import { formatLevelRefusals } from "../promotion/open-transactions.ts"
 import { claimsOn } from "../ownership/name-claims.ts"
 import { recordRefusals } from "../ownership/promotion-records.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
-import { groupProblemsOf, namesText } from "../problems.ts"
-import { type PromotedTopic, promotedOf } from "../promoted-topics.ts"
+import { groupProblemsOf, namesText } from "../status/problems.ts"
+import { type PromotedTopic, promotedOf } from "../promotion/promoted-topics.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
-import { isIncluded, isSelected, namesBeforeRenaming } from "../topic-patterns.ts"
+import { isIncluded, isSelected, namesBeforeRenaming } from "../document/topic-patterns.ts"
 import {
   conclude,
   type Finding,

@@ -6,15 +6,15 @@
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { type SourceGroup, type SourceProducer, type Stage, type Step, STEPS } from "#regions/status/mirror-plan.ts"
-import { durationText, isoTime } from "#regions/status/words.ts"
+import { durationText, isoTime } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type AbandonedCopy } from "../abandoned-copies.ts"
-import { type MirrorDocument } from "../mirror-document.ts"
-import { type TopicStatus } from "../mirror-status.ts"
+import { type AbandonedCopy } from "../ownership/abandoned-copies.ts"
+import { type MirrorDocument } from "../document/mirror-document.ts"
+import { type TopicStatus } from "../status/mirror-status.ts"
 import { divergedOf } from "../mirrored-topic.ts"
-import { isUnverified } from "../missed-tombstones.ts"
-import { hasOpenTransactions } from "../open-transactions.ts"
-import { contactText, namesText } from "../problems.ts"
+import { isUnverified } from "../copy/missed-tombstones.ts"
+import { hasOpenTransactions } from "../promotion/open-transactions.ts"
+import { contactText, namesText } from "../status/problems.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
 
 type Lines = ReadonlyArray<string>

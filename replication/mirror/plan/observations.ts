@@ -4,13 +4,13 @@
  */
 import { Effect } from "effect"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type Failure } from "../mirror-error.ts"
-import { type Observed } from "../mirror-report.ts"
+import { type Observed } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { checkFedTopics } from "../ownership/rollback-checks.ts"
-import { changesBetween, type Snapshot, takeSnapshot } from "../source-activity.ts"
-import { type SourceGroups } from "../source-groups.ts"
+import { changesBetween, type Snapshot, takeSnapshot } from "../promotion/source-activity.ts"
+import { type SourceGroups } from "../source/source-groups.ts"
 import { isRecent } from "./direct-producers.ts"
 
 /** Finds the groups that use the source. A consumer that assigns its own partitions is noticed only by its commits. */

@@ -2,10 +2,10 @@
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type MovedProducer, type SourceGroup, type SourceProducer } from "#regions/status/mirror-plan.ts"
-import { isoTime } from "#regions/status/words.ts"
-import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../mirror-report.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
+import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../status/mirror-report.ts"
 
 /** A group that has committed offsets for a topic in this cluster. */
 export interface Reader {

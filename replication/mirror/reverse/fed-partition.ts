@@ -15,7 +15,7 @@ import {
   type ForeignRange,
   type OffsetPair
 } from "#core/log/features/feeds/format.ts"
-import { type PartitionPlace } from "#core/client/list-offsets.ts"
+import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"

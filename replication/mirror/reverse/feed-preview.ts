@@ -2,14 +2,14 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type ClusterError } from "#core/client/cluster-error.ts"
-import { requestPartitions } from "#core/client/topics.ts"
+import { requestPartitions } from "#core/client/admin/topics.ts"
 import { type Problem } from "#core/config/problem.ts"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../problems.ts"
-import { type PlannedTopic } from "../topic-sync.ts"
+import { namesText } from "../status/problems.ts"
+import { type PlannedTopic } from "../sync/topic-sync.ts"
 
 export interface FeedPreview {
   readonly problems: ReadonlyArray<Problem>

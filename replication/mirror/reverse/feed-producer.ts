@@ -1,7 +1,7 @@
 /** The producer id under which a partition is fed back [pure]. It is stored at the source, so it must never change. */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
-import { feedIdOf, IDS_PER_TERM } from "../source-producer-ids.ts"
+import { feedIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
 
 /**
  * The id depends on the source's offset at the promotion. A topic that is mirrored again after a rehearsal starts in

@@ -3,7 +3,7 @@ import { type FeedStop, type ForeignRange } from "#core/log/features/feeds/forma
 import { progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { type MirrorReport } from "../mirror-report.ts"
+import { type MirrorReport } from "../status/mirror-report.ts"
 import { placeText } from "../mirrored-topic.ts"
 import { feedStopText } from "./stop-text.ts"
 

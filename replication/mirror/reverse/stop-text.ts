@@ -1,5 +1,5 @@
 /** Explains why the feed of a partition has stopped, and how to fix it [pure]. */
-import { type PartitionPlace } from "#core/client/list-offsets.ts"
+import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { type FeedProgress, type FeedStop } from "#core/log/features/feeds/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type FeedUpdate, updateBytesMax } from "#core/log/features/feeds/format.ts"
-import { sizedGroupsOf } from "#core/model/sized-groups.ts"
+import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 import { type Failure } from "../mirror-error.ts"
 import { feedLimits } from "./limits.ts"
 

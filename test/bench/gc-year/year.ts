@@ -8,7 +8,7 @@
  */
 import assert from "node:assert/strict"
 import { Effect, Semaphore } from "effect"
-import { LANE_CONNECTIONS, laneOf } from "#backends/metadata/lanes.ts"
+import { LANE_CONNECTIONS, laneOf } from "#backends/metadata/call-classes.ts"
 import { type Operation } from "#backends/metadata/store-calls.ts"
 import { SETTINGS } from "#core/config/settings.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
@@ -20,7 +20,7 @@ import { garbageSetOf, segmentCountOf } from "#replication/garbage-collection/ga
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
 import { SUMMARIES } from "#replication/garbage-collection/summaries.ts"
 import { TASKS } from "#replication/garbage-collection/tasks.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { Process } from "../../simulation/engine/process.ts"
 import { EPOCH_MS, World } from "../../simulation/engine/world.ts"
 import { rounded } from "../benchmark.ts"

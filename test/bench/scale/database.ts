@@ -6,7 +6,7 @@
  * statements at once, so its total time is reported as the number of cores that it would need.
  */
 import { Clock, Context, Effect, Exit } from "effect"
-import { LANE_CONNECTIONS, type LaneName, laneOf } from "#backends/metadata/lanes.ts"
+import { LANE_CONNECTIONS, type LaneName, laneOf } from "#backends/metadata/call-classes.ts"
 import { makeDatabase } from "#backends/metadata/memory.ts"
 import { makeStoreFromCalls, type Operation, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { limits } from "#core/model/limits.ts"

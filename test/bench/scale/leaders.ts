@@ -15,7 +15,7 @@ import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topol
 import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import * as Rewriter from "#replication/rewrite/rewriter.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { type Agent, BUCKET_SET, type Cluster } from "./cluster.ts"
 import { BUCKET_TIME } from "./costs.ts"
 import { type Region, REGIONS, roundTripMs } from "./regions.ts"

@@ -14,10 +14,10 @@ import { type ServerTls } from "#core/ports/network.ts"
 import { configureBufferPool, threadsLayer } from "../../../bin/agent/threads.ts"
 import { REGIONS, settingsOf, startAgent } from "../../integration/cluster.ts"
 import { flushAll, merged } from "../../integration/rewritten-cluster.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY } from "../../peers/object-stores/s3-fake.ts"
-import { untilEffect } from "../../until.ts"
-import { BRIEF } from "../merge-agent.ts"
+import { untilEffect } from "../../support/until.ts"
+import { BRIEF } from "../storage/merge-agent.ts"
 import { realCpuMeter } from "./thread.ts"
 
 export interface MeasuredAgentOptions {

@@ -4,15 +4,15 @@ import { join } from "node:path"
 import { pathToFileURL } from "node:url"
 import { MiB } from "#core/model/byte-units.ts"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
-import { TEST_AUTHORITY } from "../../certificates.ts"
+import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { type Running, start, stop } from "../../peers/child-process.ts"
 import { type LoadTarget } from "../../peers/load/load.ts"
 import { type S3Sink, startS3Sink } from "../../peers/object-stores/s3-sink/s3-sink.ts"
 import { type Agent, agentAt } from "../../system/cluster-agent.ts"
 import { freePorts } from "../../system/harness.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Build } from "./builds.ts"
-import { agentArguments } from "../../agent-process.ts"
+import { agentArguments } from "../../support/agent-process.ts"
 
 export interface ProductionAgent extends AsyncDisposable {
   readonly name: string

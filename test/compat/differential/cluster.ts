@@ -9,7 +9,7 @@ import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Connect } from "./step.ts"
 
 export interface ClusterOptions {

@@ -26,7 +26,7 @@ import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-hea
 import { encodeAssignment, encodeSubscription } from "#core/protocol/consumer-protocol.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type KafkaClient } from "../../integration/kafka-client.ts"
 import { comparable } from "./answers.ts"
 import { type Cluster } from "./cluster.ts"

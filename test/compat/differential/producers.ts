@@ -7,7 +7,7 @@ import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type Body, type ProducerBatch, type Slot, type Step } from "./step.ts"
 
 /** Neither cluster assigns this id during a test. */

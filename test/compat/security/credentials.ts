@@ -3,7 +3,7 @@ import { generateKeyPairSync, sign } from "node:crypto"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { pathToFileURL } from "node:url"
-import { type Certificate, TEST_AUTHORITY } from "../../certificates.ts"
+import { type Certificate, TEST_AUTHORITY } from "../../samples/certificates.ts"
 
 export const MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"] as const
 export type Mechanism = (typeof MECHANISMS)[number]

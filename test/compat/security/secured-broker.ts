@@ -9,7 +9,7 @@ import { SaslAuthenticate } from "#core/protocol/api/36-sasl-authenticate.ts"
 import { AlterUserScramCredentials } from "#core/protocol/api/51-alter-user-scram-credentials.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { hasWorked } from "../differential/player.ts"
 import { type Credentials, PASSWORD } from "./credentials.ts"
 

@@ -20,14 +20,14 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { AlterClientQuotas } from "#core/protocol/api/49-alter-client-quotas.ts"
 import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-heartbeat.ts"
-import { RESOURCE_TYPES } from "#core/agent/resource-configs.ts"
+import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestInput } from "#core/protocol/schema.ts"
-import { buildBatch, type NewBatch } from "../../build-batch.ts"
+import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { type Contents } from "../../integration/cluster-contents.ts"
 import { type KafkaClient } from "../../integration/kafka-client.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 
 export interface Acknowledged {
   readonly topic: string

@@ -19,7 +19,7 @@ import { run, start, stop } from "../../peers/child-process.ts"
 import { type PostgresServerProcess, sql, startPostgres } from "../../peers/postgres/postgres.ts"
 import { RELEASED_COMMIT, releasedMeridian } from "../../peers/released-meridian.ts"
 import { freePorts } from "../../system/harness.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { pack } from "./archive.ts"
 import { type Acknowledged, commitSome, type Expected, liveDay, requireAcknowledged } from "./history.ts"
 

@@ -2,7 +2,7 @@
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
 import { type Contents } from "../../integration/cluster-contents.ts"
-import { type TestUser } from "../../scram-users.ts"
+import { type TestUser } from "../../samples/scram-users.ts"
 
 /** The first user is in the checkpoints, and the second only in the log. */
 export const USERS = [

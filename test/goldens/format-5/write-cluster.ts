@@ -1,6 +1,6 @@
 /** Writes the stored cluster of format 5 again: `node test/goldens/format-5/write-cluster.ts`. */
 import { logLimits } from "#core/log/limits.ts"
-import { type NewBatch } from "../../build-batch.ts"
+import { type NewBatch } from "#core/records/build-batch.ts"
 import { type KafkaClient } from "../../integration/kafka-client.ts"
 import {
   beginTransaction,
@@ -12,7 +12,7 @@ import {
   type Transaction
 } from "../../integration/requests.ts"
 import { FORMAT_5_COMMIT } from "../../peers/released-meridian.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { createTopic } from "../format-1/history.ts"
 import { type GoldenAgent, mirrorCommand } from "../format-4/agent.ts"
 import { START_MS, writeCluster } from "../format-4/writer.ts"

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { referencesIn } from "#regions/topology/references.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
-import { checkedMirrorDocument, isMirrorDocument } from "#replication/mirror/mirror-document.ts"
+import { checkedMirrorDocument, isMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
 
 /** Stands for the value of every reference. */
 const VALUE = { text: "0123456789abcdef".repeat(4) }

@@ -12,10 +12,11 @@ import { commandsIn, type Offered } from "./offered.ts"
 const commit = FORMAT_5_COMMIT
 const here = fileURLToPath(new URL(".", import.meta.url))
 const folder = join(here, commit.slice(0, 7))
+const read = (name: string): string => readFileSync(join(here, name), "utf8")
 
-/** Loads a file of this folder as a part of the release's sources. */
+/** Loads a file of this folder as a part of the release's sources, which have no folder `mirror/document`. */
 const inRelease = <Exports>(name: string): Promise<Exports> =>
-  releasedModule<Exports>(readFileSync(join(here, name), "utf8").replaceAll('"../../', '"./test/'), commit)
+  releasedModule<Exports>(read(name).replaceAll('"../../', '"./test/').replace("mirror/document/", "mirror/"), commit)
 
 const documents = await inRelease<{ readonly documentProblems: typeof documentProblems }>("documents.ts")
 assert.deepEqual(documents.documentProblems(folder), [])

@@ -4,7 +4,7 @@
  */
 import zlib from "node:zlib"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildBatch, type NewRecord } from "../../build-batch.ts"
+import { buildBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { compress } from "#core/records/compression.ts"
 

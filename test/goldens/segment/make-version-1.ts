@@ -7,7 +7,7 @@
  */
 import { writeFileSync } from "node:fs"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { type NewBatch, buildBatch } from "../../build-batch.ts"
+import { type NewBatch, buildBatch } from "#core/records/build-batch.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 
 const TOPIC_A = "0a".repeat(16)

@@ -9,7 +9,7 @@
 import { randomBytes } from "node:crypto"
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Finished, type Host, type Running, start, stop } from "../child-process.ts"
 import { type Compiled, installKafka, javaArguments, runJava } from "./installation.ts"
 

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { connect } from "node:net"
 import { dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { run, type Running, start, stop } from "../child-process.ts"
 import { cached } from "./installation.ts"
 

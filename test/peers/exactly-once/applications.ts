@@ -12,8 +12,8 @@
  */
 import { mkdtempSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 import { installProgram, installWithPom, javaArguments } from "../apache-kafka/installation.ts"
 import { installMirrorMaker } from "../apache-kafka/mirror-maker.ts"
 import { type Running, start } from "../child-process.ts"

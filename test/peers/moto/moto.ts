@@ -5,8 +5,8 @@
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http"
 import { createServer as createTlsServer } from "node:https"
 import { join } from "node:path"
-import { type Certificate } from "../../certificates.ts"
-import { until } from "../../until.ts"
+import { type Certificate } from "../../samples/certificates.ts"
+import { until } from "../../support/until.ts"
 import { run, start } from "../child-process.ts"
 import { installPythonPackages } from "../python-packages.ts"
 

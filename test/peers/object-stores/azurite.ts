@@ -6,8 +6,8 @@ import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { cached, peerCache } from "../apache-kafka/installation.ts"
 import { isInstalled, run, type Running, start, stop } from "../child-process.ts"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 
 const VERSION = "3.37.0"
 const installDeadlineMs = 300_000

@@ -2,7 +2,7 @@
  * An in-process HTTP server for the fakes of cloud object stores. It handles sockets, faults and object storage. Each
  * cloud's protocol is in gcs-fake.ts and azure-fake.ts.
  *
- * Faults are rules (fault-plan.ts), as in test/faulty-object-store.ts, but here they act at the HTTP level. Each
+ * Faults are rules (fault-plan.ts), as in test/fakes/faulty-object-store.ts, but here they act at the HTTP level. Each
  * request is handled in one synchronous step, so exactly one of several racing conditional writes wins.
  */
 import {

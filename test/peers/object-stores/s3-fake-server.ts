@@ -7,8 +7,8 @@
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { type Host, type Running, start, stop } from "../child-process.ts"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY, startS3Fake } from "./s3-fake.ts"
 
 const startDeadlineMs = 30_000

@@ -8,8 +8,8 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { cached, javaMissing } from "../apache-kafka/installation.ts"
 import { run, type Running, start, stop } from "../child-process.ts"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 
 const version = "4.1.0"
 const artifact = `org.gaul:s3proxy:${version}:jar:jar-with-dependencies`

@@ -6,7 +6,7 @@
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Host, isInstalled, start } from "../child-process.ts"
 import { installPythonPackages, pipMissing } from "../python-packages.ts"
 import { postgresBinaries, postgresMissing, sql } from "./postgres.ts"

@@ -7,8 +7,8 @@ import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { start } from "../child-process.ts"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 import { POSTGRES_PASSWORD, POSTGRES_USER, serverUser, sql } from "./postgres.ts"
 
 const program = "/usr/sbin/pgbouncer"

@@ -21,8 +21,8 @@ import {
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import pg from "pg"
-import { freePort } from "../../free-ports.ts"
-import { until } from "../../until.ts"
+import { freePort } from "../../support/free-ports.ts"
+import { until } from "../../support/until.ts"
 import { delay, type Host, run, type Running, start, type User } from "../child-process.ts"
 
 const loopback = "127.0.0.1"

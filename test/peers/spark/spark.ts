@@ -1,6 +1,6 @@
 /** Apache Spark with its Kafka source, in one JVM that runs any number of batch queries. */
 import { join } from "node:path"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { installWithPom, javaArguments } from "../apache-kafka/installation.ts"
 import { eachLine, start, stop } from "../child-process.ts"
 

@@ -6,7 +6,7 @@
  * (own-network.ts).
  */
 import { join } from "node:path"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { eachLine, run, start, stop } from "../child-process.ts"
 import { systemPython } from "../confluent-kafka/confluent-kafka.ts"
 

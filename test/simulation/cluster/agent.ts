@@ -30,7 +30,7 @@ import { type Process } from "../engine/process.ts"
 import { type topologyOf } from "./bucket-plan.ts"
 import { Gauges } from "./gauges.ts"
 import { REGIONS } from "./regions.ts"
-import { surroundingsOf } from "../../agent-parts.ts"
+import { surroundingsOf } from "../../support/agent-parts.ts"
 
 export const CLIENT_PORT = 9092
 export const PEER_PORT = 9192

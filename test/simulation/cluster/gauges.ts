@@ -1,7 +1,7 @@
 /** An implementation of the `Metrics` port that keeps an agent's gauges, so that checkers can read them. */
 import { Effect, Layer } from "effect"
 import { Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 
 export class Gauges {
   readonly #reads = new Map<ObservedName, () => Iterable<{ readonly value: number }>>()

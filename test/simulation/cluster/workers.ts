@@ -7,8 +7,8 @@
  */
 import { Effect, Exit } from "effect"
 import { mapBuffers } from "#backends/threads/messages.ts"
-import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { inlineWorkers, WorkerLost, type Workers } from "#core/ports/workers.ts"
 import { type Process } from "../engine/process.ts"
 import { streamOf } from "../engine/prng.ts"

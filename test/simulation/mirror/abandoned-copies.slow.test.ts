@@ -5,7 +5,7 @@
 import { assert, it } from "vitest"
 import { pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter-configs.ts"
-import { problemsOf } from "#replication/mirror/problems.ts"
+import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { deleteMirror, endFeeds } from "../../../bin/commands/mirror/mirror.ts"
 import { abandonText } from "../../../bin/commands/region/abandon-text.ts"
 import { REGIONS } from "../cluster/regions.ts"

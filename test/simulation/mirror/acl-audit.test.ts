@@ -1,6 +1,6 @@
 /** Goal: ACLs that a mirror creates or deletes are audited once, with the mirror as principal. Method: the trace of simulated agents. */
 import { assert, it } from "vitest"
-import { aclOf } from "../../acls.ts"
+import { aclOf } from "../../samples/acls.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 it("audits the ACLs that a mirror imports from its source", () => {

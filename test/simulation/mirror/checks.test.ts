@@ -14,7 +14,7 @@ import { type PromoteFlags, promoteTopics } from "../../../bin/commands/mirror/p
 import { promotionText } from "../../../bin/commands/mirror/promotion-text.ts"
 import { previewText } from "../../../bin/commands/mirror/text.ts"
 import { verifyTopics } from "../../../bin/commands/mirror/verify.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { type SourceLog, type SourceTransaction } from "../outside/source/source-log.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 

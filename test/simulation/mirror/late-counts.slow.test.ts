@@ -3,10 +3,10 @@
  * Method: scripts on simulated agents and a simulated source.
  */
 import { assert, it, onTestFinished } from "vitest"
-import { feedIdOf } from "#replication/mirror/source-producer-ids.ts"
+import { feedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
 import { carryOverTopics } from "../../../bin/commands/mirror/carry-over.ts"
 import { deleteMirror } from "../../../bin/commands/mirror/mirror.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { rollBack, setUpPromoted, verify } from "./two-way-mirror.ts"
 

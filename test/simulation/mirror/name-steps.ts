@@ -1,5 +1,5 @@
 /** The steps that the tests of topic names and of inherited pins share. */
-import { changeOwnership } from "#replication/mirror/topic-changes.ts"
+import { changeOwnership } from "#replication/mirror/ownership/topic-changes.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { AT_ONCE } from "./two-way-mirror.ts"

@@ -5,7 +5,7 @@
 import { assert, describe, it, onTestFinished } from "vitest"
 import { type TopicPlan } from "#regions/status/mirror-plan.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
 /** The controller has checked the source at least once after this time. */

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { offsetCommitApi } from "#core/agent/handlers/08-offset-commit.ts"
-import { changeSecurityRows } from "#core/agent/security-tables.ts"
+import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
 import { MIRROR_CLIENT_HOST, MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { aclKey } from "#core/security/acl-codes.ts"
 import { ANONYMOUS } from "#core/security/principal.ts"

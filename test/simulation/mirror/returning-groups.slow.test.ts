@@ -4,7 +4,7 @@
  */
 import { assert, it, onTestFinished } from "vitest"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { promote, rollBack, setUp, setUpPromoted } from "./two-way-mirror.ts"
 
 const withGroup = ({ m, orders }: ReturnType<typeof setUp>) => {

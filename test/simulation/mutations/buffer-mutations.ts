@@ -40,7 +40,9 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "block-never-released",
     doc: "the cache does not release the blocks that it evicts",
-    edits: [{ file: "core/fetch/block-cache.ts", find: "    bufferPool.release(held.block.bytes)\n", replace: "" }],
+    edits: [
+      { file: "core/fetch/cache/block-cache.ts", find: "    bufferPool.release(held.block.bytes)\n", replace: "" }
+    ],
     scenario: "calm",
     caughtBy: ["leases"]
   }

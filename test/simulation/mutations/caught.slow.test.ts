@@ -3,7 +3,7 @@
  * Method: one mutation runs here (three with MERIDIAN_TEST_SCALE=3). `npm run simulate -- --mutations` runs all of them.
  */
 import { assert, it } from "@effect/vitest"
-import { scaled } from "../../random-runs.ts"
+import { scaled } from "../../support/random-runs.ts"
 import { tryMutation } from "./run-mutations.ts"
 
 const NAMES = ["quorum-of-one", "answer-before-settled", "barrier-from-memory"].slice(0, scaled(1))

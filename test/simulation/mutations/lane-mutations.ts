@@ -47,7 +47,7 @@ export const LANE_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what arrives behind a new producer's lost first batch is taken for its first one",
     edits: [
       {
-        file: "core/produce/lost-batches.ts",
+        file: "core/produce/retries/lost-batches.ts",
         find: "    this.#lost.set(key, isEarlier ? { producerEpoch, baseSequence, atMs } : { ...known, atMs })\n",
         replace: ""
       },

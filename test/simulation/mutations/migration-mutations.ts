@@ -126,7 +126,11 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     name: "same-ids-in-each-term",
     doc: "the producer ids at the source stay the same after a rollback",
     edits: [
-      { file: "replication/mirror/source-producer-ids.ts", find: "((term * IDS_PER_TERM) % count)", replace: "0" }
+      {
+        file: "replication/mirror/source/source-producer-ids.ts",
+        find: "((term * IDS_PER_TERM) % count)",
+        replace: "0"
+      }
     ],
     scenario: "migration",
     firstSeed: 2,

@@ -21,7 +21,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "after a failed write a copier goes on, and does not ask the log where the copy ends",
     edits: [
       {
-        file: "replication/mirror/partition-copier.ts",
+        file: "replication/mirror/copy/partition-copier.ts",
         find: "else this.#failure ??= why",
         replace: "else void why"
       },
@@ -37,7 +37,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what the source had deleted before it was copied is passed over, and nobody is told",
     edits: [
       {
-        file: "replication/mirror/partition-follower.ts",
+        file: "replication/mirror/copy/partition-follower.ts",
         find: 'yield* kind === "lost"',
         replace: 'if (fromOffset < 0) yield* kind === "lost"'
       }
@@ -63,7 +63,7 @@ export const MIRROR_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "positions of groups are copied before the records that they are behind",
     edits: [
       {
-        file: "replication/mirror/mirror-groups.ts",
+        file: "replication/mirror/sync/mirror-groups.ts",
         find: "groupOffset.offset <= (endOf(groupOffset) ?? -1)",
         replace: "groupOffset.offset >= 0"
       }

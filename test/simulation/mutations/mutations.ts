@@ -35,7 +35,7 @@ const SEGMENT_RULES = "core/log/features/segments/segment-rules.ts"
 const LOG_TAIL = "core/log/tail/log-tail.ts"
 const SEGMENT_WRITER = "replication/quorum/segment-writer.ts"
 const RUN_READER = "core/fetch/run-reader.ts"
-const CACHED_BLOCK = "core/fetch/cached-block.ts"
+const CACHED_BLOCK = "core/fetch/cache/cached-block.ts"
 
 export const MUTATIONS: ReadonlyArray<Mutation> = [
   {
@@ -218,7 +218,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "what another agent answers is served without a look at its checksum, and one answers with a wrong bit",
     edits: [
       {
-        file: "core/fetch/owner-reads.ts",
+        file: "core/fetch/cache/owner-reads.ts",
         find: "    if (!runs.every((run, index) => isRunValid(stored[index]!, run))) return undefined\n",
         replace: ""
       },
@@ -242,12 +242,12 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "an agent always reads ranges instead of whole blocks, and serves them without verifying them",
     edits: [
       {
-        file: "core/fetch/read-policy.ts",
+        file: "core/fetch/cache/read-policy.ts",
         find: "    if (this.#isAwaitedAtTail(block, key)) {\n",
         replace: "    if (runs.length > 0) return rangesOf(runs)\n    if (this.#isAwaitedAtTail(block, key)) {\n"
       },
       {
-        file: "core/fetch/bucket-reads.ts",
+        file: "core/fetch/cache/bucket-reads.ts",
         find: "read.needed.values().every((run) => candidate.verify(run))",
         replace: "true"
       }

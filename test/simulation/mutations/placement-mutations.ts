@@ -154,7 +154,11 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
     name: "pinned-served-anywhere",
     doc: "agents of every region serve a local topic",
     edits: [
-      { file: "core/agent/replicas.ts", find: "region === this.#cluster.region && this.#hasPinned()", replace: "true" }
+      {
+        file: "core/agent/topics/replicas.ts",
+        find: "region === this.#cluster.region && this.#hasPinned()",
+        replace: "true"
+      }
     ],
     scenario: "placements",
     caughtBy: ["resident"]
@@ -164,7 +168,7 @@ const RESIDENCY: ReadonlyArray<Mutation> = [
     doc: "a fetch of a topic that has left a region also reads the pinned runs next to its own",
     edits: [
       {
-        file: "core/fetch/read-policy.ts",
+        file: "core/fetch/cache/read-policy.ts",
         find: "totalBytesOf(runs) === block.byteLength ? undefined : rangesOf(runs, 0)",
         replace: "undefined"
       }

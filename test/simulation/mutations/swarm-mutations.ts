@@ -22,7 +22,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a promotion has a precondition that neither the plan nor the dry run reports",
     edits: [
       {
-        file: "replication/mirror/promotion.ts",
+        file: "replication/mirror/promotion/promotion.ts",
         find: "const isReady = isComplete &&",
         replace: "const isReady = document.reverse !== true && isComplete &&"
       }

@@ -9,8 +9,8 @@
  * Bytes are copied only when the kernel accepts them, so a writer that modifies its buffer too early sends corrupt
  * data.
  */
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 import { type AcceptedTransport, type ByteSink, type Transport } from "#core/ports/network.ts"
 import { type Place, type Process } from "../engine/process.ts"
 import { type Links } from "./links.ts"

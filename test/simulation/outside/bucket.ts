@@ -10,8 +10,8 @@
 import { Effect, Exit } from "effect"
 import { targetOf } from "#backends/object/bytes.ts"
 import { make as makeMemoryStore } from "#backends/object/memory.ts"
-import { bufferPool, isShared } from "#core/model/buffer-pool.ts"
-import { bytesOf, copyChunks, copyInto } from "#core/model/copy-bytes.ts"
+import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
+import { bytesOf, copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import {
   type ByteRange,

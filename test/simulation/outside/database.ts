@@ -25,7 +25,7 @@ import {
   type SegmentList
 } from "#core/ports/metadata-store.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
-import { makeRestorableDatabase } from "../../restorable-database.ts"
+import { makeRestorableDatabase } from "../../fakes/restorable-database.ts"
 import { type Place, Process, type ProcessClock } from "../engine/process.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"
 import { EPOCH_MS, type World } from "../engine/world.ts"

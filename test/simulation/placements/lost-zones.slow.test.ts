@@ -5,7 +5,7 @@
 import { assert, it, onTestFinished } from "vitest"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 import { createTopicOf, idOf } from "../../unit/log/log-builders.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
 import { LOCAL_ZONES } from "../cluster/bucket-plan.ts"

@@ -1,6 +1,6 @@
 /** `meridian users` and `meridian acls denials`. No client logs in, so the checks compare the responses with what was done. */
 import { Effect } from "effect"
-import { type ListedCredential, type StoredUser, type UserChange } from "#core/agent/users-command.ts"
+import { type ListedCredential, type StoredUser, type UserChange } from "#core/agent/security/users-command.ts"
 import { type AgentDenials } from "#core/authorization/denial-report.ts"
 import { credentialRowOf } from "#core/security/credentials.ts"
 import { insist, send } from "./requests.ts"

@@ -3,7 +3,7 @@
  * sometimes pauses it, and consumers of the mirror topics.
  */
 import { Effect, Exit } from "effect"
-import { type Promotion } from "#replication/mirror/promotion.ts"
+import { type Promotion } from "#replication/mirror/promotion/promotion.ts"
 import { REGIONS } from "../cluster/regions.ts"
 import { Copied } from "../checkers/copied.ts"
 import { type Prng, streamOf } from "../engine/prng.ts"

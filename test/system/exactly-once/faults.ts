@@ -9,11 +9,11 @@
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import * as applications from "../../peers/exactly-once/applications.ts"
 import { allReady } from "../cluster-agent.ts"
-import { type Sequencer, sequencerAmong } from "../database-cluster.ts"
+import { type Sequencer, sequencerAmong } from "../database/database-cluster.ts"
 import { type Cluster, killPids } from "../harness.ts"
-import { SOON_READY } from "../mirror-commands.ts"
+import { SOON_READY } from "../mirror/mirror-commands.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
-import { seconds } from "../takeover.ts"
+import { seconds } from "../failover/takeover.ts"
 import { PARTITIONS } from "./output-check.ts"
 import {
   endInput,

@@ -8,10 +8,10 @@
 import { join } from "node:path"
 import { startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { streams } from "../../peers/exactly-once/applications.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type ClientCluster, createTopic, freePorts } from "../harness.ts"
-import { applyMirror, askMirror, SOON_READY } from "../mirror-commands.ts"
-import { adminOf, stepDeadlineMs } from "../mirror-source.ts"
+import { applyMirror, askMirror, SOON_READY } from "../mirror/mirror-commands.ts"
+import { adminOf, stepDeadlineMs } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { PARTITIONS } from "./output-check.ts"
 import {

@@ -12,9 +12,9 @@ import { installProgram, javaArguments } from "../../peers/apache-kafka/installa
 import { type Running, start } from "../../peers/child-process.ts"
 import { installFranzGo } from "../../peers/franz-go/franz-go.ts"
 import { type Command, confluentNewest, javaNewest } from "../../peers/numbered-clients/numbered-clients.ts"
-import { until } from "../../until.ts"
-import { NumberedReader } from "../numbered-reader.ts"
-import { NumberedProducer } from "../numbered-records.ts"
+import { until } from "../../support/until.ts"
+import { NumberedReader } from "../workload/numbered-reader.ts"
+import { NumberedProducer } from "../workload/numbered-records.ts"
 import { jaasConfigOf, type Login } from "./source.ts"
 
 export const ORDERS = "orders"

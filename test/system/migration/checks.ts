@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { run } from "../../peers/child-process.ts"
 import { kcatConsume } from "../../peers/kcat.ts"
-import { stepDeadlineMs } from "../mirror-source.ts"
+import { stepDeadlineMs } from "../mirror/mirror-source.ts"
 import {
   type Applications,
   type Group,

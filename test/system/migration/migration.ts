@@ -14,11 +14,11 @@
  * depends on translated offsets. checks.ts decides the result.
  */
 import { strict as assert } from "node:assert"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { requireNoAgentErrors, untilTransactionVersion2 } from "../exactly-once/pipeline.ts"
 import { type Cluster } from "../harness.ts"
-import { applyMirror, askMirror, SOON_READY, untilStatus } from "../mirror-commands.ts"
-import { stepDeadlineMs } from "../mirror-source.ts"
+import { applyMirror, askMirror, SOON_READY, untilStatus } from "../mirror/mirror-commands.ts"
+import { stepDeadlineMs } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { type Applications, groupsOf, installApplications, ORDERS, PARTITIONS } from "./applications.ts"
 import { checkRecords, requireNoSequenceErrors, type Sides } from "./checks.ts"

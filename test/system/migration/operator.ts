@@ -3,11 +3,11 @@
  * applications.
  */
 import { strict as assert } from "node:assert"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Cluster } from "../harness.ts"
-import { askMirror, untilStatus } from "../mirror-commands.ts"
-import { stepDeadlineMs } from "../mirror-source.ts"
-import { longestPauseMs } from "../numbered-records.ts"
+import { askMirror, untilStatus } from "../mirror/mirror-commands.ts"
+import { stepDeadlineMs } from "../mirror/mirror-source.ts"
+import { longestPauseMs } from "../workload/numbered-records.ts"
 import { type Context } from "../system-test.ts"
 import {
   type Applications,

@@ -8,9 +8,9 @@ import { join } from "node:path"
 import kafkajs, { type Admin } from "kafkajs"
 import { type KafkaCluster, startKafka } from "../../peers/apache-kafka/kafka.ts"
 import { startOldKafka } from "../../peers/apache-kafka/old-kafka.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { freePorts } from "../harness.ts"
-import { adminOf } from "../mirror-source.ts"
+import { adminOf } from "../mirror/mirror-source.ts"
 import { type Context } from "../system-test.ts"
 
 const { AclOperationTypes: Operation, AclPermissionTypes, AclResourceTypes: Resource, ResourcePatternTypes } = kafkajs

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from "node:fs"
 import { setTimeout as sleep } from "node:timers/promises"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Fault, type FaultName, FAULTS } from "./faults.ts"
 import { startKafkaControl } from "./kafka-deployment.ts"
 import { type MeridianOptions, startMeridian } from "./meridian-deployment.ts"

@@ -11,12 +11,12 @@ import { run, type Running, start, stop } from "../../peers/child-process.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY } from "../../peers/object-stores/s3-fake.ts"
 import { startS3FakeServer } from "../../peers/object-stores/s3-fake-server.ts"
 import { PatroniCluster, type PatroniSettings, patroniUrl } from "../../peers/postgres/patroni.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { createTopic } from "../harness.ts"
 import { type Deployment } from "./deployment.ts"
 import { AGENT_NUMBERS, hostOf, type Region, REGIONS } from "./network.ts"
 import { startCommitProbe } from "./probes.ts"
-import { startAgentProcess } from "../../agent-process.ts"
+import { startAgentProcess } from "../../support/agent-process.ts"
 
 export interface MeridianOptions {
   readonly patroni: PatroniSettings

@@ -3,7 +3,7 @@
  * would require that must be rejected.
  */
 import { strict as assert } from "node:assert"
-import { TEST_AUTHORITY } from "../../certificates.ts"
+import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { ACCOUNT } from "../../peers/moto/moto.ts"
 import { wordsOf } from "../../peers/terraform/terraform.ts"
 import { DATABASE_URL, type Example } from "./example.ts"

@@ -7,10 +7,10 @@ import { strict as assert } from "node:assert"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { ENVIRONMENT, NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
-import { TestAuthority } from "../../certificates.ts"
+import { TestAuthority } from "../../samples/certificates.ts"
 import { type Host, run, type Running, start } from "../../peers/child-process.ts"
 import { ACCOUNT, type Account } from "../../peers/moto/moto.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { bundle } from "../harness.ts"
 
 /** This process's address on the tasks' network. */

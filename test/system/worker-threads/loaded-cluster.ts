@@ -7,7 +7,7 @@ import { join } from "node:path"
 import { prepareBuilds } from "../../bench/throughput/builds.ts"
 import { type ProductionAgent, startProductionAgent } from "../../bench/throughput/production-agent.ts"
 import { type LoadFlags, type LoadTarget, startLoad } from "../../peers/load/load.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { type Metrics } from "../cluster-agent.ts"
 import { ThreadFaults } from "./thread-faults.ts"
 

@@ -9,7 +9,7 @@ import { EXCHANGE_SERVICE } from "#backends/object/http/exchange-service.ts"
 import { JOB_SERVICE } from "#backends/threads/job-service.ts"
 import { type WorkPriority } from "#core/ports/workers.ts"
 import { run } from "../../peers/child-process.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 
 /** A kind of work that threads do. */
 export interface Work {

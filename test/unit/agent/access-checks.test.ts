@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { confirmIfMissingOrDenied } from "#core/agent/access-checks.ts"
+import { confirmIfMissingOrDenied } from "#core/agent/security/access-checks.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { offsetCommit } from "#core/agent/handlers/08-offset-commit.ts"
 import { clusterCommand } from "#core/agent/handlers/20000-cluster-command.ts"
@@ -14,7 +14,7 @@ import { aclKey } from "#core/security/acl-codes.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { clusterCommandsOf } from "../../../bin/agent/control-plane.ts"
-import { aclOf, authorizerOf } from "../../acls.ts"
+import { aclOf, authorizerOf } from "../../samples/acls.ts"
 
 const context = { apiVersion: 10, principal: "User:ann", peer: "10.0.0.1:1", clientId: "c" } as RequestContext
 

@@ -13,11 +13,11 @@ import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { type Api } from "#core/protocol/schema.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { startCluster } from "../../integration/cluster.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
-import { withLimits } from "../../limits.ts"
-import { steppedClock } from "../../stepped-clock.ts"
+import { withLimits } from "../../support/limits.ts"
+import { steppedClock } from "../../support/stepped-clock.ts"
 
 const measureWait = Effect.fnUntraced(function* (api: Api, { silentMs = 0, outageAgoMs = Infinity, acks = -1 }) {
   const [clock, nowMs] = [yield* Clock.Clock, yield* monotonicMs]

@@ -16,9 +16,9 @@ import { type ResponseFrame, type RequestHandles } from "#core/server/request.ts
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { clusterCommandsOf } from "../../../bin/agent/control-plane.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 
 const commands: ClusterCommands = {
   echo: (args) => Effect.succeed({ args, long: "ü".repeat(40_000) }),

@@ -25,7 +25,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { stateWithTopic } from "../log/log-builders.ts"
 import { fetchFrame, makeFetchAgent, partitionsAt, readAnswer, TOPIC_ID } from "../fetch/fetch-agent.ts"
-import { fixedRoutes } from "../../fixed-routes.ts"
+import { fixedRoutes } from "../../fakes/fixed-routes.ts"
 
 const away = Effect.fail(unavailable("indefinite", "away"))
 const log = { state: stateWithTopic(), barrier: away } as unknown as CommitLog["Service"]

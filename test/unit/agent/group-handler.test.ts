@@ -1,6 +1,6 @@
 /** Goal: an agent sends members of groups to others only where there are others. */
 import { assert, describe, it } from "vitest"
-import { isGroupElsewhere } from "#core/agent/group-handler.ts"
+import { isGroupElsewhere } from "#core/agent/groups/group-handler.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 
 /** An agent that leaves, and has another node id for clients since it has moved. */

@@ -16,7 +16,7 @@ import { decodeResponse, encodeRequest, LENGTH_PREFIX_BYTES } from "#core/protoc
 import { type Api, api } from "#core/protocol/schema.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { ConnectionHistory } from "#core/server/connection-history.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { readGoldens } from "../protocol/golden-messages.ts"
 
 const CONNECTION: ConnectionInfo = { peer: "test", listener: "test" }

@@ -7,7 +7,7 @@ import { MetadataCache } from "#core/agent/metadata-cache.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { createTopicOf, settle } from "../log/log-builders.ts"
-import { fixedRoutes } from "../../fixed-routes.ts"
+import { fixedRoutes } from "../../fakes/fixed-routes.ts"
 
 const brokersOf = (nodeId: number) => [{ nodeId, host: "agent", port: 9092, rack: null }]
 

@@ -1,7 +1,7 @@
 /** The time that worker threads spend on a request counts against `request_percentage`. The test clock stands still. */
 import { assert, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
-import { makeRequestQuotas } from "#core/agent/request-quotas.ts"
+import { makeRequestQuotas } from "#core/agent/quotas/request-quotas.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 

@@ -35,7 +35,7 @@ import {
   settle,
   TOPIC
 } from "../log/log-builders.ts"
-import { fixedRoutes } from "../../fixed-routes.ts"
+import { fixedRoutes } from "../../fakes/fixed-routes.ts"
 
 /** Knows the topic "orders" with two partitions; `unread` is in the log, too. */
 const agentWith = (unread: ReadonlyArray<Command>, beforeAppend: Effect.Effect<void> = Effect.void) => {

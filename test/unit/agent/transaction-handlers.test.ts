@@ -11,7 +11,7 @@ import { describeTransactions } from "#core/agent/handlers/65-describe-transacti
 import { listTransactions } from "#core/agent/handlers/66-list-transactions.ts"
 import { clientOfSoftware } from "#core/model/client-libraries.ts"
 import { errorName } from "#core/protocol/error-codes.ts"
-import { withLimits } from "../../limits.ts"
+import { withLimits } from "../../support/limits.ts"
 import { joinAlone, TOPIC_NAME as name } from "../coordinator/coordinator-world.ts"
 import { applyEffects, settle } from "../log/log-builders.ts"
 import { GROUP, producerOf } from "../log/features/transactions/transaction-driver.ts"

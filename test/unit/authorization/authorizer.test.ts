@@ -14,8 +14,8 @@ import { type ChangeSecurity } from "#core/log/format/command.ts"
 import { aclKey, aclOfKey } from "#core/security/acl-codes.ts"
 import { canonicalHost } from "#core/model/host.ts"
 import { type Acl, CLUSTER, type Operation, OPERATIONS, type Resource, topicResource } from "#core/security/acl.ts"
-import { aclOf, authorizerOf } from "../../acls.ts"
-import { scaled, testSeed } from "../../random-runs.ts"
+import { aclOf, authorizerOf } from "../../samples/acls.ts"
+import { scaled, testSeed } from "../../support/random-runs.ts"
 
 /** Each list is one address. */
 const ADDRESSES = [

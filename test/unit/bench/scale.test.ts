@@ -7,7 +7,7 @@ import { type Scenario, TINY } from "../../bench/scale/scenarios.ts"
 import { limitsOf, Simulation } from "../../bench/scale/simulation.ts"
 import { recordTimeline } from "../../bench/scale/timeline.ts"
 import { judge, phasesOf } from "../../bench/scale/verdict.ts"
-import { changeLimits } from "../../limits.ts"
+import { changeLimits } from "../../support/limits.ts"
 
 const simulate = (changes: Partial<Scenario>, hiddenPagesKeptMs = 1_000) => {
   const scenario = { ...TINY, partitions: 100, seconds: 48, settleSeconds: 24, ...changes }

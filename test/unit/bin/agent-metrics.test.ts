@@ -10,7 +10,7 @@ import { segmentKey } from "#core/segment/segment-key.ts"
 import { Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { observeReads } from "../../../bin/agent/metrics.ts"
-import { makeAddress, makeWorld } from "../replication/quorum-world.ts"
+import { makeAddress, makeWorld } from "../replication/quorum/quorum-world.ts"
 import { observedMetrics } from "./observed-metrics.ts"
 
 describe("blocks by where they came from", () => {

@@ -7,7 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { listen } from "../../../bin/agent/http-server.ts"
 import { programLimits } from "../../../bin/limits.ts"
-import { untilEffect } from "../../until.ts"
+import { untilEffect } from "../../support/until.ts"
 
 const serve = (notReady: () => ReadonlyArray<string> = () => [], degraded?: () => ReadonlyArray<string>) =>
   Effect.map(

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, utimesSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { repository } from "./meridian-process.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 

@@ -1,6 +1,6 @@
 /**
  * Goal: an agent's log says with what it started, and warns of what its machine gives it too little of. Method: the parts that
- * decide, on topologies and numbers of the test's; test/integration/playground.slow.test.ts has whole agents.
+ * decide, on topologies and numbers of the test's; test/integration/operations/playground.slow.test.ts has whole agents.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
@@ -9,7 +9,7 @@ import { GiB, MiB } from "#core/model/byte-units.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 import { changedSettings, warnOfFewFiles, warnOfLittleMemory } from "../../../bin/agent/lifecycle-log.ts"
 import { programLimits } from "../../../bin/limits.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 
 const topologyOf = (url: string, settings: string) =>
   Result.getOrThrow(

@@ -8,7 +8,7 @@ import { join } from "node:path"
 import { assert, describe, it, vi } from "vitest"
 import { makeLogWriter } from "../../../bin/agent/log-writer.ts"
 import { programLimits } from "../../../bin/limits.ts"
-import { useManualTimers } from "../../manual-timers.ts"
+import { useManualTimers } from "../../support/manual-timers.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 describe("log writer", () => {

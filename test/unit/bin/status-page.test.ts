@@ -11,8 +11,15 @@ import { headlineOf } from "../../../bin/status/page/headline.ts"
 import { problemKey } from "../../../bin/status/page/problem-key.ts"
 import { stageOf } from "../../../bin/status/page/layout.ts"
 import { statusPage } from "../../../bin/status/status-page.ts"
-import { agoText, bytesText, countText } from "#regions/status/words.ts"
-import { BUCKET_DOWN, DRAINED, drainStatus, outageStatus, sampleStatus, sampleTopics } from "../../status-samples.ts"
+import { agoText, bytesText, countText } from "#core/model/text/formatting.ts"
+import {
+  BUCKET_DOWN,
+  DRAINED,
+  drainStatus,
+  outageStatus,
+  sampleStatus,
+  sampleTopics
+} from "../../samples/status-documents.ts"
 
 describe("the page", () => {
   it("holds its style and program, whose hashes are all that its policy allows", async () => {

@@ -7,7 +7,7 @@ import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { observeProcess } from "../../../bin/agent/telemetry.ts"
-import { untilEffect } from "../../until.ts"
+import { untilEffect } from "../../support/until.ts"
 import { observedMetrics } from "./observed-metrics.ts"
 
 const BLOCKED_MS = 60

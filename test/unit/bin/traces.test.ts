@@ -8,8 +8,8 @@ import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { noTracing, type Tracing } from "#core/telemetry/tracing.ts"
 import { traceSettingsOf } from "../../../bin/agent/trace-settings.ts"
 import { openTracing } from "../../../bin/agent/traces.ts"
-import { type Collector, startCollector } from "../../trace-collector.ts"
-import { until } from "../../until.ts"
+import { type Collector, startCollector } from "../../support/trace-collector.ts"
+import { until } from "../../support/until.ts"
 
 const ENDPOINT = { OTEL_EXPORTER_OTLP_ENDPOINT: "http://127.0.0.1:4318" }
 

@@ -22,7 +22,7 @@ import { encodeResponse } from "#core/protocol/frame.ts"
 import { advertise } from "#core/protocol/registry.ts"
 
 import { ScriptedServer } from "./scripted-server.ts"
-import { decodeRequest } from "../../kafka-requests.ts"
+import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 const OPTIONS = { host: "test", port: 1, clientId: "tester" }

@@ -24,7 +24,7 @@ import { advertise } from "#core/protocol/registry.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { decodeHeader, kafkaRegistry } from "../../kafka-requests.ts"
+import { decodeHeader, kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { type AskedFetch, type AskedPartition, FakeFetches } from "./fake-fetches.ts"
 
 export const TOPIC = "orders"

@@ -13,11 +13,11 @@ import {
   type PartitionEnds,
   type PartitionProblem,
   type ReaderOptions
-} from "#core/client/reader.ts"
+} from "#core/client/reading/reader.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { advanceUntil } from "../../until.ts"
+import { advanceUntil } from "../../support/until.ts"
 import { FakeCluster, TOPIC } from "./fake-cluster.ts"
 
 const batchOf = (baseOffset: number, bytes = 4, leaderEpoch = -1): Buffer =>

@@ -1,6 +1,6 @@
 /**
  * Goal: the cleaner keeps what Kafka's keeps, changes nothing of a record that stays, and writes the same bytes for ever.
- * Method: hand-made batches and those of Java's classes; whole passes are in replication/compaction.test.ts.
+ * Method: hand-made batches and those of Java's classes; whole passes are in replication/compaction/compaction.test.ts.
  */
 import { createHash } from "node:crypto"
 import { assert, describe, it } from "vitest"
@@ -12,7 +12,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker } from "#core/records/transaction-marker.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { RecordError } from "#core/records/record-error.ts"
-import { buildBatch, type NewBatch } from "../../build-batch.ts"
+import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { javaBatches, printRecords } from "../records/golden-batches.ts"
 
 const HORIZON_MS = 1_800_000_000_000

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { ConnectionAdmission } from "#core/server/connection-admission.ts"
-import { describeBrokerConfigs } from "#core/agent/config-description.ts"
+import { describeBrokerConfigs } from "#core/agent/topics/config-description.ts"
 import {
   brokerConfigs,
   brokerConfigsProblem,

@@ -3,7 +3,7 @@
  * Method: what DescribeConfigs shows of a group against what its coordinator goes by, for each place that a value can be in.
  */
 import { assert, describe, it } from "vitest"
-import { describeGroupConfigs } from "#core/agent/config-description.ts"
+import { describeGroupConfigs } from "#core/agent/topics/config-description.ts"
 import { parseSettings } from "#core/config/settings.ts"
 import { consumerGroupSettingsOf, coordinatorSettingsOf } from "#core/coordinator/coordinator-settings.ts"
 

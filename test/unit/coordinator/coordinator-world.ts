@@ -3,7 +3,7 @@
  * sequencer, how the database behaves, and which agents are reachable.
  */
 import { Effect, Latch, Layer, type Scope } from "effect"
-import { groupApis } from "#core/agent/group-apis.ts"
+import { groupApis } from "#core/agent/groups/group-apis.ts"
 import { joinGroupApi } from "#core/agent/handlers/11-join-group.ts"
 import { heartbeatApi } from "#core/agent/handlers/12-heartbeat.ts"
 import { syncGroupApi } from "#core/agent/handlers/14-sync-group.ts"
@@ -22,7 +22,7 @@ import { type LogMember } from "#core/log/log-peers.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type Api, type RequestInput, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { createTopicOf, idOf, NOW_MS, rowAfter } from "../log/log-builders.ts"
 
 export const TOPIC_NAME = "t"

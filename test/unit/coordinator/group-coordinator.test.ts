@@ -21,8 +21,8 @@ import { type DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
 import { type ResponseInput } from "#core/protocol/schema.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { decodeRequestBody, encodeRequest, LENGTH_PREFIX_BYTES } from "#core/protocol/frame.ts"
-import { collectGarbage } from "../../collect-garbage.ts"
-import { withLimits } from "../../limits.ts"
+import { collectGarbage } from "../../support/collect-garbage.ts"
+import { withLimits } from "../../support/limits.ts"
 import { TOPIC } from "../log/log-builders.ts"
 import {
   ask,
@@ -34,7 +34,7 @@ import {
   type Joined,
   type WorldAgent
 } from "./coordinator-world.ts"
-import { decodeHeader } from "../../kafka-requests.ts"
+import { decodeHeader } from "../../samples/kafka-requests.ts"
 
 /** Runs it while the clock goes on. */
 const during = Effect.fnUntraced(function* <A>(ms: number, effect: Effect.Effect<A>) {

@@ -1,7 +1,7 @@
 // Goal: groups are woken in the order of their times, each for its newest one. Method: a plain list as the second opinion.
 import { assert, describe, it } from "vitest"
 import { GroupTimers } from "#core/coordinator/group-timers.ts"
-import { seededRandom } from "../../contract/seeded-random.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const drain = (timers: GroupTimers, nowMs: number): Array<string> => {
   const due: Array<string> = []

@@ -3,7 +3,7 @@
  * Method: blocks that are only sizes.
  */
 import { assert, describe, it } from "vitest"
-import { BlockCache, type Cacheable } from "#core/fetch/block-cache.ts"
+import { BlockCache, type Cacheable } from "#core/fetch/cache/block-cache.ts"
 
 const block = (byteLength: number) => ({ bytes: Buffer.alloc(0), byteLength })
 const filled = (capacityBytes: number, ...sizes: ReadonlyArray<number>) => {

@@ -1,12 +1,12 @@
 /** Checks that the CRC index verifies large runs exactly as a direct CRC does, with one job for each block. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { blockOf } from "#core/fetch/blocks.ts"
-import { crcIndexJob, crcOfRange } from "#core/fetch/crc-index.ts"
+import { blockOf } from "#core/fetch/cache/blocks.ts"
+import { crcIndexJob, crcOfRange } from "#core/fetch/cache/crc-index.ts"
 import { inlineWorkers, WorkerLost, Workers } from "#core/ports/workers.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { withLimits } from "../../limits.ts"
-import { watchLeases } from "../../watch-leases.ts"
+import { withLimits } from "../../support/limits.ts"
+import { watchLeases } from "../../support/watch-buffers.ts"
 import { makeSegment, offsetsOf } from "./made-segment.ts"
 import { leaseOf, type Reader, readRun, StubStore, withReader } from "./run-reader-world.ts"
 

@@ -25,7 +25,7 @@ import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { decodeResponse, encodeRequest } from "#core/protocol/frame.ts"
 import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 
 export const TOPIC_ID = "a".repeat(32)

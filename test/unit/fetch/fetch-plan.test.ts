@@ -5,7 +5,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { Budget } from "#core/model/budget.ts"
 import { type PlannedFetch, planFetch, type WantedPartition } from "#core/fetch/fetch-plan.ts"
 import { readPlan } from "#core/fetch/fetch-read.ts"
@@ -17,7 +17,7 @@ import { configLimits } from "#core/config/limits.ts"
 import { limits } from "#core/model/limits.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { noBlockPeers } from "../../stand-in-layers.ts"
+import { noBlockPeers } from "../../fakes/stand-in-layers.ts"
 import { batch, offsetsOf, runCheck } from "./made-segment.ts"
 
 const MiB = 1024 * 1024

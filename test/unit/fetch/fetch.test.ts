@@ -25,7 +25,7 @@ import { type Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { noBlockPeers, unpublishedMetrics } from "../../stand-in-layers.ts"
+import { noBlockPeers, unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { makeSegment, runCheck } from "./made-segment.ts"
 
 const TOPIC_ID = "0000000000000000000000000000000a"

@@ -1,6 +1,6 @@
 /** Goal: outside its region, no byte of a local segment is read except for the runs that a consumer needs. */
 import { assert, it } from "vitest"
-import { ReadPolicy } from "#core/fetch/read-policy.ts"
+import { ReadPolicy } from "#core/fetch/cache/read-policy.ts"
 
 const segment = { segmentId: "01".repeat(16), createdAtMs: 0, bucketSet: "local=west" }
 const block = { segment, byteOffset: 0, byteLength: 1_000 }

@@ -29,7 +29,7 @@ import { makeCounters, Metrics, type Observation, type ObservedName } from "#cor
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { pageKeyOf } from "#core/log/state/generations.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { lending } from "./made-segment.ts"
 
 const TOPIC_ID = "a".repeat(32)

@@ -12,7 +12,7 @@ import { readPlan } from "#core/fetch/fetch-read.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { Budget } from "#core/model/budget.ts"
-import { withLimits } from "../../limits.ts"
+import { withLimits } from "../../support/limits.ts"
 import { batch, type MadeSegment, makeSegment, offsetsOf } from "./made-segment.ts"
 import { type Reader, readRun, StubStore, withReader } from "./run-reader-world.ts"
 

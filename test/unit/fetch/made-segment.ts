@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { type SegmentCheck } from "#core/ports/segment-store.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 
 export const APPEND_TIME_MS = 1_800_000_000_123

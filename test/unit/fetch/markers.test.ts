@@ -21,7 +21,7 @@ import {
 import { NOW_MS, TOPIC } from "../log/log-builders.ts"
 import { offsetsOf } from "./made-segment.ts"
 import { type Reader, StubStore, withReader } from "./run-reader-world.ts"
-import { isShared } from "#core/model/buffer-pool.ts"
+import { isShared } from "#core/model/memory/buffer-pool.ts"
 
 const TRANSACTIONS = 20
 

@@ -1,7 +1,7 @@
 // Goal: slow readers leave memory for the next answer. Method: shares taken, cut and given back in any order (seeded).
 import { assert, describe, it } from "vitest"
 import { FetchResponseBudget, type ResponseShare } from "#core/fetch/response-budget.ts"
-import { seededRandom } from "../../contract/seeded-random.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 describe("AnswerRoom", () => {
   it("gives half of what is free, and less where less is asked for", () => {

@@ -1,13 +1,13 @@
 /** A run reader on a stub segment store, for the reader's tests. This file has no assertions. */
 import { Deferred, Effect, Layer } from "effect"
-import { type BlockPeers } from "#core/fetch/block-peers.ts"
+import { type BlockPeers } from "#core/fetch/cache/block-peers.ts"
 import { type RunReader as Service, RunReader, layer } from "#core/fetch/run-reader.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { configLimits } from "#core/config/limits.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
-import { copyChunks } from "#core/model/copy-bytes.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
-import { noBlockPeers } from "../../stand-in-layers.ts"
+import { noBlockPeers } from "../../fakes/stand-in-layers.ts"
 import { type MadeSegment, runCheck } from "./made-segment.ts"
 
 export const copyOf = (bytes: Buffer): Buffer => copyChunks([bytes])

@@ -3,7 +3,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
 import { TestClock } from "effect/testing"
-import { timed } from "../replication/quorum-world.ts"
+import { timed } from "../replication/quorum/quorum-world.ts"
 import { makeSegment } from "./made-segment.ts"
 import { readRun, StubStore, withReader } from "./run-reader-world.ts"
 

@@ -1,7 +1,7 @@
 /** The commit logs of several agents, with a shared in-memory store, an in-memory network and virtual time. */
 import { Context, Effect, Fiber, type Latch, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { type FaultPlan, make as makeFaulty } from "../../faulty-metadata-store.ts"
+import { type FaultPlan, make as makeFaulty } from "../../fakes/faulty-metadata-store.ts"
 import { make as makeMemory } from "#backends/metadata/memory.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { layer as followedLogLayer } from "#core/log/tail/followed-log.ts"
@@ -13,7 +13,7 @@ import { LogServer, SequencerView, layer as sequencedLogLayer } from "#core/log/
 import { Entropy } from "#core/ports/entropy.ts"
 import { type LogRow, MetadataStore } from "#core/ports/metadata-store.ts"
 import { uuidFromRandom } from "#core/model/uuid.ts"
-import { makeRestorableDatabase } from "../../restorable-database.ts"
+import { makeRestorableDatabase } from "../../fakes/restorable-database.ts"
 import { NOW_MS, randomOf } from "./log-builders.ts"
 import { MemoryPeers } from "./memory-peers.ts"
 

@@ -7,10 +7,10 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Random, Scope } from "effect"
-import { type Fault, type FaultPlan } from "../../faulty-metadata-store.ts"
+import { type Fault, type FaultPlan } from "../../fakes/faulty-metadata-store.ts"
 import { type BatchCommitResult, type BatchSummary, type CommitSegment } from "#core/log/format/command.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { digest } from "../../log-digest.ts"
+import { digest } from "../../support/log-digest.ts"
 import { type CommittedRun } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"

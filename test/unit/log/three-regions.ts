@@ -3,7 +3,7 @@ import { assert } from "@effect/vitest"
 import { Effect, type Latch, Scope } from "effect"
 import { type CommitSegmentResult } from "#core/log/format/command.ts"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { digest } from "../../log-digest.ts"
+import { digest } from "../../support/log-digest.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { batchOf, commitOf, createTopicOf, runOf } from "./log-builders.ts"
 import {

@@ -7,7 +7,7 @@ import { assert, describe, it } from "vitest"
 import { versionAt } from "#backends/metadata/schema-level.ts"
 import { openDatabase } from "#backends/metadata/sqlite/open.ts"
 import { MIGRATIONS } from "#backends/metadata/sqlite/schema.ts"
-import { FORMAT_LEVEL_NOTE } from "#core/model/format-note.ts"
+import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
 import { temporaryDirectory } from "../bin/temporary-directory.ts"
 
 describe("a migration of a later format level", () => {

@@ -7,7 +7,7 @@ import { agentGroupOf, agentsForRole, profileOf, sessionWith, smallestMemoryOf }
 import { GiB } from "#core/model/byte-units.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { isUuid } from "#core/model/uuid.ts"
-import { groupMemberOf, memberOf, nodeIdsOf, profileWith } from "../../profiles.ts"
+import { groupMemberOf, memberOf, nodeIdsOf, profileWith } from "../../samples/profiles.ts"
 
 const RANDOM = "0123456789ab4def8123456789abcdef"
 

@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { agentsForRole, hasRole, profileOf, ROLES, sessionWith } from "#core/model/agent-profile.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
-import { memberOf, nodeIdsOf } from "../../profiles.ts"
+import { memberOf, nodeIdsOf } from "../../samples/profiles.ts"
 
 const RANDOM = "0123456789ab4def8123456789abcdef"
 

@@ -1,7 +1,7 @@
 /** Goal: what is remembered of many stays bounded, and is what was set last. */
 import { assert, describe, it } from "vitest"
 import { pauseAfter } from "#core/model/backoff.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 
 describe("a bounded map", () => {

@@ -2,14 +2,14 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert, it, onTestFinished, vi } from "vitest"
-import { BufferPool, bufferPool, isShared } from "#core/model/buffer-pool.ts"
+import { BufferPool, bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
-import { copyChunks, copyInto } from "#core/model/copy-bytes.ts"
-import { FreeExtents } from "#core/model/extents.ts"
+import { copyChunks, copyInto } from "#core/model/memory/copy-bytes.ts"
+import { FreeExtents } from "#core/model/memory/extents.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { seededRandom } from "../../contract/seeded-random.ts"
-import { testSeed } from "../../random-runs.ts"
-import { until } from "../../until.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
+import { testSeed } from "../../support/random-runs.ts"
+import { until } from "../../support/until.ts"
 
 it("reuses memory only after the last reference to any view is released", () => {
   const pool = new BufferPool()

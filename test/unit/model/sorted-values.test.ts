@@ -1,6 +1,6 @@
 /** Compares SortedValues with a map that is sorted after each round of random changes. */
 import { assert, it } from "@effect/vitest"
-import { SortedValues } from "#core/model/sorted-values.ts"
+import { SortedValues } from "#core/model/collections/sorted-values.ts"
 import { randomOf } from "../log/log-builders.ts"
 
 it("returns the values in key order after any insertions, replacements and deletions", () => {

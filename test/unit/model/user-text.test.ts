@@ -1,7 +1,7 @@
 /** Goal: repeated user text has a limited size, stays distinct, and cannot control a terminal. Method: hostile names. */
 import { assert, it } from "vitest"
 import { limits } from "#core/model/limits.ts"
-import { escapeInvisible, truncate } from "#core/model/user-text.ts"
+import { escapeInvisible, truncate } from "#core/model/text/user-text.ts"
 
 it("leaves a name that fits unchanged, including the longest topic name", () => {
   for (const name of ["", "t".repeat(limits.topicNameLengthMax), "ü".repeat(limits.shownNameBytesMax / 2)]) {

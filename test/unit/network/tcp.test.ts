@@ -8,7 +8,7 @@ import { Effect } from "effect"
 import * as tcp from "#backends/network/tcp.ts"
 import { networkLimits } from "#backends/network/limits.ts"
 import { type AcceptedTransport, ListenError, Network } from "#core/ports/network.ts"
-import { untilEffect } from "../../until.ts"
+import { untilEffect } from "../../support/until.ts"
 
 const ROOM_BYTES = 10_000
 

@@ -8,7 +8,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { Connector, type TlsSettings } from "#core/ports/connector.ts"
-import { TestAuthority } from "../../certificates.ts"
+import { TestAuthority } from "../../samples/certificates.ts"
 
 const HOST = "127.0.0.1"
 

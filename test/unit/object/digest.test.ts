@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
 import { computeDigest } from "#backends/object/http/digest.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 
 it("does not touch the released body of a call that was aborted", async () => {
   const body = bufferPool.lease(16)

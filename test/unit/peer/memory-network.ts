@@ -8,8 +8,8 @@
 import { Effect, Layer } from "effect"
 import { ConnectError, Connector } from "#core/ports/connector.ts"
 import { type AcceptedTransport, type ByteSink, Network, type Transport } from "#core/ports/network.ts"
-import { LogCollector } from "../../log-collector.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { LogCollector } from "../../support/log-collector.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 
 export class MemoryNetwork {
   /** The connections, in the order in which they were opened. */

@@ -22,7 +22,7 @@ import { type Api, type Message } from "#core/protocol/schema.ts"
 import { decodedForm, messagesOf, randomMessage, seededRandom } from "../protocol/random-message.ts"
 import { CLIENT, CLUSTER } from "./peer-world.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
-import { scaled } from "../../random-runs.ts"
+import { scaled } from "../../support/random-runs.ts"
 
 const SEED = 1_311
 const ROUNDS = scaled(10)

@@ -26,7 +26,7 @@ import { type PeerError } from "#core/peer/peer-error.ts"
 import { type PeerHandlers } from "#core/peer/peer-listener.ts"
 import { Network } from "#core/ports/network.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
-import { steppedClock } from "../../stepped-clock.ts"
+import { steppedClock } from "../../support/stepped-clock.ts"
 import { MemoryNetwork, confirmed } from "./memory-network.ts"
 import {
   CLIENT,

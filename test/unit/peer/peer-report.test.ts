@@ -9,7 +9,7 @@ import { PeerGroup } from "#core/peer/api/10005-peer-group.ts"
 import { PeerError } from "#core/peer/peer-error.ts"
 import { make, type PeerLinks } from "#core/peer/peer-links.ts"
 import { requestReport, makeReportHandler } from "#core/peer/peer-report.ts"
-import { steppedClock } from "../../stepped-clock.ts"
+import { steppedClock } from "../../support/stepped-clock.ts"
 import { agentAt, CLIENT, CLUSTER, HeldHandlers, listenOnLoopback, loopback, SERVER } from "./peer-world.ts"
 
 const world = Effect.gen(function* () {

@@ -13,7 +13,7 @@ import { listen } from "#core/peer/peer-listener.ts"
 import { type PeerSecurity } from "#core/peer/peer-security.ts"
 import { newChallenge, computeProof, provenSecret } from "#core/peer/secret-proof.ts"
 import { hasMatchingName } from "#core/security/certificate-names.ts"
-import { TEST_AUTHORITY, TestAuthority } from "../../certificates.ts"
+import { TEST_AUTHORITY, TestAuthority } from "../../samples/certificates.ts"
 import { CLIENT, CLUSTER, HeldHandlers, loopback, SERVER, TIMEOUT, to } from "./peer-world.ts"
 
 type Credentials = Omit<PeerSecurity, "mode">

@@ -11,7 +11,7 @@ import { type PeerError } from "#core/peer/peer-error.ts"
 import { type PeerIdentity } from "#core/peer/peer-identity.ts"
 import { listen, type PeerConnectionContext, type PeerHandlers } from "#core/peer/peer-listener.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { MemoryNetwork } from "./memory-network.ts"
 
 export const CLUSTER = "test-cluster"

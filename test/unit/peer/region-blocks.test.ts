@@ -7,12 +7,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber, Logger } from "effect"
 import { TestClock } from "effect/testing"
-import { blockOf } from "#core/fetch/blocks.ts"
+import { blockOf } from "#core/fetch/cache/blocks.ts"
 import { limits } from "#core/model/limits.ts"
 import { peerLimits } from "#core/peer/limits.ts"
 import { type PeerHandlers } from "#core/peer/peer-listener.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { untilEffect } from "../../until.ts"
+import { untilEffect } from "../../support/until.ts"
 import { makeSegment, type MadeSegment, offsetsOf } from "../fetch/made-segment.ts"
 import {
   acquaint,

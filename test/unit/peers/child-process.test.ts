@@ -9,7 +9,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterEach, assert, beforeEach, describe, it } from "vitest"
 import { run, start } from "../../peers/child-process.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 
 const module = new URL("../../peers/child-process.ts", import.meta.url).href
 const flags = ["--disable-warning=ExperimentalWarning", "--input-type=module", "-e"]

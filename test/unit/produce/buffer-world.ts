@@ -1,7 +1,7 @@
 // A segment buffer on the test clock. The test completes its writes to the store and its commits to the log.
 import { Deferred, Effect, Layer } from "effect"
 import { TestClock } from "effect/testing"
-import { WrittenSegments } from "#core/fetch/written-segments.ts"
+import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type InlineOptions } from "#core/produce/inline-route.ts"
@@ -13,8 +13,8 @@ import { createLogState } from "#core/log/state/log-state.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { QuorumNotReached, SegmentStore, type SegmentWritten } from "#core/ports/segment-store.ts"
-import { buildBatch } from "../../build-batch.ts"
-import { unpublishedMetrics } from "../../stand-in-layers.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 
 const LOG_TIME_MS = 1_750_000_000_000
 export const TOPIC = "a".repeat(32)

@@ -1,6 +1,6 @@
 /** Goal: a fenced producer learns that it is fenced, even if one of its batches was lost. Method: a log state in memory. */
 import { assert, it } from "vitest"
-import { LostBatches } from "#core/produce/lost-batches.ts"
+import { LostBatches } from "#core/produce/retries/lost-batches.ts"
 import { batchOf, TOPIC } from "../log/log-builders.ts"
 import { producerOf } from "../log/features/transactions/transaction-driver.ts"
 

@@ -1,8 +1,8 @@
 // librdkafka treats an acknowledgement as one of all earlier batches, so none may follow a retry whose original is at risk.
 import { assert, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
-import { needsReview } from "#core/agent/retry-review.ts"
-import { LostBatches } from "#core/produce/lost-batches.ts"
+import { needsReview } from "#core/produce/retries/retry-review.ts"
+import { LostBatches } from "#core/produce/retries/lost-batches.ts"
 import { applyEffects, commitOf, idempotent, runOf, settle, stateWithTopic, TOPIC } from "../log/log-builders.ts"
 import { pending, setUp } from "./buffer-world.ts"
 

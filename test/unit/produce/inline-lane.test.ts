@@ -7,10 +7,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { unavailable } from "#core/log/commit-log.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { InlineBudget } from "#core/produce/inline-budget.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { withLimits } from "../../limits.ts"
+import { withLimits } from "../../support/limits.ts"
 import { BATCH, pending, type SetUp, setUp, TOPIC } from "./buffer-world.ts"
 
 const started = Effect.fnUntraced(function* (options: SetUp = {}) {

@@ -1,6 +1,6 @@
 // Goal: behind a lost batch nothing of its producer is taken until it comes again, and no longer.
 import { assert, describe, it } from "vitest"
-import { LostBatches } from "#core/produce/lost-batches.ts"
+import { LostBatches } from "#core/produce/retries/lost-batches.ts"
 import { produceLimits } from "#core/produce/limits.ts"
 import { commitOf, stateWithTopic, idempotent, runOf, settle, TOPIC } from "../log/log-builders.ts"
 

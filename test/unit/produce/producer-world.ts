@@ -6,7 +6,7 @@ import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { ProducerAdmission } from "#core/produce/producer-admission.ts"
+import { ProducerAdmission } from "#core/produce/admission/producer-admission.ts"
 import { ownerOf } from "#core/security/producer-owner.ts"
 import {
   applyEffects,

@@ -3,15 +3,15 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Logger } from "effect"
 import { TestClock } from "effect/testing"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { CommitLogError } from "#core/log/commit-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { QuorumNotReached } from "#core/ports/segment-store.ts"
 import { BATCH, pending, quorumNotReached, setUp } from "./buffer-world.ts"
-import { collectGarbage } from "../../collect-garbage.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { collectGarbage } from "../../support/collect-garbage.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { idempotent } from "../log/log-builders.ts"
-import { watchLeases } from "../../watch-leases.ts"
+import { watchLeases } from "../../support/watch-buffers.ts"
 
 describe("SegmentBuffer", () => {
   it.effect("writes at once when idle, and gathers for the flush interval when busy", () =>

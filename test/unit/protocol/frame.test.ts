@@ -18,7 +18,7 @@ import {
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { isServed, makeRegistry } from "#core/protocol/registry.ts"
 import { api, int32 } from "#core/protocol/schema.ts"
-import { decodeHeader, decodeRequest } from "../../kafka-requests.ts"
+import { decodeHeader, decodeRequest } from "../../samples/kafka-requests.ts"
 
 const header = (apiKey: number, apiVersion: number, rest = "ffff"): Buffer => {
   const frame = Buffer.alloc(8)

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { int64Of } from "#core/model/int64.ts"
 import { type Direction, type Field, type Fields, isIn, type Message } from "#core/protocol/schema.ts"
-import { type KafkaApi, kafkaRegistry } from "../../kafka-requests.ts"
+import { type KafkaApi, kafkaRegistry } from "../../samples/kafka-requests.ts"
 
 export interface Golden {
   readonly api: KafkaApi

@@ -11,7 +11,7 @@ import { isServed } from "#core/protocol/registry.ts"
 import { type Api } from "#core/protocol/schema.ts"
 import { readGoldens } from "./golden-messages.ts"
 import { decodedForm } from "./random-message.ts"
-import { decodeRequest, kafkaRegistry } from "../../kafka-requests.ts"
+import { decodeRequest, kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 const goldens = readGoldens()

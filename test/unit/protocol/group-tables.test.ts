@@ -2,7 +2,7 @@
  * Goal: what is peculiar about the tables of groups, offsets and admin tools holds at the edge between versions: nullable
  * structs, real numbers, names against ids, and fields that an older version must not swallow in silence.
  * Method: hand-made messages with the bytes written down. (That each table is Kafka's: golden.test.ts and
- * test/system/protocol-schema.ts.)
+ * test/system/clients/protocol-schema.ts.)
  */
 import { assert, describe, it } from "vitest"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
@@ -21,7 +21,7 @@ import { encodeRequest, encodeResponse } from "#core/protocol/frame.ts"
 import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Fields, type Input, type Message } from "#core/protocol/schema.ts"
-import { decodeRequest } from "../../kafka-requests.ts"
+import { decodeRequest } from "../../samples/kafka-requests.ts"
 
 const TOPIC_ID = "0123456789abcdef0123456789abcdef"
 const NO_ID = "0".repeat(32)

@@ -13,8 +13,8 @@ import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type Message } from "#core/protocol/schema.ts"
 import { readGoldens } from "./golden-messages.ts"
 import { seededRandom } from "./random-message.ts"
-import { scaled } from "../../random-runs.ts"
-import { decodeRequest } from "../../kafka-requests.ts"
+import { scaled } from "../../support/random-runs.ts"
+import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 const SEED = 90_210

@@ -36,9 +36,9 @@ import {
   uuid
 } from "#core/protocol/schema.ts"
 import { decodedForm, messagesOf, randomMessage, seededRandom } from "./random-message.ts"
-import { decodeRequest } from "../../kafka-requests.ts"
+import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
-import { scaled } from "../../random-runs.ts"
+import { scaled } from "../../support/random-runs.ts"
 
 const SEED = 741_852
 const ROUNDS = scaled(20)

@@ -1,14 +1,14 @@
 /**
  * Goal: tables that make no sense are refused when they are made; the ranges and the error codes are Kafka's.
  * Method: broken tables, and the facts that clients depend on written down again. (That each table is Kafka's is
- * checked against upstream's own descriptions in test/system/protocol-schema.ts.)
+ * checked against upstream's own descriptions in test/system/clients/protocol-schema.ts.)
  */
 import { assert, describe, it } from "vitest"
 import { AssertionFailed } from "#core/model/assert.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { advertise } from "#core/protocol/registry.ts"
 import { type Api, api, array, bool, type Fields, int32, parseVersions, string, struct } from "#core/protocol/schema.ts"
-import { kafkaRegistry } from "../../kafka-requests.ts"
+import { kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 
 const table =

@@ -6,7 +6,7 @@
 import { assert, describe, it } from "vitest"
 import { AssertionFailed } from "#core/model/assert.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildBatch, type NewBatch, type NewRecord } from "../../build-batch.ts"
+import { buildBatch, type NewBatch, type NewRecord } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { javaBatches, printRecords } from "./golden-batches.ts"
 

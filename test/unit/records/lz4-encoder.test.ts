@@ -8,7 +8,7 @@ import { assert, describe, it } from "vitest"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
 import { CODEC_LZ4 } from "#core/records/codec-id.ts"
 import { decompress } from "#core/records/compression.ts"
-import { scaled, testSeed } from "../../random-runs.ts"
+import { scaled, testSeed } from "../../support/random-runs.ts"
 import { type Prng, streamOf } from "../../simulation/engine/prng.ts"
 
 /** Noise, runs of one byte and repetitions, of all lengths. */

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
-import { takeValidBatches } from "#core/client/valid-batches.ts"
+import { takeValidBatches } from "#core/client/reading/valid-batches.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"

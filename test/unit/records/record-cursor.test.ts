@@ -5,7 +5,7 @@
  */
 import { assert, describe, it } from "vitest"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { javaBatch, javaBatches, librdkafkaBatches, printRecords } from "./golden-batches.ts"

@@ -10,7 +10,7 @@ import { compress, decompress, decompressToScratch } from "#core/records/compres
 import { crc32c, crc32cSliced } from "#core/records/crc32c.ts"
 import { recordLimits } from "#core/records/limits.ts"
 import { RecordError } from "#core/records/record-error.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 
 const BYTES_MAX = 64 * 1024 * 1024
 const TEXT = Buffer.from(`${"a".repeat(40)} one, two, three, ${"xyz".repeat(20)}, one, two, three, and four`)

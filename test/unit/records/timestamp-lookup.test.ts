@@ -3,7 +3,7 @@
  * Method: batches with timestamps out of order, compressed or not, of both timestamp types, and at the edges.
  */
 import { assert, describe, it } from "vitest"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { stampBatch } from "#core/records/stamp-batch.ts"
 import { firstRecordSince, latestRecord } from "#core/records/timestamp-lookup.ts"

@@ -7,13 +7,13 @@ import { assert, describe, it } from "vitest"
 import { recordLimits } from "#core/records/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
-import { buildBatch } from "../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { CARRIED_EPOCH } from "#core/records/carried-batch.ts"
 import { CODEC_GZIP, type CodecName } from "#core/records/codec-id.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { type BatchRefused, type BatchRules, validateProduced } from "#core/records/validate-batch.ts"
 import { javaBatch, javaBatches, printRecords } from "./golden-batches.ts"
-import { scaled } from "../../random-runs.ts"
+import { scaled } from "../../support/random-runs.ts"
 
 const NOW_MS = 1_700_000_100_000
 

@@ -10,8 +10,8 @@ import { topicIdOf } from "#core/model/topic-id.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { checked } from "#regions/agent-group-join.ts"
 import { pinnedLeaseOf } from "#regions/pinned-lease.ts"
-import { onLog } from "../../log-collector.ts"
-import { groupMemberOf, memberOf } from "../../profiles.ts"
+import { onLog } from "../../support/log-collector.ts"
+import { groupMemberOf, memberOf } from "../../samples/profiles.ts"
 import { listenerOf, startAgent } from "./started-agent.ts"
 
 const R1 = listenerOf("r1")

@@ -6,13 +6,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
-import * as faultyMetadata from "../../faulty-metadata-store.ts"
+import * as faultyMetadata from "../../fakes/faulty-metadata-store.ts"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { type ClusterView } from "#core/ports/cluster-view.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { withLimits } from "../../limits.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { withLimits } from "../../support/limits.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { startAgent, TTL_MS } from "./started-agent.ts"
 
 /** It waits for nobody who has ended without a word: the clock stands still meanwhile. */

@@ -7,7 +7,7 @@ import { topicIdOf } from "#core/model/topic-id.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
 import { RestartTurn } from "#regions/topology/restart-order.ts"
-import { memberOf } from "../../profiles.ts"
+import { memberOf } from "../../samples/profiles.ts"
 import { listenerOf, startAgent } from "./started-agent.ts"
 
 const hostsOf = (brokers) => brokers.map(({ host }) => host.replace(".test", "")).toSorted()

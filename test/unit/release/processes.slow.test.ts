@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { afterAll, assert, it, onTestFinished } from "vitest"
 import { execute } from "../../release/execute.ts"
 import { findUnexpectedSkips } from "../../skips.mjs"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 
 const root = join(import.meta.dirname, "../../..")
 const directory = realpathSync(mkdtempSync(join(tmpdir(), "meridian-release-")))

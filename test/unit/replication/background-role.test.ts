@@ -2,7 +2,7 @@
 import { assert, describe, it } from "vitest"
 import { repairersOf } from "#replication/repair/repair-plan.ts"
 import { tieringAgentsOf } from "#replication/tiering/tiering-plan.ts"
-import { memberOf, nodeIdsOf } from "../../profiles.ts"
+import { memberOf, nodeIdsOf } from "../../samples/profiles.ts"
 
 const buckets = ["east", "west"].map((region) => ({ name: region, region }))
 const set = { name: "quorum", buckets: ["east"], moves: { to: ["west"] } }

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { telemetryLimits } from "#core/telemetry/limits.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 
 const PAUSE_MS = 100
 const TASK = { pauseMs: () => PAUSE_MS, failureEvent: "gc.failed" } as const

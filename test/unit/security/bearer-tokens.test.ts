@@ -15,8 +15,8 @@ import { parseSettings } from "#core/config/settings.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { watchBearerTokens } from "../../../bin/security/bearer-tokens.ts"
-import { collectGarbage } from "../../collect-garbage.ts"
-import { until } from "../../until.ts"
+import { collectGarbage } from "../../support/collect-garbage.ts"
+import { until } from "../../support/until.ts"
 import { temporaryDirectory } from "../bin/temporary-directory.ts"
 
 const { keySetPauseMs } = loginLimits

@@ -22,9 +22,9 @@ import { Connection } from "#core/server/connection.ts"
 import { makeDispatcher } from "#core/server/dispatcher.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
 import { SaslSession } from "#core/server/sasl-session.ts"
-import { LogCollector } from "../../log-collector.ts"
-import { userCredentialOf } from "../../scram-users.ts"
-import { until } from "../../until.ts"
+import { LogCollector } from "../../support/log-collector.ts"
+import { userCredentialOf } from "../../samples/scram-users.ts"
+import { until } from "../../support/until.ts"
 import { MemoryTransport } from "../server/memory-transport.ts"
 
 export const LOGIN_BYTES_MAX = 20_000

@@ -8,7 +8,7 @@ import { scramExchange } from "#core/client/sasl/scram.ts"
 import { credentialIn, credentialKeyOf, credentialRowOf } from "#core/security/credentials.ts"
 import { saslLimits } from "#core/security/sasl/limits.ts"
 import { clientProofOf, deriveSaltedPassword } from "#core/security/scram.ts"
-import { userCredentialOf } from "../../scram-users.ts"
+import { userCredentialOf } from "../../samples/scram-users.ts"
 import { ALICE, loginWorld } from "./login-world.ts"
 
 const mechanism = "SCRAM-SHA-256"

@@ -8,7 +8,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { saslLimits } from "#core/security/sasl/limits.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { LoginBudget } from "#core/server/login-budget.ts"
-import { until } from "../../until.ts"
+import { until } from "../../support/until.ts"
 import { framed } from "../server/memory-transport.ts"
 import {
   bearer,

@@ -10,7 +10,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { REFUSED, type SealedSegment, type SegmentBatch, SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { SEGMENT_HEADER_BYTES, checkSegmentHeader, decodeFooter } from "#core/segment/segment-format.ts"
-import { seededRandom } from "../../contract/seeded-random.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const IDENTITY = { segmentId: "5e".repeat(16), createdAtMs: 1_772_386_245_000 }
 const topicId = (digit: number): string => digit.toString(16).padStart(2, "0").repeat(16)

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
 import { segmentLimits } from "#core/segment/limits.ts"
-import { type NewRecord, buildBatch } from "../../build-batch.ts"
+import { type NewRecord, buildBatch } from "#core/records/build-batch.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { formatReport, inspectSegment } from "#core/segment/segment-inspect.ts"
 import { summarizeSegment } from "#core/segment/segment-summary.ts"

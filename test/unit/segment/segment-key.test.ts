@@ -12,7 +12,7 @@ import {
   segmentKeyPrefix
 } from "#core/segment/segment-key.ts"
 import { UTC_TEXT_MS_MAX, utcText } from "#core/segment/utc-text.ts"
-import { seededRandom } from "../../contract/seeded-random.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const ID = "0f8e4a2b9c3d4e5f8a7b6c5d4e3f2a1b"
 const ADDRESS = { segmentId: ID, createdAtMs: 1_772_386_245_678, bucketSet: "quorum" }

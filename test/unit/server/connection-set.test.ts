@@ -5,7 +5,7 @@ import { TestClock } from "effect/testing"
 import { makeConnectionSet } from "#core/server/connection-set.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { RequestBudget } from "#core/server/request-budget.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { fetchFrame, makeFetchAgent, partitionsAt } from "../fetch/fetch-agent.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
 

@@ -13,7 +13,7 @@ import {
   setUp
 } from "./connection-world.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
-import { watchLeases } from "../../watch-leases.ts"
+import { watchLeases } from "../../support/watch-buffers.ts"
 
 describe("Connection", () => {
   it("answers overlapping requests in the order in which they came", async () => {

@@ -3,7 +3,7 @@
 import { assert, describe, it } from "vitest"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { serverLimits } from "#core/server/limits.ts"
-import { watchLeases } from "../../watch-leases.ts"
+import { watchLeases } from "../../support/watch-buffers.ts"
 
 const random = (seed: number) => () => {
   seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0

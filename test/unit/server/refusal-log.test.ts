@@ -8,7 +8,7 @@ import { TestClock } from "effect/testing"
 import { RefusalLog } from "#core/server/refusal-log.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 import { fetchFrame, makeFetchAgent, readAnswer } from "../fetch/fetch-agent.ts"
 
 const makeRefusals = Effect.map(Clock.Clock, (clock) => {

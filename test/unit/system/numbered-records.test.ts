@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { type ConsumedRecord } from "../../peers/record-frames.ts"
-import { type Acknowledgement, longestPauseMs, numberedFault } from "../../system/numbered-records.ts"
+import { type Acknowledgement, longestPauseMs, numberedFault } from "../../system/workload/numbered-records.ts"
 
 const read = (partition: number, offset: number, number: number): ConsumedRecord => {
   return { partition, offset, key: Buffer.from(`k${partition}`), value: Buffer.from(String(number)) }

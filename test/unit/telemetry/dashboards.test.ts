@@ -1,9 +1,9 @@
 // Goal: dashboards and alerts name only metrics and labels that agents have, since Prometheus answers a wrong name with silence.
 // Method: the names in each query against the tables of metrics. The system test "prometheus" runs the queries.
 import { assert, describe, it } from "@effect/vitest"
-import { shownAs } from "#core/telemetry/metric-spec.ts"
+import { shownAs } from "#core/telemetry/metrics/metric-spec.ts"
 import { COUNTERS, HISTOGRAMS, OBSERVED } from "#core/telemetry/metrics.ts"
-import { captured, dashboardQueries, dashboards, type Query, ruleQueries, rules } from "../../dashboards.ts"
+import { captured, dashboardQueries, dashboards, type Query, ruleQueries, rules } from "../../support/dashboards.ts"
 import { prometheusName } from "./metrics-table.ts"
 
 const EVERYWHERE = ["job", "instance", "region", "zone", "agent"]

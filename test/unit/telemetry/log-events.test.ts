@@ -12,7 +12,7 @@ import { METADATA_EVENTS } from "#core/telemetry/events/metadata.ts"
 import { SECURITY_EVENTS } from "#core/telemetry/events/security.ts"
 import { STORAGE_EVENTS } from "#core/telemetry/events/storage.ts"
 import { LOG_EVENTS, logEvent } from "#core/telemetry/log-events.ts"
-import { LogCollector } from "../../log-collector.ts"
+import { LogCollector } from "../../support/log-collector.ts"
 
 const ROOT = join(import.meta.dirname, "../../..")
 

@@ -1,5 +1,5 @@
 /** The list of all metrics as Markdown. A test keeps docs/reference/metrics.md equal to it. */
-import { shownAs } from "#core/telemetry/metric-spec.ts"
+import { shownAs } from "#core/telemetry/metrics/metric-spec.ts"
 import { COUNTERS, HISTOGRAMS, OBSERVED } from "#core/telemetry/metrics.ts"
 
 export const metricsTable = (): string => {

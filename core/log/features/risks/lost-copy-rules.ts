@@ -11,7 +11,7 @@
  *     anywhere else                                    its result as a duplicate
  *
  * Where the log state does not show the original's place, the rules refuse, and the agent looks it up
- * (core/agent/retry-review.ts). The agent also checks that its own region still has an original.
+ * (core/produce/retries/retry-review.ts). The agent also checks that its own region still has an original.
  */
 import { type BatchResult } from "../../format/batch-result.ts"
 import { type BatchSummary, type CommitBatches, type TopicPartition } from "../../format/command.ts"

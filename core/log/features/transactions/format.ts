@@ -103,7 +103,7 @@ export interface EndTransaction extends TransactionRequest {
   readonly bumpsEpoch: boolean
   /**
    * For a commit, the seq up to which the sender has checked that the transaction's records still exist
-   * (core/agent/commit-check.ts). Requires format level 6.
+   * (core/agent/transactions/commit-check.ts). Requires format level 6.
    */
   readonly checkedSeq?: number
 }

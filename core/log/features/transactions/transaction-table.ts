@@ -8,7 +8,7 @@
  *   (group-log.ts). Overlays, and a checkpoint that is being written, therefore share everything that is unchanged.
  */
 import { assert } from "#core/model/assert.ts"
-import { Tally } from "#core/model/tally.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import {
   isSameIdentity,

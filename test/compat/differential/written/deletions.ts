@@ -7,7 +7,7 @@ import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
 import { DescribeLogDirs } from "#core/protocol/api/35-describe-log-dirs.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type Body, type Steps, ask, each, topic, versionsOf } from "../step.ts"
 import { make, produce, timeoutMs } from "./set-up.ts"
 

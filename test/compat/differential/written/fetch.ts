@@ -2,7 +2,7 @@
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { UNKNOWN_ID } from "../player.ts"
 import { type Body, type Questions, type Steps, ask, each, topic, topicId, versionsOf } from "../step.ts"
 import { make, produce, timeoutMs } from "./set-up.ts"

@@ -7,7 +7,7 @@ import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type Steps, ask } from "../step.ts"
 import { timeoutMs } from "./set-up.ts"
 

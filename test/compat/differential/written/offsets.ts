@@ -1,7 +1,7 @@
 /** Covers ListOffsets and OffsetForLeaderEpoch, with batches of every codec. */
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type Body, type Steps, ask, each, topic, versionsOf } from "../step.ts"
 import { make, produce } from "./set-up.ts"
 

@@ -2,7 +2,7 @@
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { topics as verdictTopics, verdictCases } from "../../../goldens/records/verdict-cases.ts"
 import { UNKNOWN_ID } from "../player.ts"
 import { type Body, type Steps, ask, each, topic, topicId, versionsOf } from "../step.ts"

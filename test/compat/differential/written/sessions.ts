@@ -6,7 +6,7 @@
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { type Body, type Step, type Steps, ask, session, sessionEpoch, topic, topicId, versionsOf } from "../step.ts"
 import { make, produce, timeoutMs } from "./set-up.ts"
 

@@ -5,7 +5,7 @@ import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { WriteTxnMarkers } from "#core/protocol/api/27-write-txn-markers.ts"
 import { DescribeTransactions } from "#core/protocol/api/65-describe-transactions.ts"
 import { ListTransactions } from "#core/protocol/api/66-list-transactions.ts"
-import { buildBatch } from "../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { UNKNOWN_PRODUCER_ID } from "../producers.ts"
 import { type Sequence, type Steps, ask, askOf, producerId, topic, transactionalId, versionsOf } from "../step.ts"
 import {

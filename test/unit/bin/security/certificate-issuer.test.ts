@@ -12,7 +12,7 @@ import { CertificateWatch } from "../../../../bin/security/certificate-watch.ts"
 import { checkCredentials } from "../../../../bin/security/agent-credentials.ts"
 import { issueCertificate } from "../../../../bin/security/certificate-authority.ts"
 import { loadCertificate } from "../../../../bin/security/certificate-files.ts"
-import { DAY_MS, TEST_AUTHORITY, TestAuthority } from "../../../certificates.ts"
+import { DAY_MS, TEST_AUTHORITY, TestAuthority } from "../../../samples/certificates.ts"
 import { problemsOf, topologyOf, withChange } from "../../regions/topology-document.ts"
 import { observedMetrics } from "../observed-metrics.ts"
 

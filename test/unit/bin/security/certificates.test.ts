@@ -12,7 +12,7 @@ import { CertificateWatch, watchCertificate } from "../../../../bin/security/cer
 import { topologyText } from "../../../../bin/commands/playground/plan.ts"
 import { loadCertificate } from "../../../../bin/security/certificate-files.ts"
 import { check } from "../../../../bin/commands/topology/check.ts"
-import { DAY_MS, TEST_AUTHORITY } from "../../../certificates.ts"
+import { DAY_MS, TEST_AUTHORITY } from "../../../samples/certificates.ts"
 import { observedMetrics } from "../observed-metrics.ts"
 import { temporaryDirectory } from "../temporary-directory.ts"
 

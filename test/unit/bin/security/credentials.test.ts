@@ -11,7 +11,7 @@ import { changeProblem } from "#regions/topology/peer-rollout.ts"
 import { watchSecrets } from "../../../../bin/security/secret-watch.ts"
 import { checkCredentials } from "../../../../bin/security/agent-credentials.ts"
 import { peerProofOf } from "#regions/status/peer-proof.ts"
-import { TEST_AUTHORITY, TestAuthority } from "../../../certificates.ts"
+import { TEST_AUTHORITY, TestAuthority } from "../../../samples/certificates.ts"
 import { problemsOf, topologyOf, withChange } from "../../regions/topology-document.ts"
 import { temporaryDirectory } from "../temporary-directory.ts"
 

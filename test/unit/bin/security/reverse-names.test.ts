@@ -12,7 +12,7 @@ import { type CertificateWatch, watchListenerCertificate } from "../../../../bin
 import { pointerNameOf, type ReverseLookup } from "../../../../bin/security/reverse-names.ts"
 import { programLimits } from "../../../../bin/limits.ts"
 import { type Certificate, issueCertificate } from "../../../../bin/security/certificate-authority.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { topologyOf, withChange } from "../../regions/topology-document.ts"
 
 afterEach(() => void vi.unstubAllEnvs())

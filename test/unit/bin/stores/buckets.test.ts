@@ -14,7 +14,7 @@ import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
 import { openBuckets } from "../../../../bin/stores/buckets.ts"
-import { untilEffect } from "../../../until.ts"
+import { untilEffect } from "../../../support/until.ts"
 import { temporaryDirectory } from "../temporary-directory.ts"
 
 const declared = (name: string, directory: string): TopologyBucket => ({

@@ -9,7 +9,7 @@ import { assert, describe, it, vi } from "vitest"
 import { readReferences } from "#regions/topology/references.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 import { passwordOf } from "../../../../bin/stores/database-password.ts"
-import { changeLimits } from "../../../limits.ts"
+import { changeLimits } from "../../../support/limits.ts"
 import { temporaryDirectory } from "../temporary-directory.ts"
 
 /** The password that an agent would give for its first connection, and for each later one. */

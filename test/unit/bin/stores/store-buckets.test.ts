@@ -11,11 +11,11 @@ import { parseBucketUrl } from "#regions/topology/url.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { openBuckets } from "../../../../bin/stores/buckets.ts"
 import { checkBucket } from "../../../../bin/commands/buckets/check.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { type AzureFake, startAzureFake } from "../../../peers/object-stores/azure-fake.ts"
 import { type GcsFake, startGcsFake } from "../../../peers/object-stores/gcs-fake.ts"
 import { type S3Fake, startS3Fake } from "../../../peers/object-stores/s3-fake.ts"
-import { untilEffect } from "../../../until.ts"
+import { untilEffect } from "../../../support/until.ts"
 
 const CREDENTIALS = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AZURE_STORAGE_KEY"] as const
 const KINDS = ["s3", "gcs", "azure"] as const

@@ -8,7 +8,7 @@ import { type TopicPartitions } from "#core/groups/consumer/partitions.ts"
 import { rangeAssignor } from "#core/groups/consumer/range-assignor.ts"
 import { uniformAssignor } from "#core/groups/consumer/uniform-assignor.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { seededRandom } from "../../../contract/seeded-random.ts"
+import { seededRandom } from "../../../support/seeded-random.ts"
 
 const topicId = (index: number): Uuid => String(index).padStart(32, "0")
 

@@ -2,7 +2,7 @@
  * Goal: a group goes on while its consumers are upgraded to the new protocol one by one, and back, and the log never holds two kinds
  * of it.
  * Method: scripts with members of both protocols. How classic members are answered in a KIP-848 group, the walk beside a real Kafka
- * shows (test/system/consumer-group-walk.ts).
+ * shows (test/system/clients/consumer-group-walk.ts).
  */
 import { assert, describe, it } from "vitest"
 import { type MigrationPolicy } from "#core/groups/consumer/consumer-types.ts"

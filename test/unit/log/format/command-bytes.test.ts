@@ -31,7 +31,7 @@ import {
   TOPIC
 } from "../log-builders.ts"
 import { randomCommand, smallCommand } from "../random-commands.ts"
-import { scaled } from "../../../random-runs.ts"
+import { scaled } from "../../../support/random-runs.ts"
 import { readGolden } from "../goldens.ts"
 
 /** Small numbers and the edges of a varint's byte. A scaled run tries every value. */

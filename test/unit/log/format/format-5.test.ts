@@ -8,7 +8,7 @@ import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { markerOf, sequenceRangeOf } from "#core/records/transaction-marker.ts"
-import { digest } from "../../../log-digest.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { applyEffects, NOW_MS, TOPIC } from "../log-builders.ts"
 
 const golden = JSON.parse(readFileSync(new URL("../../../goldens/format-5/bytes.json", import.meta.url), "utf8"))

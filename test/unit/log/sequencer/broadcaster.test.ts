@@ -6,7 +6,7 @@ import { TestClock } from "effect/testing"
 import { logLimits } from "#core/log/limits.ts"
 import { Broadcaster } from "#core/log/sequencer/broadcaster.ts"
 import { type LogMember, LogPeerError, type LogPeers, type LogUpdate } from "#core/log/log-peers.ts"
-import { groupMemberOf } from "../../../profiles.ts"
+import { groupMemberOf } from "../../../samples/profiles.ts"
 import { idOf, rowAfter, stateWithTopic } from "../log-builders.ts"
 
 const memberOf = (nodeId: number): LogMember => ({

@@ -10,7 +10,7 @@ import {
   type CommitSegmentResult,
   type DeleteRecordsResult
 } from "#core/log/format/command.ts"
-import { digest } from "../../../log-digest.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { limits } from "#core/model/limits.ts"

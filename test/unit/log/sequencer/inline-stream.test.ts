@@ -5,7 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { withLimits } from "../../../limits.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { inlineCommitOf, setInlineOf } from "../features/inline/inline-builders.ts"
 import { batchOf, commitOf, createTopicOf, runOf, TOPIC } from "../log-builders.ts"
 import { agentOf, inTime, makeWorld, nowMs, setClock } from "../log-harness.ts"

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { residentLimitsOf } from "#core/log/sequencer/resident-limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { ROLES, sessionWith } from "#core/model/agent-profile.ts"
-import { memberOf } from "../../../profiles.ts"
+import { memberOf } from "../../../samples/profiles.ts"
 
 const GiB = 2 ** 30
 const OLDER = memberOf(1, "east", "older")

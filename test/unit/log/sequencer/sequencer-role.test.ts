@@ -3,7 +3,7 @@ import { assert, describe, it } from "vitest"
 import { logLimits } from "#core/log/limits.ts"
 import { hasBetterNeighbour, preferredSuccessor, successorOnLeaving, suspect } from "#core/log/sequencer/failover.ts"
 import { LostEpochs } from "#core/log/sequencer/lost-epochs.ts"
-import { memberOf } from "../../../profiles.ts"
+import { memberOf } from "../../../samples/profiles.ts"
 
 const PREFERENCE = { homeRegion: "east", secondaryRegion: "west", bucketsOnlyRegions: ["cloud"] }
 const SERVER = memberOf(1, "east", ["serve"])

@@ -4,8 +4,8 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
-import { withLimits } from "../../../limits.ts"
-import { digest } from "../../../log-digest.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"

@@ -9,8 +9,8 @@ import { trackStateLimits } from "#core/log/sequencer/state-usage.ts"
 import { ROLES, sessionWith } from "#core/model/agent-profile.ts"
 import { GiB } from "#core/model/byte-units.ts"
 import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
-import { withLimits } from "../../../limits.ts"
-import { memberOf } from "../../../profiles.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { memberOf } from "../../../samples/profiles.ts"
 import { idOf, NOW_MS, settle, stateWithTopic, TOPIC } from "../log-builders.ts"
 
 const commitOf = (groupId: string, partitions: ReadonlyArray<number>) => ({

@@ -6,12 +6,12 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit } from "effect"
-import { type FaultPlan } from "../../../faulty-metadata-store.ts"
+import { type FaultPlan } from "../../../fakes/faulty-metadata-store.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { type LogServer } from "#core/log/sequenced-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogRow, MetadataError } from "#core/ports/metadata-store.ts"
-import { withLimits } from "../../../limits.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, runOf } from "../log-builders.ts"
 import {
   agentOf,

@@ -12,7 +12,7 @@ import { applyRow, createLogState, type MutableLogState } from "#core/log/state/
 import { type CommitContext, PartitionLog } from "#core/log/state/partition-log.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { inSlices } from "#core/log/tail/in-slices.ts"
-import { Tally } from "#core/model/tally.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { vi } from "vitest"
 import { bodyOf } from "../checkpoint/checkpoint-builders.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, NOW_MS, runOf, settle, TOPIC } from "../log-builders.ts"

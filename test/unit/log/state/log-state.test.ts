@@ -5,7 +5,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { digest } from "../../../log-digest.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState, LogStopped } from "#core/log/state/log-state.ts"

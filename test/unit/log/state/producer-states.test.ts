@@ -17,7 +17,7 @@ import {
   sequenceResult
 } from "#core/log/state/producer-states.ts"
 import { ProducerTable } from "#core/log/state/producer-table.ts"
-import { Tally } from "#core/model/tally.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { idempotent, randomOf } from "../log-builders.ts"
 

@@ -8,7 +8,7 @@ import { LogTail } from "#core/log/tail/log-tail.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { idOf, rowAfter } from "../log-builders.ts"
 import { inTime, memoryStore, type Store } from "../log-harness.ts"
 

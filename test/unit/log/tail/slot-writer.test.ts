@@ -11,7 +11,7 @@ import { applyRow, createLogState, type MutableLogState } from "#core/log/state/
 import { LogTail } from "#core/log/tail/log-tail.ts"
 import { SlotWriter } from "#core/log/tail/slot-writer.ts"
 import { type LogRow, MetadataError } from "#core/ports/metadata-store.ts"
-import { make as makeFaulty } from "../../../faulty-metadata-store.ts"
+import { make as makeFaulty } from "../../../fakes/faulty-metadata-store.ts"
 import { idOf, rowAfter } from "../log-builders.ts"
 import { entropyOf, inTime, memoryStore, setClock, type Store } from "../log-harness.ts"
 

@@ -12,10 +12,10 @@ import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { atOnce } from "#core/model/at-once.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
-import { withLimits } from "../../../limits.ts"
-import { digest } from "../../../log-digest.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { digest } from "../../../support/log-digest.ts"
 import {
   addMarkers,
   inlineCommitOf,

@@ -5,7 +5,7 @@
 import { assert } from "@effect/vitest"
 import { Effect } from "effect"
 import { type Command } from "#core/log/format/command.ts"
-import { digest } from "../../../log-digest.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import {
   applyRow,

@@ -8,14 +8,14 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { withLimits } from "../../../limits.ts"
-import { digest } from "../../../log-digest.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { digest } from "../../../support/log-digest.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type CheckpointChunk, MetadataError } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
-import { writeCheckpoint } from "../../../contract/metadata-store-rows.ts"
+import { writeCheckpoint } from "../../../contract/metadata-store/rows.ts"
 import {
   appendEffects,
   appendDecided,

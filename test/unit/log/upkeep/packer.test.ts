@@ -14,8 +14,8 @@ import { limits } from "#core/model/limits.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { QuorumNotReached, SegmentStore } from "#core/ports/segment-store.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { withLimits } from "../../../limits.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { withLimits } from "../../../support/limits.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { observedMetrics } from "../../bin/observed-metrics.ts"
 import {
   initProducerOf,

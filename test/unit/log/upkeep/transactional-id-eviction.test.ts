@@ -9,7 +9,7 @@ import { logLimits } from "#core/log/limits.ts"
 import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { bytesOfTransactionalId } from "#core/log/features/transactions/transaction-table.ts"
 import { evictTransactionalIds } from "#core/log/upkeep/transactional-id-eviction.ts"
-import { withLimits } from "../../../limits.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { applyEffects, NOW_MS, settle } from "../log-builders.ts"
 import { ProducerDriver, stateWithTransactions } from "../features/transactions/transaction-driver.ts"
 

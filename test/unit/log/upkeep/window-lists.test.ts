@@ -11,7 +11,7 @@ import { decodeSegmentList, listsBegin, periodOf } from "#core/log/format/segmen
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
-import { withLimits } from "../../../limits.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf, TOPIC } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
 import {

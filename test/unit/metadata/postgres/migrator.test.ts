@@ -5,8 +5,8 @@
 import { assert, describe, it } from "vitest"
 import { MIGRATIONS } from "#backends/metadata/postgres/migrations.ts"
 import { migrate, type Migrated } from "#backends/metadata/postgres/migrator.ts"
-import { type Placement } from "#backends/metadata/postgres/placement.ts"
-import { place, type Placed, type StepResult } from "#backends/metadata/postgres/placer.ts"
+import { type Placement } from "#backends/metadata/postgres/region-config.ts"
+import { place, type Placed, type StepResult } from "#backends/metadata/postgres/configure-regions.ts"
 import { FakeCockroachDb, PLACEMENT } from "./fake-cockroachdb.ts"
 
 const migrateOn = (server: FakeCockroachDb, placement: Placement = PLACEMENT): Promise<Migrated> =>

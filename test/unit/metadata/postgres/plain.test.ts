@@ -5,7 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { dialectOf } from "#backends/metadata/postgres/dialect.ts"
 import { MIGRATIONS } from "#backends/metadata/postgres/migrations.ts"
-import { NO_REGIONS, placementText, regionStatements } from "#backends/metadata/postgres/placement.ts"
+import { NO_REGIONS, placementText, regionStatements } from "#backends/metadata/postgres/region-config.ts"
 import { parserOf } from "#backends/metadata/postgres/types.ts"
 
 describe("a server's version", () => {

@@ -1,7 +1,7 @@
 /** Checks the order in which calls reach the SQLite thread, with calls that the test completes. */
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
-import { type LaneName } from "#backends/metadata/lanes.ts"
+import { type LaneName } from "#backends/metadata/call-classes.ts"
 import { BulkTurns } from "#backends/metadata/sqlite/bulk-turns.ts"
 
 describe("bulk calls on SQLite", () => {

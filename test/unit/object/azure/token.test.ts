@@ -12,10 +12,10 @@ import { Effect, Fiber } from "effect"
 import { type AzureEnvironment, azureIdentity } from "#backends/object/azure/identity.ts"
 import { AzureToken } from "#backends/object/azure/token.ts"
 import * as azure from "#backends/object/azure/store.ts"
-import { changeLimits, withLimits } from "../../../limits.ts"
-import { useManualTimers } from "../../../manual-timers.ts"
+import { changeLimits, withLimits } from "../../../support/limits.ts"
+import { useManualTimers } from "../../../support/manual-timers.ts"
 import { startAzureFake } from "../../../peers/object-stores/azure-fake.ts"
-import { until, untilEffect } from "../../../until.ts"
+import { until, untilEffect } from "../../../support/until.ts"
 import { temporaryDirectory } from "../../bin/temporary-directory.ts"
 
 interface Asked {

@@ -22,13 +22,13 @@ import { type CallFailure, type DirectoryCall } from "#backends/object/directory
 import { reasonOf } from "#backends/object/directory/error.ts"
 import { BucketThreads, type BucketThreadsOptions } from "#backends/object/directory/threads.ts"
 import { runningThreads } from "#backends/running-threads.ts"
-import { bufferPool } from "#core/model/buffer-pool.ts"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectBytes } from "#core/ports/object-store.ts"
-import { useManualTimers } from "../../../manual-timers.ts"
-import { until } from "../../../until.ts"
-import { watchLeases } from "../../../watch-leases.ts"
+import { useManualTimers } from "../../../support/manual-timers.ts"
+import { until } from "../../../support/until.ts"
+import { watchLeases } from "../../../support/watch-buffers.ts"
 
 const cleanups: Array<() => void> = []
 const openPipes: Array<number> = []

@@ -12,7 +12,7 @@ import { Effect, Exit, Cause } from "effect"
 import { loadGoogleCredentials } from "#backends/object/gcs/credentials.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { untilEffect } from "../../../until.ts"
+import { untilEffect } from "../../../support/until.ts"
 
 const VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
 

@@ -6,7 +6,7 @@ import { Exchange, type ExchangeEvent, type ExchangeRequest } from "#backends/ob
 import { SocketPool } from "#backends/object/http/socket-pool.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { MiB } from "#core/model/byte-units.ts"
-import { until } from "../../../until.ts"
+import { until } from "../../../support/until.ts"
 
 /** Starts a server that calls `respond` for the first bytes of each request, and returns a client for it. */
 const connect = async (respond: (socket: Socket) => unknown) => {

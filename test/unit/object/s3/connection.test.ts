@@ -10,8 +10,8 @@ import type * as s3 from "#backends/object/s3/store.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import { makeSelfSigned } from "../../../certificates.ts"
-import { untilEffect } from "../../../until.ts"
+import { makeSelfSigned } from "../../../samples/certificates.ts"
+import { untilEffect } from "../../../support/until.ts"
 import { assertError, BODY, open, openExpress, PLAIN, requested, startFake } from "./fake-store.ts"
 
 describe("opening", () => {

@@ -8,7 +8,7 @@ import { CreateSessionCommand, GetObjectCommand, type S3Client } from "@aws-sdk/
 import { assert, describe, it, onTestFinished, vi } from "vitest"
 import { connect, failureOf } from "#backends/object/s3/client.ts"
 import { parseStoreUrl } from "#regions/topology/store-url.ts"
-import { until } from "../../../until.ts"
+import { until } from "../../../support/until.ts"
 
 const clientOf = (url: string) => {
   const location = parseStoreUrl(url)

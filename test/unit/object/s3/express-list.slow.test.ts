@@ -6,9 +6,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { type ObjectStore } from "#core/ports/object-store.ts"
-import { withLimits } from "../../../limits.ts"
+import { withLimits } from "../../../support/limits.ts"
 import { type S3Fake } from "../../../peers/object-stores/s3-fake.ts"
-import { seededRandom } from "../../../contract/seeded-random.ts"
+import { seededRandom } from "../../../support/seeded-random.ts"
 import { assertError, BODY, EXPRESS, openExpress, startFake } from "./fake-store.ts"
 
 const lists = ({ requests }: S3Fake): number => requests.filter(({ operation }) => operation === "list").length

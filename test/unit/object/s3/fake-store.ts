@@ -4,7 +4,7 @@ import { Effect, type Scope } from "effect"
 import * as s3 from "#backends/object/s3/store.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type S3Fake, type S3FakeOptions, startS3Fake } from "../../../peers/object-stores/s3-fake.ts"
-import { untilEffect } from "../../../until.ts"
+import { untilEffect } from "../../../support/until.ts"
 
 export const PLAIN = "plain-bucket"
 export const EXPRESS = "express--use1-az4--x-s3"

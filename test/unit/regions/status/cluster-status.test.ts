@@ -15,7 +15,7 @@ import { peerProofTexts, writesVerdict } from "#regions/status/words.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { declaredMembers } from "#regions/bucket-members.ts"
 import { withOwnership } from "#core/model/mirror-config.ts"
-import { truncate } from "#core/model/user-text.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import {
   acting,
   away,

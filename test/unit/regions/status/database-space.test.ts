@@ -5,12 +5,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import * as faultyMetadata from "../../../faulty-metadata-store.ts"
+import * as faultyMetadata from "../../../fakes/faulty-metadata-store.ts"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { DatabaseSpace } from "#regions/status/database-space.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { instrument } from "../../../../bin/agent/instrumented-metadata.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 
 const makeWorld = Effect.gen(function* () {
   const logs = new LogCollector()

@@ -7,7 +7,7 @@ import { Redacted } from "effect"
 import { assert, describe, it } from "vitest"
 import { parsePostgresUrl, type PostgresLocation } from "#regions/topology/postgres-url.ts"
 import { parseMetadataUrl } from "#regions/topology/url.ts"
-import { TEST_AUTHORITY } from "../../../certificates.ts"
+import { TEST_AUTHORITY } from "../../../samples/certificates.ts"
 
 const DIRECTORY = "/etc/meridian"
 const SECRET = "Hush4711"

@@ -11,7 +11,7 @@ import { topologyLimits } from "#regions/topology/limits.ts"
 import { parseDocument } from "#regions/topology/schema.ts"
 import { TopologyWatch } from "#regions/topology/watch.ts"
 import { failed, invalid } from "../../../../bin/process/command-failed.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import { RIGHT, topologyOf, withChange } from "../topology-document.ts"
 
 const fileOf = (text: string) => ({

@@ -4,7 +4,7 @@ import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { bucketMembersIn, declaredMembers, evacuatedMembers, withBucketMembers } from "#regions/bucket-members.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
-import { LogCollector } from "../../../log-collector.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
 import * as simulated from "../../../simulation/cluster/bucket-plan.ts"
 import { RIGHT, topologyOf, withChange } from "../../regions/topology-document.ts"
 

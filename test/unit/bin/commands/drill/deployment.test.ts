@@ -12,7 +12,7 @@ import { promptOperator, openDeployment } from "../../../../../bin/commands/dril
 import { drillLimits } from "../../../../../bin/commands/drill/limits.ts"
 import { type DrillPlan } from "../../../../../bin/commands/drill/plan.ts"
 import { Screen } from "../../../../../bin/commands/drill/screen.ts"
-import { untilEffect } from "../../../../until.ts"
+import { untilEffect } from "../../../../support/until.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 describe("a command that takes the region away", () => {

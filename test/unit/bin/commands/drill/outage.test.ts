@@ -18,7 +18,7 @@ import {
   readOutageResponse,
   type OutageRequest
 } from "../../../../../bin/commands/playground/outage-files.ts"
-import { untilEffect } from "../../../../until.ts"
+import { untilEffect } from "../../../../support/until.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 const REGION = "us-west-2"

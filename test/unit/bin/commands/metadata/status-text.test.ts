@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as memory from "#backends/metadata/memory.ts"
 import { statusText } from "../../../../../bin/commands/metadata/status-text.ts"
-import { fill, nonceOf, writeCheckpoint } from "../../../../contract/metadata-store-rows.ts"
+import { fill, nonceOf, writeCheckpoint } from "../../../../contract/metadata-store/rows.ts"
 
 const TOPOLOGY = { cluster: "orders", home: "east" }
 

@@ -1,7 +1,7 @@
 /** Goal: the output of `mirror plan` stays readable for a large migration, and its commands are never incomplete. */
 import { assert, it } from "vitest"
 import { planText } from "../../../../../bin/commands/mirror/plan-text.ts"
-import { samplePlan } from "../../../../status-samples.ts"
+import { samplePlan } from "../../../../samples/status-documents.ts"
 
 it("fits 2,000 topics and 200 applications into 120 lines", () => {
   const lines = planText(samplePlan(2_000), { verbose: false }).split("\n")

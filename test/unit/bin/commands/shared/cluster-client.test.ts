@@ -12,7 +12,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { encodeResponse } from "#core/protocol/frame.ts"
 import { noResponseText, sendClusterCommand } from "../../../../../bin/commands/shared/cluster-client.ts"
 import { programLimits } from "../../../../../bin/limits.ts"
-import { untilEffect } from "../../../../until.ts"
+import { untilEffect } from "../../../../support/until.ts"
 
 const listening = (onData: (socket: Socket, chunk: Buffer) => void) =>
   Effect.map(

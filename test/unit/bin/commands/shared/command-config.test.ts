@@ -1,6 +1,6 @@
 /**
  * Goal: the files of Kafka's tools and of kcat mean here what they mean there, and a mistake is told without its secret.
- * Method: files as people write them. Stores that keytool made are in test/system/command-config.ts.
+ * Method: files as people write them. Stores that keytool made are in test/system/security/command-config.ts.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto"
 import { symlinkSync, writeFileSync } from "node:fs"
@@ -10,7 +10,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { ClientProperties } from "../../../../../bin/commands/shared/command-config/client-properties.ts"
 import { readCommandConfig } from "../../../../../bin/commands/shared/command-config/command-config.ts"
-import { TEST_AUTHORITY, TestAuthority } from "../../../../certificates.ts"
+import { TEST_AUTHORITY, TestAuthority } from "../../../../samples/certificates.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 const fileOf = (text: string): string => {

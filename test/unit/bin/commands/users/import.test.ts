@@ -1,6 +1,6 @@
 /**
  * Goal: an import gives the users that Kafka has now, or says why it cannot; never old or partial ones.
- * Method: files that are put together here. test/system/users.ts imports what real Kafkas wrote.
+ * Method: files that are put together here. test/system/security/users.ts imports what real Kafkas wrote.
  */
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,8 +12,8 @@ import { AT_ATTRIBUTES, CONTROL_BIT, writeCrc, writeInt64 } from "#core/records/
 import { credentialProblem } from "#core/security/credentials.ts"
 import { Credential, Removal } from "../../../../../bin/commands/users/import/kraft-files.ts"
 import { readCredentials } from "../../../../../bin/commands/users/import/read-credentials.ts"
-import { buildBatch } from "../../../../build-batch.ts"
-import { describedInZooKeeper, userCredentialOf } from "../../../../scram-users.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { describedInZooKeeper, userCredentialOf } from "../../../../samples/scram-users.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 const MODEL = userCredentialOf({ user: "a", password: "any" })

@@ -6,7 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Result } from "effect"
-import { type Fault, type FaultPlan } from "../../../../faulty-metadata-store.ts"
+import { type Fault, type FaultPlan } from "../../../../fakes/faulty-metadata-store.ts"
 import { type CommitOffsets } from "#core/log/format/command.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"

@@ -11,7 +11,7 @@ import { type TopicPartition, type TransactionOutcome } from "#core/log/features
 import { type LogState, type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { buildPack } from "#core/log/upkeep/pack-builder.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { buildBatch } from "../../../../build-batch.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
 import { batchOf, commitOf, idOf, NOW_MS, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 
 export const MARKER_BYTES = 78

@@ -15,8 +15,8 @@ import { SegmentBackPressure } from "#core/log/sequencer/segment-back-pressure.t
 import { limits } from "#core/model/limits.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { recordsOf } from "../../../../integration/promised-client.ts"
-import { withLimits } from "../../../../limits.ts"
-import { digest } from "../../../../log-digest.ts"
+import { withLimits } from "../../../../support/limits.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import { restored } from "../../checkpoint/checkpoint-builders.ts"
 import {
   addMarkers,

@@ -11,7 +11,7 @@ import { checkLevel } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
-import { digest } from "../../../../log-digest.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import {
   applyEffects,
   batchOf,

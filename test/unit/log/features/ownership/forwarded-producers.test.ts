@@ -13,10 +13,10 @@ import { createLogState, type MutableLogState } from "#core/log/state/log-state.
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { setTimestamps } from "#core/records/stamp-batch.ts"
-import { buildCopy } from "#replication/mirror/copied-batches.ts"
+import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { withForwardedBatches } from "#replication/mirror/forward/copied-sequences.ts"
-import { forwardedIdOf } from "#replication/mirror/source-producer-ids.ts"
-import { digest } from "../../../../log-digest.ts"
+import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { readGolden } from "../../goldens.ts"
 

@@ -4,8 +4,8 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { mirrorResource, reservationOf, retiredNamesOf } from "#core/log/features/ownership/reserved-names.ts"
-import { namesBeforeRenaming } from "#replication/mirror/topic-patterns.ts"
-import { changeLimits } from "../../../../limits.ts"
+import { namesBeforeRenaming } from "#replication/mirror/document/topic-patterns.ts"
+import { changeLimits } from "../../../../support/limits.ts"
 import { applyEffects, createTopicOf, settle, stateWithTopic } from "../../log-builders.ts"
 
 const MIRRORED = ["meridian.mirror", "old"]

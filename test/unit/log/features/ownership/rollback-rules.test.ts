@@ -21,7 +21,7 @@ import {
   MIRROR_SHIFT_CONFIG,
   MIRROR_TERM_CONFIG
 } from "#core/model/mirror-config.ts"
-import { changeLimits } from "../../../../limits.ts"
+import { changeLimits } from "../../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, idOf, runOf, settle, TOPIC } from "../../log-builders.ts"
 import { type ProducerDriver, producerOf, stateWithTransactions } from "../transactions/transaction-driver.ts"
 

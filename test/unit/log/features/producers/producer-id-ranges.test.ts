@@ -15,12 +15,12 @@ import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { buildCopy } from "#replication/mirror/copied-batches.ts"
+import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { withForwardedBatches } from "#replication/mirror/forward/copied-sequences.ts"
 import { keepsId } from "#replication/mirror/forward/switched-producers.ts"
 import { resultInLog } from "#replication/mirror/forward/write-rules.ts"
-import { changeLimits } from "../../../../limits.ts"
-import { digest } from "../../../../log-digest.ts"
+import { changeLimits } from "../../../../support/limits.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import {
   applyEffects,
   batchOf,

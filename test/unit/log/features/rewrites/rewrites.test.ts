@@ -20,8 +20,8 @@ import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { type RewriteTools } from "#replication/rewrite/rewrite-kind.ts"
 import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
 import { pagesOfRewrite } from "#replication/rewrite/swap-pages.ts"
-import { buildBatch } from "../../../../build-batch.ts"
-import { digest } from "../../../../log-digest.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import { batchOf, commitOf, idOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 
 const indexed = (state: MutableLogState) => settle(state, [{ kind: "indexed", throughSeq: state.seq }])

@@ -4,7 +4,7 @@
  */
 import { Clock, Effect } from "effect"
 import { assert, describe, it } from "vitest"
-import { changeSecurityRows } from "#core/agent/security-tables.ts"
+import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
@@ -12,7 +12,7 @@ import { checkLevel } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { digest } from "../../../../log-digest.ts"
+import { digest } from "../../../../support/log-digest.ts"
 import { applyEffects, settle, stateWithTopic } from "../../log-builders.ts"
 
 const stateAt = (level) => {

@@ -13,8 +13,8 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { Snapshots } from "#core/log/features/snapshots/snapshots.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { rangesOf } from "#replication/snapshots/snapshot-report.ts"
-import { digest } from "../../../../log-digest.ts"
-import { changeLimits } from "../../../../limits.ts"
+import { digest } from "../../../../support/log-digest.ts"
+import { changeLimits } from "../../../../support/limits.ts"
 import { bodyOf, restored } from "../../checkpoint/checkpoint-builders.ts"
 import {
   applyEffects,

@@ -1,0 +1,70 @@
+/**
+ * Changes the credentials and ACLs that are stored in the log. Readers use `log.state.security`.
+ *
+ * Up to `logLimits.securityRowsPerCommand` rows change atomically. If a larger change fails, part of it may have been
+ * applied, and it is safe to repeat.
+ */
+import { Effect } from "effect"
+import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
+import { type SecurityTableName } from "#core/log/format/command.ts"
+import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type BySecurityTable, rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { errorOfCommand } from "#core/log/kafka-error.ts"
+import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
+import { waitForFormatLevel } from "../format-level-wait.ts"
+
+type Log = Pick<SecurityLog, "state" | "submit">
+
+const NOUNS: BySecurityTable<string> = { credentials: "credentials", acls: "ACLs" }
+
+const LEVEL_TOO_LOW =
+  "the cluster does not store users and ACLs yet. It starts to do so format.upgrade.delay.ms after the last agent upgrade or change of sequencer. Lower that setting to shorten the wait"
+
+/** Returns why the row cannot be stored, or undefined if it can. */
+export const rowProblem = (table: SecurityTableName, [key, value = ""]: SecurityRow): string | undefined => {
+  if (!key.isWellFormed() || !value.isWellFormed()) return `names in ${NOUNS[table]} must be valid Unicode`
+  if (rowBytesOf(key, value) <= logLimits.securityRowBytesMax) return undefined
+  return `${NOUNS[table]} may have at most ${logLimits.securityRowBytesMax} bytes each: use shorter names`
+}
+
+/** Stores the rows. If several have the same key, the last one wins. */
+export const changeSecurityRows = Effect.fnUntraced(function* (
+  log: Log,
+  table: SecurityTableName,
+  rows: Iterable<SecurityRow>
+): Effect.fn.Return<Outcome> {
+  const distinct = [...new Map(rows)]
+  if (distinct.length === 0) return DONE
+  const problem = distinct.map((row) => rowProblem(table, row)).find((each) => each !== undefined)
+  if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
+  if (!(yield* reachesLevel(log))) return refusal(errorCodes.UNSUPPORTED_VERSION, LEVEL_TOO_LOW)
+  for (let first = 0; first < distinct.length; first += logLimits.securityRowsPerCommand) {
+    const outcome = yield* changeTogether(log, table, distinct.slice(first, first + logLimits.securityRowsPerCommand))
+    if (outcome !== DONE) return outcome
+  }
+  return DONE
+})
+
+/** Waits briefly for the format level that is required to store users and ACLs, and returns whether the log has it. */
+export const reachesLevel = ({ state }: Log): Effect.Effect<boolean> => waitForFormatLevel(state, LEVEL_OF_SECURITY)
+
+const changeTogether = Effect.fnUntraced(
+  function* (log: Log, table: SecurityTableName, rows: ReadonlyArray<SecurityRow>) {
+    for (let attempt = 1; attempt <= logLimits.configAttemptsMax; attempt += 1) {
+      const changes = rows.map(([key, after]) => ({ key, before: log.state.security[table].rows.get(key), after }))
+      const { result } = yield* log.submit({ kind: "change-security", table, changes })
+      if (result === "changed") return DONE
+      if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(table))
+      if (result === "too-early") return refusal(errorCodes.UNSUPPORTED_VERSION, LEVEL_TOO_LOW)
+    }
+    return refusal(errorCodes.REQUEST_TIMED_OUT, `the ${NOUNS[table]} keep being changed concurrently: try again`)
+  },
+  Effect.catch((error) =>
+    Effect.succeed(refusal(errorOfCommand(error), `the change may or may not have been made: ${error.message}`))
+  )
+)
+
+export const fullText = (table: SecurityTableName): string =>
+  `a cluster holds at most ${logLimits.securityRowsMax[table]} ${NOUNS[table]} with a total of ${logLimits.securityTableBytesMax} bytes: delete some`

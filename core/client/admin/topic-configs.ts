@@ -1,0 +1,77 @@
+/** Reads the configs of topics. It works with brokers since Kafka 0.11. */
+import { Effect } from "effect"
+import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type ClientError } from "../client-error.ts"
+import { type Cluster } from "../cluster.ts"
+import { changedError, type ClusterError } from "../cluster-error.ts"
+import { refusalOf, retrying } from "../leaders.ts"
+import { OldDescribeConfigs } from "./old-describe-configs.ts"
+
+export interface TopicConfig {
+  readonly name: string
+  /** Null if the broker does not reveal the value. */
+  readonly value: string | null
+  /**
+   * `topic` means that the config is set on this topic. Otherwise the value comes from the cluster's configs or
+   * defaults.
+   */
+  readonly from: "topic" | "cluster"
+}
+
+/** The configs by topic name. A topic that cannot be described has an error instead of its configs. */
+export type TopicConfigs = ReadonlyMap<string, ReadonlyArray<TopicConfig> | ClusterError>
+
+const TOPIC = 2
+const SOURCE_TOPIC = 1
+
+/** Fetches the configs of all these topics in one request. */
+export const topicConfigs = (
+  cluster: Cluster,
+  topics: ReadonlyArray<string>,
+  timeoutMs: number
+): Effect.Effect<TopicConfigs, ClusterError> => {
+  const operation = "DescribeConfigs"
+  const items = topics.length
+  const body = {
+    resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys: null }))
+  }
+  return retrying(cluster, { operation, timeoutMs }, ({ from: address }) =>
+    Effect.catchIf(
+      Effect.map(cluster.request(address, { api: DescribeConfigs, body, items }), ({ results }) =>
+        Array.from(results, (result) => ({
+          ...result,
+          configs: result.configs.map(({ name, value, configSource }) =>
+            configOf(name, value, configSource === SOURCE_TOPIC)
+          )
+        }))
+      ),
+      ({ reason }: ClientError) => reason === "UnsupportedVersion",
+      () =>
+        Effect.map(cluster.request(address, { api: OldDescribeConfigs, body, items }), ({ results }) =>
+          Array.from(results, (result) => ({
+            ...result,
+            configs: result.configs.map(({ name, value, isDefault }) => configOf(name, value, !isDefault))
+          }))
+        )
+    )
+  ).pipe(Effect.map((results) => new Map(results.map((result) => [result.resourceName, configsOrError(result)]))))
+}
+
+const configOf = (name: string, value: string | null, isOfTopic: boolean): TopicConfig => ({
+  name,
+  value,
+  from: isOfTopic ? "topic" : "cluster"
+})
+
+const configsOrError = (result: {
+  readonly resourceName: string
+  readonly errorCode: number
+  readonly errorMessage: string | null
+  readonly configs: ReadonlyArray<TopicConfig>
+}): ReadonlyArray<TopicConfig> | ClusterError => {
+  const refusal = refusalOf(result.errorCode, `DescribeConfigs of ${result.resourceName}`)
+  if (refusal === undefined) return result.configs
+  const { errorMessage, errorCode } = result
+  return errorCode === errorCodes.NONE || !errorMessage ? refusal : changedError(refusal, { cause: errorMessage })
+}

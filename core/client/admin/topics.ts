@@ -1,0 +1,120 @@
+/** Creates and deletes a cluster's topics, and looks up their offsets. */
+import { Effect } from "effect"
+import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
+import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
+import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type Cluster, type View } from "../cluster.ts"
+import { changedError, type ClusterError } from "../cluster-error.ts"
+import { checkErrorCode, refusalOf, retrying, unavailable } from "../leaders.ts"
+import { listOffsetsAt, type PartitionPlace, type When } from "./list-offsets.ts"
+
+/** From v6 on, topics may be identified by id instead of by name. */
+const DELETE_BY_NAME = 5
+
+/**
+ * Creates a topic. If the topic already exists, the call succeeds, because an earlier attempt may have created the
+ * topic and lost the response.
+ */
+export const createTopic = (
+  cluster: Cluster,
+  topic: {
+    readonly name: string
+    readonly partitions: number
+    readonly configs?: Readonly<Record<string, string>>
+    /** The replication factor. If it is omitted, the broker's default applies, which requires Kafka 2.4 or later. */
+    readonly replicas?: number
+  },
+  timeoutMs: number
+): Effect.Effect<void, ClusterError> => {
+  const operation = `CreateTopics ${topic.name}`
+  const configs = Object.entries(topic.configs ?? {}).map(([name, value]) => ({ name, value }))
+  const { name, partitions: numPartitions, replicas: replicationFactor = -1 } = topic
+  const topics = [{ name, numPartitions, replicationFactor, assignments: [], configs }]
+  return retrying(
+    cluster,
+    { operation, timeoutMs },
+    Effect.fnUntraced(function* (view) {
+      const controller = yield* findController(view, operation)
+      const [result] = (yield* cluster.request(controller, { api: CreateTopics, body: { topics, timeoutMs } })).topics
+      const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+      const refusal = code === errorCodes.TOPIC_ALREADY_EXISTS ? undefined : refusalOf(code, operation)
+      if (refusal === undefined) return
+      const message = result?.errorMessage ?? ""
+      yield* message === "" ? refusal : changedError(refusal, { cause: `${String(refusal.cause)}: ${message}` })
+    })
+  )
+}
+
+/**
+ * Increases the number of a topic's partitions. The call also succeeds if the topic already has that many, because an
+ * earlier attempt may have added them.
+ */
+export const createPartitions = (
+  cluster: Cluster,
+  topic: PartitionCount,
+  timeoutMs: number
+): Effect.Effect<void, ClusterError> =>
+  Effect.flatMap(requestPartitions(cluster, [topic], { timeoutMs, validateOnly: false }), ([result]) => {
+    const code = result?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+    return code === errorCodes.INVALID_PARTITIONS ? Effect.void : checkErrorCode(code, "CreatePartitions")
+  })
+
+interface PartitionCount {
+  readonly name: string
+  readonly count: number
+}
+
+/** Sends CreatePartitions to the controller, and returns the error code of each topic. */
+export const requestPartitions = (
+  cluster: Cluster,
+  counts: ReadonlyArray<PartitionCount>,
+  { timeoutMs, validateOnly }: { readonly timeoutMs: number; readonly validateOnly: boolean }
+): Effect.Effect<ReadonlyArray<{ readonly name: string; readonly errorCode: number }>, ClusterError> => {
+  const operation = "CreatePartitions"
+  const body = { topics: counts.map((topic) => ({ ...topic, assignments: null })), timeoutMs, validateOnly }
+  return retrying(
+    cluster,
+    { operation, timeoutMs },
+    Effect.fnUntraced(function* (view) {
+      const controller = yield* findController(view, operation)
+      const { results } = yield* cluster.request(controller, { api: CreatePartitions, body, items: counts.length })
+      const isMoved = results.some(({ errorCode }) => errorCode === errorCodes.NOT_CONTROLLER)
+      return isMoved ? yield* unavailable(operation, "the controller has changed") : results
+    })
+  )
+}
+
+/** Deletes a topic. A missing topic counts as success. */
+export const deleteTopic = (cluster: Cluster, name: string, timeoutMs: number): Effect.Effect<void, ClusterError> => {
+  const operation = `DeleteTopics ${name}`
+  const call = { api: DeleteTopics, versionMax: DELETE_BY_NAME, body: { topicNames: [name], timeoutMs } }
+  return retrying(
+    cluster,
+    { operation, timeoutMs },
+    Effect.fnUntraced(function* (view) {
+      const { responses } = yield* cluster.request(yield* findController(view, operation), call)
+      const code = responses[0]?.errorCode ?? errorCodes.UNKNOWN_SERVER_ERROR
+      if (code !== errorCodes.UNKNOWN_TOPIC_OR_PARTITION) yield* checkErrorCode(code, operation)
+    })
+  )
+}
+
+/** The offset after the last record of the partition. */
+export const latestOffset = (
+  cluster: Cluster,
+  at: PartitionPlace,
+  timeoutMs: number
+): Effect.Effect<number, ClusterError> => offsetAt(cluster, at, "latest", timeoutMs)
+
+/** Returns the partition's earliest or latest offset. */
+export const offsetAt = (
+  cluster: Cluster,
+  at: PartitionPlace,
+  when: When,
+  timeoutMs: number
+): Effect.Effect<number, ClusterError> =>
+  Effect.map(listOffsetsAt(cluster, [at], when, timeoutMs), ([found]) => found!.offset)
+
+const findController = ({ controller }: View, operation: string): Effect.Effect<View["from"], ClusterError> =>
+  controller === undefined ? unavailable(operation, "there is no controller") : Effect.succeed(controller)

@@ -1,0 +1,81 @@
+/**
+ * Fetches some batches from partitions, with one request to each leader. Use it to inspect a partition. To read a
+ * partition continuously, use a reader (reader.ts).
+ */
+import { Effect } from "effect"
+import { Fetch } from "#core/protocol/api/01-fetch.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type Cluster } from "../cluster.ts"
+import { ClusterError } from "../cluster-error.ts"
+import { atLeaders, refusalOf, unavailable } from "../leaders.ts"
+import { clientLimits } from "../limits.ts"
+import { type PartitionOffset } from "../admin/list-offsets.ts"
+import { byTopic, FETCH_BY_NAME } from "./reader-loops.ts"
+import { takeValidBatches } from "./valid-batches.ts"
+import { committedBatches } from "./committed-batches.ts"
+
+export interface FetchedOnce extends PartitionOffset {
+  /** Whole batches, starting with the one that contains the offset. Empty if the offset is out of range. */
+  readonly batches: Buffer
+  readonly nextOffset: number
+  readonly hasOpenTransaction: boolean
+}
+
+interface FetchOnceOptions {
+  readonly partitionBytes: number
+  readonly timeoutMs: number
+  /** If true, the fetch ends at the last stable offset, and `batches` omits markers and aborted records. */
+  readonly isReadCommitted?: boolean
+}
+
+/**
+ * Fetches up to `partitionBytes` from each partition. A larger batch is returned only if its partition is the first one
+ * with records in its leader's response.
+ */
+export const fetchOnce = (
+  cluster: Cluster,
+  starts: ReadonlyArray<PartitionOffset>,
+  { partitionBytes, timeoutMs, isReadCommitted = false }: FetchOnceOptions
+): Effect.Effect<ReadonlyArray<FetchedOnce>, ClusterError> =>
+  atLeaders(
+    cluster,
+    { places: starts, name: "Fetch", timeoutMs },
+    Effect.fnUntraced(function* (leader, some) {
+      const topics = byTopic(some, ({ partition, offset }) => {
+        return { partition, fetchOffset: offset, partitionMaxBytes: partitionBytes }
+      })
+      const maxBytes = clientLimits.consumerBytesMax
+      const isolationLevel = isReadCommitted ? 1 : 0
+      const body = { maxWaitMs: 0, minBytes: 0, isolationLevel, maxBytes, topics, forgottenTopicsData: [] }
+      const { responses } = yield* cluster.request(leader, {
+        api: Fetch,
+        versionMax: FETCH_BY_NAME,
+        body,
+        items: some.length
+      })
+      const byPlace = new Map(
+        responses.flatMap(({ topic, partitions }) =>
+          partitions.map((each) => [`${topic}/${each.partitionIndex}`, each])
+        )
+      )
+      const found: Array<FetchedOnce> = []
+      for (const start of some) {
+        const place = `${start.topic}/${start.partition}`
+        const operation = `Fetch from ${place}`
+        const response = byPlace.get(place)
+        // A broker that throttles a client responds without partitions.
+        if (response === undefined) return yield* unavailable(operation, "the response does not contain the partition")
+        const { errorCode, records, lastStableOffset, highWatermark } = response
+        const refusal = errorCode === errorCodes.OFFSET_OUT_OF_RANGE ? undefined : refusalOf(errorCode, operation)
+        if (refusal !== undefined) return yield* refusal
+        const { batches, nextOffset, problem } = takeValidBatches(records ?? Buffer.alloc(0), start.offset)
+        if (problem !== undefined) {
+          return yield* new ClusterError({ reason: "InvalidBatch", outcome: "definite", operation, cause: problem })
+        }
+        const hasOpenTransaction = lastStableOffset >= 0 && lastStableOffset < highWatermark
+        const visible = isReadCommitted ? committedBatches(batches, response.abortedTransactions ?? []) : batches
+        found.push({ ...start, batches: visible, nextOffset, hasOpenTransaction })
+      }
+      return found
+    })
+  )

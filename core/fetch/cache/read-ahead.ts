@@ -1,0 +1,105 @@
+/**
+ * Prefetches the runs that fetch-ahead.ts predicts. A prefetch is an ordinary load (run-loads.ts) that nobody waits for
+ * yet. It starts only if there are spare read slots, and if it evicts only idle entries of the cache.
+ */
+import { Effect } from "effect"
+import { type RunRef } from "#core/log/state/log-state.ts"
+import { type BlockKind } from "./block-cache.ts"
+import { blockKeyOf, blockOf, isLongRun, totalBytesOf } from "./blocks.ts"
+import { fetchLimits } from "../limits.ts"
+import { type OwnerReads } from "./owner-reads.ts"
+import { type ReadCache } from "./read-cache.ts"
+import { type ReadCounters } from "./read-counters.ts"
+import { type ReadLimiter } from "./read-limiter.ts"
+import { type ReadPolicy } from "./read-policy.ts"
+import { type RunLoads } from "./run-loads.ts"
+
+/** One or more runs of the same block. */
+export type RunsOfBlock = ReadonlyArray<RunRef>
+
+export interface ReadAheadParts {
+  readonly loads: RunLoads
+  readonly owners: OwnerReads
+  readonly cache: ReadCache
+  readonly policy: ReadPolicy
+  readonly bucketLimiter: ReadLimiter
+  readonly peerLimiter: ReadLimiter
+  readonly counters: ReadCounters
+}
+
+/** What a prefetch will probably add to the cache, and the limiter that its read has to pass. */
+interface Footprint {
+  readonly bytes: number
+  readonly kind: BlockKind
+  readonly limiter: ReadLimiter
+}
+
+export class ReadAhead {
+  readonly #parts: ReadAheadParts
+  /** The number of loads in flight that were started for a prefetch, and the bytes that prefetches are loading. */
+  #loadCount = 0
+  readonly #bytes: Record<BlockKind, number> = { own: 0, remote: 0, awaited: 0 }
+
+  constructor(parts: ReadAheadParts) {
+    this.#parts = parts
+  }
+
+  /** Prefetches the runs in the given order, and stops at the first block for which there is no room. */
+  start(blocks: Iterable<RunsOfBlock>): Effect.Effect<void> {
+    return Effect.uninterruptible(
+      Effect.gen({ self: this }, function* () {
+        const { loads, cache } = this.#parts
+        for (const runs of blocks) {
+          for (const run of runs) cache.noteAwaited(run)
+          const missing = runs.filter((run) => !loads.isOnHand(run))
+          if (missing.length === 0) continue
+          const start = this.#prefetch(missing)
+          if (start === undefined) return
+          yield* start
+        }
+      })
+    )
+  }
+
+  /** Returns an Effect that starts the prefetch, or undefined if there is no room. The caller must run the Effect. */
+  #prefetch(runs: RunsOfBlock): Effect.Effect<void> | undefined {
+    const { loads, counters } = this.#parts
+    const newLoads = loads.canJoin(runs[0]!) ? 0 : 1
+    const footprint = this.#footprintOf(runs, newLoads > 0)
+    if (this.#loadCount + newLoads > fetchLimits.blocksAheadInFlight || !this.#hasRoom(footprint)) return undefined
+    const { bytes, kind } = footprint
+    counters.blocksAhead += newLoads
+    this.#loadCount += newLoads
+    this.#bytes[kind] += bytes
+    return loads.loadInBackground(runs, () => {
+      this.#loadCount -= newLoads
+      this.#bytes[kind] -= bytes
+    })
+  }
+
+  #footprintOf(runs: RunsOfBlock, isNewLoad: boolean): Footprint {
+    const { loads, owners, cache, policy, bucketLimiter, peerLimiter } = this.#parts
+    const first = runs[0]!
+    const block = blockOf(first)
+    // The runs of a cached block only have to be verified.
+    if (cache.has(blockKeyOf(block))) return { bytes: 0, kind: "awaited", limiter: bucketLimiter }
+    const runBytes = totalBytesOf(runs)
+    const owner = loads.ownerOf(first)
+    const limiter = owner === undefined ? bucketLimiter : peerLimiter
+    const isWhole =
+      owner === undefined ? policy.expectsWhole(block, runBytes) : owners.responseBytesOf(owner, block, runs) > runBytes
+    if (!isWhole || isLongRun(first)) return { bytes: runBytes, kind: "awaited", limiter }
+    return { bytes: isNewLoad ? block.byteLength : 0, kind: owner === undefined ? "awaited" : "remote", limiter }
+  }
+
+  #hasRoom({ bytes, kind, limiter }: Footprint): boolean {
+    const { cache } = this.#parts
+    const { own, remote, awaited } = this.#bytes
+    if (bytes === 0) return true
+    return (
+      own + remote + awaited < cache.capacityBytes / 3 &&
+      limiter.canStart(bytes) &&
+      cache.hasRoomAhead(bytes, kind, this.#bytes[kind])
+    )
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Leases reusable buffers for records, in memory that worker threads can read and write (decision 38) [pure].
+ *
+ *     const frame = bufferPool.lease(bytes)      // one reference
+ *     const batch = frame.subarray(start, end)
+ *     bufferPool.retain(batch)                   // two references: any view identifies its lease
+ *     bufferPool.release(frame)
+ *     bufferPool.release(batch)                  // the memory may now be leased again
+ *
+ * Fresh memory costs ten times as much as a copy into reused memory, because the kernel must map and clear each page.
+ *
+ * Each lease has its own `SharedArrayBuffer` object for the memory of its slab, so `view.buffer` identifies the lease.
+ * Interfaces can therefore pass plain buffers. `retain` and `release` ignore ordinary buffers, so their callers need
+ * not know where a buffer came from.
+ *
+ * Invariants:
+ * - Code that reads or writes a buffer after the function that received it has returned holds a reference. That
+ *   includes sockets, buckets and threads. `retain` throws after the last release, so released bytes are never sent.
+ * - A missing `release` is a bug, but loses no memory: the lease ends when the garbage collector finds no view of it.
+ * - The pool never shrinks, because V8 neither counts shared memory nor frees it while any thread has a reference.
+ */
+import { AssertionFailed } from "../assert.ts"
+import { KiB, MiB } from "../byte-units.ts"
+import { FreeExtents } from "./extents.ts"
+
+/** The operating system provides a page of a slab only when the page is first written. */
+const SLAB_BYTES = 128 * MiB
+const PAGE_BYTES = 4 * KiB
+/** Smaller buffers are cheaper to allocate than to lease. */
+export const LEASED_BYTES_MIN = 16 * KiB
+const POISON = 0xdb
+
+interface Slab {
+  readonly memory: Buffer<SharedArrayBuffer>
+  readonly free: FreeExtents
+  /** The end of the highest range that was ever leased. */
+  touchedBytes: number
+}
+
+interface Lease {
+  readonly slab: Slab
+  readonly start: number
+  readonly size: number
+  /** The stack of the call of `lease`, if a watcher reports leaks. */
+  readonly origin: string | undefined
+  references: number
+}
+
+/** In the test mode, a watcher learns of each bug, even if a caller catches the exception and retries. */
+export interface PoolWatcher {
+  readonly onUseAfterRelease: (error: Error) => void
+  readonly onLeak?: (origin: string | undefined) => void
+}
+
+export class BufferPool {
+  /** At this size, the pool stops growing and `lease` returns ordinary buffers. The size is rounded up to whole slabs. */
+  bytesMax = SLAB_BYTES
+  /**
+   * In this test mode, even the smallest buffers are leased, and released memory is overwritten. A read after the last
+   * release then fails a checksum or a parser.
+   */
+  isPoisoning = false
+  watcher: PoolWatcher | undefined
+  readonly counters = {
+    leasedBytes: 0,
+    /** The number of ordinary buffers that were returned because the pool was full. */
+    overflows: 0,
+    /** The number of leases that the garbage collector ended. */
+    leaks: 0
+  }
+  readonly #slabs: Array<Slab> = []
+  readonly #leases = new WeakMap<ArrayBufferLike, Lease>()
+  readonly #leaks = new FinalizationRegistry<Lease>((lease) => {
+    this.counters.leaks++
+    this.watcher?.onLeak?.(lease.origin)
+    this.#end(lease)
+  })
+
+  /** The memory that the pool has used so far, which stays resident. */
+  get residentBytes(): number {
+    return this.#slabs.reduce((bytes, slab) => bytes + slab.touchedBytes, 0)
+  }
+
+  /** Returns an uninitialized buffer of this size, with one reference. It never is part of Node's own buffer pool. */
+  lease(bytes: number): Buffer {
+    if (bytes < (this.isPoisoning ? 1 : LEASED_BYTES_MIN) || bytes > SLAB_BYTES) return Buffer.allocUnsafeSlow(bytes)
+    const lease = this.#allocate(Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES)
+    if (lease === undefined) {
+      this.counters.overflows++
+      return Buffer.allocUnsafeSlow(bytes)
+    }
+    const handle = structuredClone(lease.slab.memory.buffer)
+    this.#leases.set(handle, lease)
+    this.#leaks.register(handle, lease, lease)
+    this.counters.leasedBytes += lease.size
+    return Buffer.from(handle, lease.start, bytes)
+  }
+
+  retain(view: Uint8Array): void {
+    const lease = this.#leaseOf(view)
+    if (lease !== undefined) lease.references++
+  }
+
+  release(view: Uint8Array): void {
+    const lease = this.#leaseOf(view)
+    if (lease === undefined || --lease.references > 0) return
+    this.#leaks.unregister(lease)
+    this.#end(lease)
+  }
+
+  /** Retains the views, and returns a function that releases them. Only the first call of that function has an effect. */
+  hold(views: ReadonlyArray<Uint8Array>): () => void {
+    let held = views.filter((view) => this.#leaseOf(view) !== undefined)
+    for (const view of held) this.retain(view)
+    return () => {
+      for (const view of held) this.release(view)
+      held = []
+    }
+  }
+
+  /** Returns the memory that a reference to the view keeps in use. Use it instead of `view.buffer.byteLength`. */
+  pinnedBytesOf(view: Uint8Array): number {
+    return this.#leaseOf(view)?.size ?? view.buffer.byteLength
+  }
+
+  /** Throws in the test mode if the view has been released. Checksums and copies call this, because all records pass them. */
+  checkNotReleased(view: Uint8Array): void {
+    if (this.isPoisoning) this.#leaseOf(view)
+  }
+
+  #leaseOf({ buffer }: Uint8Array): Lease | undefined {
+    const lease = this.#leases.get(buffer)
+    if (lease?.references !== 0) return lease
+    const error = new AssertionFailed("a leased buffer was used after its last release")
+    this.watcher?.onUseAfterRelease(error)
+    throw error
+  }
+
+  #allocate(size: number): Lease | undefined {
+    for (let index = 0; index * SLAB_BYTES < this.bytesMax; index++) {
+      const slab = (this.#slabs[index] ??= makeSlab())
+      const start = slab.free.take(size)
+      if (start === undefined) continue
+      slab.touchedBytes = Math.max(slab.touchedBytes, start + size)
+      return { slab, start, size, origin: this.watcher?.onLeak && new Error().stack, references: 1 }
+    }
+    return undefined
+  }
+
+  #end({ slab, start, size }: Lease): void {
+    if (this.isPoisoning) slab.memory.fill(POISON, start, start + size)
+    slab.free.put(start, size)
+    this.counters.leasedBytes -= size
+  }
+}
+
+const makeSlab = (): Slab => ({
+  memory: Buffer.from(new SharedArrayBuffer(SLAB_BYTES)),
+  free: new FreeExtents(SLAB_BYTES),
+  touchedBytes: 0
+})
+
+/** The pool of the main thread. A worker thread sets `bytesMax` to 0, and borrows the main thread's buffers. */
+export const bufferPool = new BufferPool()
+
+/** Returns whether another thread that receives the view sees the same bytes, and not a copy. */
+export const isShared = ({ buffer }: Uint8Array): boolean => buffer instanceof SharedArrayBuffer

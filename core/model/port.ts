@@ -1,2 +1,0 @@
-/** The highest TCP port. */
-export const PORT_MAX = 65_535

@@ -1,0 +1,41 @@
+/**
+ * Port: the copies that this agent writes for agents in other regions. It is implemented in
+ * replication/relay/put-server.ts.
+ */
+import { Context, Effect } from "effect"
+import { type ForwardedPutOutcome, type SegmentAddress } from "./segment-store.ts"
+
+export interface ForwardedPut {
+  readonly key: string
+  readonly bucket: string
+  /** The CRC-32C of `segment`, as its author computed it. */
+  readonly crc: number
+  readonly segment: Uint8Array
+}
+
+/** A segment, with the buckets that have acknowledged it to its author. */
+export interface PartlyWrittenSegment extends SegmentAddress {
+  readonly segmentBytes: number
+  readonly ackedBuckets: ReadonlyArray<string>
+}
+
+export interface ForwardedPuts {
+  /** Writes the copy. If the caller is interrupted, the PUT continues. */
+  readonly put: (put: ForwardedPut) => Effect.Effect<ForwardedPutOutcome>
+  /**
+   * Returns the segment's `ackedBuckets` together with the bucket to which this agent has written it, if those buckets
+   * are a quorum of the current members. Otherwise returns undefined.
+   */
+  readonly quorumOf: (segment: PartlyWrittenSegment) => ReadonlyArray<string> | undefined
+  /** Calls the listener whenever a bucket has acknowledged a copy. */
+  readonly onStored: (listener: () => void) => void
+}
+
+/** By default an agent refuses all forwarded PUTs. */
+export const ForwardedPuts = Context.Reference<ForwardedPuts>("meridian/core/ports/ForwardedPuts", {
+  defaultValue: () => ({
+    put: () => Effect.succeed({ kind: "refused", why: "this agent does not accept forwarded PUTs" }),
+    quorumOf: () => undefined,
+    onStored: () => {}
+  })
+})

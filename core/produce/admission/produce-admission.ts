@@ -1,0 +1,222 @@
+/**
+ * Decides which batches of a Produce request may join the open segment. The checks of a partition run in Kafka's order:
+ * the permission, the topic and the partition, the batch itself, and then whether this agent may append it.
+ */
+import type { Mutable } from "effect/Types"
+import { type Access } from "#core/authorization/access.ts"
+import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { type BatchSummary } from "#core/log/format/command.ts"
+import { type TransactionRole } from "#core/log/features/transactions/format.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { limits } from "#core/model/limits.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type RequestValidator } from "./request-validator.ts"
+import { type UncheckedBatch } from "./validation-job.ts"
+import { type Produce } from "#core/protocol/api/00-produce.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { type RequestOf } from "#core/protocol/schema.ts"
+import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
+import { type BatchAccepted, type BatchRules } from "#core/records/validate-batch.ts"
+import { type ProducerOwner } from "#core/security/producer-owner.ts"
+import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { type RequestContext } from "#core/server/reply.ts"
+import { type Certainty, findPartition, findTopic, type TopicReference } from "#core/server/topic-lookup.ts"
+import { allowsTopic, authorizeTopic } from "#core/agent/security/access-checks.ts"
+import { type AgentServices } from "#core/agent/handler.ts"
+import { refuseIfLate } from "#core/agent/late-requests/transactions.ts"
+import { mirroredWriteRefusal } from "#core/agent/topics/mirrored-topics.ts"
+import {
+  type Accepted,
+  type PartitionResponse,
+  refused,
+  refusedAsInvalid,
+  type TopicResponses
+} from "../produce-response.ts"
+import { admitFollowingTopics, isPinnedElsewhere, ServedTopics } from "#core/agent/topics/replicas.ts"
+import { dynamicConfigsOf } from "#core/agent/topics/resource-configs.ts"
+import { isProducerOf, unknownProducerRefusal } from "./transactional-batches.ts"
+
+type TopicData = RequestOf<typeof Produce>["topicData"][number]
+
+const FENCED = "this agent is stopping or cannot write: produce to another agent of the region"
+const PINNED = "this topic is pinned to another region: produce to the partition's leader"
+const LATE = "the batch may be a delayed part of an aborted transaction: send it again"
+const TOO_MANY =
+  "this principal has too many producers (max.producers.per.principal): reuse producers instead of creating new ones"
+
+/** The placeholder for the response of an accepted batch. */
+const UNDECIDED = refused(-1, errorCodes.UNKNOWN_SERVER_ERROR)
+const NO_RECORDS = Buffer.alloc(0)
+
+/** The first version that identifies topics only by id. */
+const BY_ID_SINCE = 13
+/** The first version that selects transaction protocol 2. */
+const PROTOCOL_2_SINCE = 12
+
+export const referenceOf = ({ name, topicId }: TopicData, apiVersion: number): TopicReference =>
+  apiVersion >= BY_ID_SINCE ? { name: null, topicId } : { name, topicId: UUID_ZERO }
+
+/** A request whose batches have not been appended yet. */
+export interface PendingProduce {
+  readonly services: AgentServices
+  readonly request: RequestOf<typeof Produce>
+  readonly context: RequestContext
+  readonly access: Access
+  readonly certainty: Certainty
+  readonly validator: RequestValidator
+}
+
+/** Returns the batches that `admitBatches` would validate in the current log state. It has no side effects. */
+export const batchesToValidate = (pending: PendingProduce): ReadonlyArray<UncheckedBatch> => {
+  const { state } = pending.services.log
+  const batches: Array<UncheckedBatch> = []
+  for (const data of pending.request.topicData) {
+    const reference = referenceOf(data, pending.context.apiVersion)
+    const topic = findTopic(state, reference)
+    if (topic === undefined || isInternalTopic(topic.name)) continue
+    if (!allowsTopic(state, pending.access, "Write", reference)) continue
+    const rules = rulesOf(pending, topic)
+    for (const { index, records } of data.partitionData) {
+      if (records !== null && topic.partitions[index] !== undefined) batches.push({ records, rules })
+    }
+  }
+  return batches
+}
+
+const rulesOf = ({ services, validator }: PendingProduce, topic: TopicState): BatchRules =>
+  validator.rulesOf(effectiveTopicConfig(topic.configs, effectiveBrokerConfigs(dynamicConfigsOf(services))))
+
+/** The values that are the same for all batches of a request, and the batches that were admitted so far. */
+interface Admission {
+  readonly pending: PendingProduce
+  readonly served: ServedTopics
+  readonly owner: ProducerOwner
+  /** The role of the request's transactional batches. */
+  readonly transaction: TransactionRole
+  /** Whether those batches may belong to an aborted transaction. */
+  readonly isLate: boolean
+  readonly accepted: Array<Accepted>
+}
+
+/**
+ * Judges all batches by the current log state. The caller must append the accepted batches before it waits for
+ * anything. Their places in `responses` hold a placeholder until their outcomes are filled in.
+ */
+export const admitBatches = (
+  pending: PendingProduce
+): { readonly accepted: ReadonlyArray<Accepted>; readonly responses: TopicResponses } => {
+  const { services, request } = pending
+  const { apiVersion, listener, principal, seenSeq } = pending.context
+  const followsPinned = admitFollowingTopics(services, pending.context, () => request.topicData.map(({ name }) => name))
+  const admission: Admission = {
+    pending,
+    served: new ServedTopics(services.cluster, listener, followsPinned),
+    owner: services.producerAdmission.ownerOf(principal),
+    transaction: { kind: "records", seenSeq, addsPartition: apiVersion >= PROTOCOL_2_SINCE },
+    isLate: refuseIfLate(services, pending.context, request),
+    accepted: []
+  }
+  const responses = request.topicData.map((data) => ({
+    name: data.name,
+    topicId: data.topicId,
+    partitionResponses: admitTopic(admission, data)
+  }))
+  return { accepted: admission.accepted, responses }
+}
+
+const admitTopic = (admission: Admission, data: TopicData): Array<PartitionResponse> => {
+  const { services, context, access, certainty, validator } = admission.pending
+  const reference = referenceOf(data, context.apiVersion)
+  if (!authorizeTopic(services.log.state, access, "Write", reference)) {
+    return data.partitionData.map(({ index }) => refused(index, errorCodes.TOPIC_AUTHORIZATION_FAILED))
+  }
+  const topic = findTopic(services.log.state, reference)
+  const rules = topic === undefined || isInternalTopic(topic.name) ? undefined : rulesOf(admission.pending, topic)
+  const partitionResponses: Array<PartitionResponse> = []
+  const admit = (index: number, records: Buffer): PartitionResponse => {
+    const state = findPartition(topic, reference, index, certainty)
+    if (typeof state === "number") return refused(index, state)
+    if (rules === undefined) {
+      const message = `${state.topic.name} is an internal topic, which clients cannot write to`
+      return refused(index, errorCodes.INVALID_TOPIC_EXCEPTION, message)
+    }
+    const verdict = validator.validate(records, rules)
+    if (!verdict.ok) return refusedAsInvalid(state, verdict)
+    const batch: Accepted = {
+      topicId: state.topic.topicId,
+      partition: index,
+      timestampType: rules.timestampType,
+      batch: verdict.batch,
+      crc: deriveCrcOfBatches(verdict.batch),
+      summary: summaryOf(verdict, rules, admission),
+      sender: context,
+      state,
+      partitionResponses,
+      slot: partitionResponses.length
+    }
+    const refusal = admissionRefusal(admission, batch, state)
+    if (refusal !== undefined) return refused(index, ...refusal)
+    admission.accepted.push(batch)
+    return UNDECIDED
+  }
+  for (const { index, records } of data.partitionData) partitionResponses.push(admit(index, records ?? NO_RECORDS))
+  return partitionResponses
+}
+
+/** The summary is a separate object, because it outlives the request's bytes. */
+const summaryOf = (
+  verdict: BatchAccepted,
+  { timestampType }: BatchRules,
+  { owner, transaction }: Admission
+): BatchSummary => {
+  const summary: Mutable<BatchSummary> = {
+    offsetCount: verdict.offsetCount,
+    // With LogAppendTime, all records get the time of the commit. Log entries cannot store a time beyond the year
+    // 73,000. A record with a later timestamp is stored unchanged, but lookups by time treat its timestamp as
+    // `limits.timestampMsMax`.
+    maxTimestampMs: timestampType === "append" ? -1 : Math.min(verdict.maxTimestampMs, limits.timestampMsMax),
+    producerId: verdict.producerId,
+    producerEpoch: verdict.producerEpoch,
+    baseSequence: verdict.baseSequence
+  }
+  if (owner !== undefined && verdict.producerId >= 0) summary.owner = owner
+  if (verdict.isTransactional) summary.transaction = transaction
+  return summary
+}
+
+/** Returns the reason why a valid batch may not join the segment, or undefined if it may. */
+const admissionRefusal = (
+  { pending: { services, request, certainty }, served, isLate }: Admission,
+  batch: SegmentBatch,
+  { topic }: PartitionState
+): readonly [errorCode: number, text: string] | undefined => {
+  const { log, buffer, cluster, producerAdmission } = services
+  const { transactionalId } = request
+  const { transaction, producerId } = batch.summary
+  if (!served.has(topic)) {
+    buffer.refuse(batch)
+    return [errorCodes.NOT_LEADER_OR_FOLLOWER, isPinnedElsewhere(cluster, topic) ? PINNED : FENCED]
+  }
+  const unconfirmed = unconfirmedProblem(topic)
+  if (unconfirmed !== undefined) {
+    buffer.refuse(batch)
+    return [errorCodes.NOT_ENOUGH_REPLICAS, unconfirmed]
+  }
+  const isForwarded = buffer.isForwarded(topic)
+  if (isMirrored(topic) && (!isForwarded || transaction !== undefined)) {
+    buffer.refuse(batch)
+    return mirroredWriteRefusal(topic, { certainty, databaseMs: log.databaseMs(), isForwarded })
+  }
+  if (transaction !== undefined && !isProducerOf(log.state, transactionalId, producerId)) {
+    if (certainty === "unconfirmed") buffer.refuse(batch)
+    return unknownProducerRefusal(log.state, transactionalId ?? "", certainty)
+  }
+  if (transaction !== undefined && isLate) {
+    buffer.refuse(batch)
+    return [errorCodes.NOT_ENOUGH_REPLICAS, LATE]
+  }
+  return producerAdmission.admits(batch) ? undefined : [errorCodes.THROTTLING_QUOTA_EXCEEDED, TOO_MANY]
+}

@@ -1,0 +1,62 @@
+/**
+ * Refuses new producers from a principal that has reached `max.producers.per.principal` [pure] (docs/internals/decisions/0029).
+ *
+ * The limit is checked at a producer's first batch for a partition, not at InitProducerId. There are two reasons: a
+ * producer id uses no memory until that batch, and a client can invent an id without calling InitProducerId. The count
+ * comes from the log, so it is the same on all agents and survives restarts. Batches that are still in flight are not
+ * counted yet, so the limit can be exceeded by the number of in-flight batches.
+ */
+import { ALL_BROKERS } from "#core/log/format/command.ts"
+import { principalLimitsOf } from "#core/config/principal-limits.ts"
+import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
+import { produceLimits } from "../limits.ts"
+import { LostBatches } from "../retries/lost-batches.ts"
+import { type ProducedBatch } from "../produced-batch.ts"
+
+export class ProducerAdmission {
+  refusedCount = 0
+  readonly #state: LogState
+  readonly #nowMs: () => number
+  readonly #owners = new BoundedMap<string, ProducerOwner>(produceLimits.ownersCached)
+  /**
+   * The batches that were refused here. They are tracked separately from the segment buffer's `LostBatches`, so that a
+   * flood of refusals cannot evict the lost batches of other principals.
+   */
+  readonly #refused = new LostBatches()
+
+  constructor(state: LogState, nowMs: () => number) {
+    this.#state = state
+    this.#nowMs = nowMs
+  }
+
+  /** Returns the value that identifies the principal in the summaries of its batches. */
+  ownerOf(principal: string): ProducerOwner {
+    if (this.#state.formatLevel < LEVEL_OF_SECURITY) return undefined
+    if (!this.#owners.has(principal)) this.#owners.set(principal, ownerOf(principal))
+    return this.#owners.get(principal)
+  }
+
+  /**
+   * Returns whether the batch may be appended. After a batch is refused, its producer's later batches are refused too,
+   * until the refused batch is resent.
+   */
+  admits(batch: ProducedBatch): boolean {
+    if (batch.summary.producerId < 0 || this.#state.formatLevel < LEVEL_OF_SECURITY) return true
+    const isBehind = this.refusedCount > 0 && this.#refused.isBehindLost(batch, this.#state, this.#nowMs())
+    if (!isBehind && this.#hasRoomFor(batch)) return true
+    if (!isBehind) this.#refused.add(batch, this.#nowMs())
+    this.refusedCount++
+    return false
+  }
+
+  #hasRoomFor({ topicId, partition, summary: { owner, producerId } }: ProducedBatch): boolean {
+    const state = this.#state
+    return (
+      state.producersByOwner.of(owner) < principalLimitsOf(state.configsOf(ALL_BROKERS)).producersMax(owner) ||
+      state.topicById(topicId)?.partitions[partition]?.producers?.get(producerId) !== undefined
+    )
+  }
+}

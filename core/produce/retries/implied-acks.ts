@@ -1,0 +1,89 @@
+/**
+ * Keeps the acknowledgement of a batch from vouching for the failed batch before it [pure] (docs/internals/decisions/0056).
+ *
+ * If batch 7 fails and batch 8 succeeds, librdkafka concludes that the log has both, and reports both as delivered. The
+ * log does have batch 7, but its only copy may be in a lost region. Batch 8 therefore gets a retriable error too.
+ *
+ * Only an unbroken run of sequences is affected. A client always resends its oldest open batch first, and that batch
+ * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
+ */
+import { isDuplicate } from "#core/log/format/batch-result.ts"
+import { type BatchCommitResult } from "#core/log/format/command.ts"
+import { type OffsetRange, type PartitionRange } from "#core/log/features/risks/format.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { type ProducerState, rememberedRangesOf, sequenceAfter } from "#core/log/state/producer-states.ts"
+import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { produceLimits } from "../limits.ts"
+import { keyOf, type ProducedBatch } from "../produced-batch.ts"
+
+/** Describes the batch that directly follows a failed one. */
+interface Successor {
+  readonly producerEpoch: number
+  readonly baseSequence: number
+  /** False if the predecessor failed before the sequencer had judged its original. */
+  readonly isBehindRisk: boolean
+}
+
+export const ORIGINAL_AT_RISK: BatchCommitResult = { result: "originalAtRisk", baseOffset: -1, appendTimeMs: -1 }
+
+/** Replaces an acknowledgement. Unlike a refusal by the sequencer, it is never reviewed, because a retry resolves it. */
+const WITHHELD = { ...ORIGINAL_AT_RISK, isWithheld: true }
+
+export const isWithheld = (outcome: BatchCommitResult): boolean => "isWithheld" in outcome
+
+/** Returns the offsets of the remembered batches for which the acknowledgement of the batch at `offset` also vouches. */
+export const impliedRangesOf = (producer: ProducerState | undefined, offset: number): ReadonlyArray<OffsetRange> => {
+  const ranges = producer === undefined ? [] : rememberedRangesOf(producer)
+  const index = ranges.findIndex(({ baseOffset }) => baseOffset === offset)
+  return index < 0 ? [] : ranges.slice(0, index)
+}
+
+export class ImpliedAcks {
+  readonly #successors = new BoundedMap<string, Successor>(produceLimits.lostBatchesRemembered)
+
+  noteFailure(batch: ProducedBatch, isBehindRisk = false): void {
+    const { summary } = batch
+    const { producerEpoch } = summary
+    this.#successors.set(keyOf(batch), { producerEpoch, baseSequence: sequenceAfter(summary), isBehindRisk })
+  }
+
+  /** Returns the result that the producer may see. The results of one producer must arrive in order. */
+  screen(batch: ProducedBatch, outcome: BatchCommitResult, state: LogState): BatchCommitResult {
+    const isUnsafe = this.#takeRisk(batch, outcome, state) && isAcknowledgement(outcome)
+    if (!isUnsafe && outcome.result !== "originalAtRisk") return outcome
+    this.noteFailure(batch, true)
+    return isUnsafe ? WITHHELD : outcome
+  }
+
+  /** Forgets the producer's last failure, and returns whether this batch follows one whose original may be at risk. */
+  #takeRisk(batch: ProducedBatch, { baseOffset }: BatchCommitResult, state: LogState): boolean {
+    if (this.#successors.size === 0) return false
+    const key = keyOf(batch)
+    const successor = this.#successors.get(key)
+    this.#successors.delete(key)
+    const { producerEpoch, baseSequence } = batch.summary
+    if (successor?.producerEpoch !== producerEpoch || successor.baseSequence !== baseSequence) return false
+    const mayBeBehindRisk = successor.isBehindRisk || state.atRisk.size + state.usedLocalSets.size > 0
+    return mayBeBehindRisk && !areEarlierBatchesSafe(state, batch, baseOffset)
+  }
+}
+
+/** Returns whether the log state shows that the batch at `offset` may vouch for its producer's earlier batches. */
+const areEarlierBatchesSafe = (
+  state: LogState,
+  { topicId, partition, summary }: ProducedBatch,
+  offset: number
+): boolean => {
+  const stored = state.topicById(topicId)?.partitions[partition]
+  if (stored === undefined) return false
+  // Only a mirror writes to such a topic, and it draws no conclusion from an acknowledgement.
+  if (isMirrored(stored.topic)) return true
+  const implied = impliedRangesOf(stored.producers?.get(summary.producerId), offset)
+  const hasQuorum = (range: PartitionRange): boolean =>
+    state.abandoned.lastRangeIn(range) === undefined && soleRegionsOf(state, range).length === 0
+  return implied.length > 0 && implied.every((range) => hasQuorum({ topicId, partition, ...range }))
+}
+
+const isAcknowledgement = ({ result }: BatchCommitResult): boolean => result === "accepted" || isDuplicate(result)

@@ -1,0 +1,42 @@
+/** The checks of mirror commands that concern the placement of mirror topics (core/model/topic-placement.ts) [pure]. */
+import { topicConfigLevelProblem } from "#core/config/topic-config.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { isClusterSpecific, PLACEMENT_CONFIG, pinnedRegionOf, placementOf } from "#core/model/topic-placement.ts"
+import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
+import { type MirrorServices } from "../mirror-services.ts"
+import { renamed } from "./topic-patterns.ts"
+
+/** Returns an error message if this cluster cannot provide the placement in the document's `settings`. */
+export const documentPlacementProblem = (
+  { log, checkPlacement }: Pick<MirrorServices, "log" | "checkPlacement">,
+  document: Pick<MirrorDocument, "settings">
+): string | undefined => {
+  const settings = new Map(pinnedSettings(document).filter(([name]) => isClusterSpecific(name)))
+  const levelProblem = topicConfigLevelProblem(settings, log.state.formatLevel)
+  if (levelProblem !== undefined) return `settings: ${levelProblem}`
+  const problem = checkPlacement(placementOf(settings))
+  return problem === undefined ? undefined : `settings.${PLACEMENT_CONFIG}: ${problem}`
+}
+
+/** Returns an error message if an agent of this region must not read the topic's records. */
+export const foreignReadProblem = (topic: Pick<TopicState, "name" | "configs">, region: string): string | undefined => {
+  const pinnedRegion = pinnedRegionOf(topic.configs) ?? region
+  return pinnedRegion === region
+    ? undefined
+    : `${topic.name} is pinned to ${pinnedRegion}, so only an agent there can read it: send the command to one`
+}
+
+/** Returns an error message if a topic was pinned after its promotion, and the mirror would not pin its next copy. */
+export const lostPinProblem = (
+  document: MirrorDocument,
+  { name, configs }: Pick<TopicState, "name" | "configs">,
+  sourceTopic: string | undefined
+): string | undefined => {
+  const region = pinnedRegionOf(configs)
+  // The placement is inherited through the name, and the document's placement overrides it.
+  const keepsName = sourceTopic === undefined || renamed(document.topics.rename, sourceTopic) === name
+  const next = new Map([...(keepsName ? configs : []), ...pinnedSettings(document)])
+  if (region === undefined || pinnedRegionOf(next) === region) return undefined
+  const fix = keepsName ? `remove settings.${PLACEMENT_CONFIG} from` : "restore its name with topics.rename in"
+  return `topic ${name} is pinned to ${region}, but its next copy would not be: ${fix} the mirror file first`
+}

@@ -1,0 +1,200 @@
+/** Previews what a mirror would do, without changing anything: which topics match, which do not, and why. */
+import { Effect } from "effect"
+import { reservationsOf, retiredNamesOf } from "#core/log/features/ownership/reserved-names.ts"
+import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
+import { type Problem } from "#core/config/problem.ts"
+import { hasTransactions } from "../copy/copied-batches.ts"
+import { mirrorLimits } from "../limits.ts"
+import { findMissingWritePermissions } from "../source/write-permission.ts"
+import { surveyAcls } from "../sync/mirror-acls.ts"
+import { type Failure } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { type TopicPlan } from "../sync/topic-plan.ts"
+import { isTransactional, placesOf } from "../mirrored-topic.ts"
+import { storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
+import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
+import { checkGroupPermissions } from "../offsets/group-permissions.ts"
+import { type PlacementChange } from "./placement-changes.ts"
+import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
+import { acceptsUnknownProducers } from "../source/source-version.ts"
+import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
+import { type PlannedTopic, surveyTopics } from "../sync/topic-sync.ts"
+import { previewFeed } from "../reverse/feed-preview.ts"
+
+export interface SourcePreview {
+  readonly topics: ReadonlyArray<{
+    readonly sourceTopic: string
+    readonly topic: string
+    readonly partitions: number
+    /** The released JSON format calls a refusal `trouble`. */
+    readonly plan: Exclude<TopicPlan["kind"], "refuse"> | "trouble"
+    readonly why: string | undefined
+    readonly isTransactional: boolean
+  }>
+  readonly others: ReadonlyArray<{ readonly sourceTopic: string; readonly why: string }>
+  readonly groups: {
+    readonly matched: number
+    readonly all: number
+    /**
+     * The matched groups that have offsets in the matched topics. Older agents report neither this field nor
+     * `warnings`.
+     */
+    readonly copied?: ReadonlyArray<string>
+  }
+  readonly warnings?: ReadonlyArray<string>
+  /** With `reverse`, whether the offsets of each topic will stay the same as the source's after its promotion. */
+  readonly forecasts?: ReadonlyArray<OffsetForecast>
+  /** The placements that the document changes. Older agents omit this field. */
+  readonly placements?: ReadonlyArray<PlacementChange>
+  readonly acls: { readonly here: number; readonly all: number } | undefined
+  readonly skipped: ReadonlyArray<string>
+  readonly troubles: ReadonlyArray<string>
+  /** The reasons why the document cannot be applied. */
+  readonly problems: ReadonlyArray<Problem>
+}
+
+export const buildPreview = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  sourceWarnings: ReadonlyArray<string>
+): Effect.fn.Return<SourcePreview, Failure> {
+  const { topics, groups, acls } = mirror.document
+  const { all, planned, skipped } = yield* surveyTopics(mirror)
+  const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
+  const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
+  const sampled = yield* Effect.result(findTransactional(mirror, planned))
+  const transactional = sampled._tag === "Success" ? sampled.success : new Set<string>()
+  const newTopics = planned.flatMap(({ source, name, plan }) =>
+    plan.kind === "create" ? [[source.name, name] as const] : []
+  )
+  const found = acls === undefined ? undefined : yield* surveyAcls(mirror, newTopics)
+  const feed = yield* previewFeed(mirror, planned)
+  const groupIds = listed.all
+  const names = all.map(({ name }) => name)
+  const chosen = new Set(planned.map(({ source }) => source.name))
+  return {
+    topics: planned.map(({ source, name, plan }) => ({
+      sourceTopic: source.name,
+      topic: name,
+      partitions: source.partitions,
+      plan: plan.kind === "refuse" ? "trouble" : plan.kind,
+      why: plan.kind === "refuse" ? plan.why : undefined,
+      isTransactional: plan.kind === "follow" ? isTransactional(plan.topic) : transactional.has(source.name)
+    })),
+    others: all
+      .filter(({ name }) => !chosen.has(name))
+      .map(({ name, isInternal }) => ({
+        sourceTopic: name,
+        why: isInternal ? "internal to the source" : exclusionOf(topics, name)
+      })),
+    groups: {
+      matched: groupIds.filter((group) => isIncluded(groups, group)).length,
+      all: groupIds.length,
+      copied: listed.groups.map(({ groupId }) => groupId)
+    },
+    warnings: [...sourceWarnings, ...feed.warnings, ...listed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
+    ...(mirror.document.reverse === true && { forecasts: forecastsOf(mirror, copied, transactional) }),
+    acls: found && { here: found.wanted.length, all: found.all.length },
+    skipped: [...skipped, ...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
+    troubles: sampled._tag === "Failure" ? [`not all topics can be read now: ${sampled.failure.message}`] : [],
+    problems: [
+      ...nothingToCopy(mirror, planned),
+      ...feed.problems,
+      ...(yield* checkSourceWrites(mirror, copied)),
+      ...(yield* checkGroupPermissions(mirror, listed, planned[0]?.source.name)),
+      ...unmatched("topics.include", topics.include, names),
+      ...unmatched("topics.exclude", newExclusionsOf(mirror), [...names, ...awaitedTopicsOf(mirror)]),
+      ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
+      ...unmatchedOptional("groups", groups, groupIds),
+      ...unmatchedOptional("acls", acls, found?.all.map(({ principal }) => principal) ?? [])
+    ]
+  }
+})
+
+/** A stored pattern stays valid after the source has deleted the topics that it matched. */
+const newExclusionsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> => {
+  const stored = storedDocumentOf(log.state, document.name)?.topics.exclude ?? []
+  return document.topics.exclude?.filter((pattern) => !stored.includes(pattern)) ?? []
+}
+
+/** A topic that the mirror waits for can be excluded even if the source no longer has it. */
+const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> => [
+  ...reservationsOf(log.state, document.name).map(({ name, sourceTopic = name }) => sourceTopic),
+  ...retiredNamesOf(log.state).flatMap(({ sourceTopic }) => sourceTopic ?? [])
+]
+
+const forecastsOf = (
+  { log }: OpenMirror,
+  copied: ReadonlyArray<PlannedTopic>,
+  transactional: ReadonlySet<string>
+): ReadonlyArray<OffsetForecast> =>
+  copied.map(({ source, name, plan }) =>
+    plan.kind === "follow"
+      ? offsetForecastOf(log.state, plan.topic)
+      : newTopicForecastOf(name, transactional.has(source.name))
+  )
+
+/**
+ * Rejects a document under which no topic can be copied. The check does not apply to a mirror that already has topics,
+ * because the new document may fix the problems of those topics.
+ */
+const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<PlannedTopic>): ReadonlyArray<Problem> =>
+  planned.length > 0 &&
+  planned.every(({ plan }) => plan.kind === "refuse") &&
+  topicsOfMirror(log.state, document.name).length === 0
+    ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
+    : []
+
+const OLD_SOURCE = "the source must have Kafka 2.5 or later: upgrade it, or mirror it without `forward` and `reverse`"
+
+/** Checks that the source accepts this cluster's writes. Promoted topics count too, because they are fed back. */
+const checkSourceWrites = Effect.fnUntraced(function* (
+  { log, document, source }: OpenMirror,
+  copied: ReadonlyArray<PlannedTopic>
+): Effect.fn.Return<ReadonlyArray<Problem>, Failure> {
+  const path = (["forward", "reverse"] as const).filter((field) => document[field] === true).join(", ")
+  if (path === "") return []
+  if (!(yield* acceptsUnknownProducers(source))) return [{ path, message: OLD_SOURCE }]
+  const fedBack = fedBackTopicsOf(log.state, document.name).map(({ promotion }) => promotion.sourceTopic)
+  const messages = yield* findMissingWritePermissions(source, [...copied.map((each) => each.source.name), ...fedBack])
+  return messages.map((message) => ({ path, message }))
+})
+
+/** Checks patterns of groups or principals. A source may have none at all, so `*` is allowed to match nothing. */
+const unmatchedOptional = (path: string, patterns: Patterns | undefined, names: ReadonlyArray<string>) => [
+  ...unmatched(
+    `${path}.include`,
+    patterns?.include?.filter((pattern) => pattern !== "*"),
+    names
+  ),
+  ...unmatched(`${path}.exclude`, patterns?.exclude, names)
+]
+
+const unmatched = (
+  path: string,
+  patterns: ReadonlyArray<string> | undefined,
+  names: ReadonlyArray<string>
+): ReadonlyArray<Problem> =>
+  unmatchedPatterns(patterns ?? [], names).map(({ pattern, hint }) => {
+    return { path, message: `${JSON.stringify(pattern)} matches nothing in the source: ${hint}` }
+  })
+
+/**
+ * Returns the new topics that have a partition that ends with a transaction marker or inside a transaction. Other
+ * transactional topics are detected later, while they are copied.
+ */
+const findTransactional = Effect.fnUntraced(function* ({ source }: OpenMirror, planned: ReadonlyArray<PlannedTopic>) {
+  const timeoutMs = mirrorLimits.mirrorRequestMs
+  const places = planned.flatMap(({ source: { name, partitions }, plan }) =>
+    plan.kind === "create" ? placesOf(name, partitions) : []
+  )
+  const ends = yield* listOffsetsAt(source, places, "latest", timeoutMs)
+  const lasts = ends.map((end) => ({ ...end, offset: Math.max(0, end.offset - 1) }))
+  const found = yield* fetchOnce(source, lasts, { partitionBytes: MARKER_BYTES_MAX, timeoutMs })
+  return new Set(
+    found.filter((each) => each.hasOpenTransaction || hasTransactions(each.batches)).map(({ topic }) => topic)
+  )
+})
+
+const MARKER_BYTES_MAX = 256

@@ -1,0 +1,59 @@
+/**
+ * Decides whether the source's transactions allow a promotion [pure].
+ *
+ * The source ends a transaction with one marker in each partition and one at the group coordinator, and writes them at
+ * different times. If topics were promoted in between, an exactly-once application would find output without the
+ * matching offsets, or offsets without their output. A promotion therefore requires that no transaction is open in the
+ * copied partitions, and that no group has offsets pending in a transaction.
+ */
+import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
+import { mirrorLimits } from "../limits.ts"
+import { isTransactional } from "../mirrored-topic.ts"
+import { producersText } from "../status/problems.ts"
+
+type Level = Pick<LogState, "formatLevel">
+
+export interface TransactionOptions {
+  /** `--allow-transactional`: the promotion aborts open transactions instead of being refused. */
+  readonly allowsTransactional: boolean
+}
+
+export const requiresEndedTransactions = ({ formatLevel }: Level, options: TransactionOptions): boolean =>
+  formatLevel >= LEVEL_OF_TRANSACTIONS && !options.allowsTransactional
+
+/** Below format level 5, transactional producers cannot write to this cluster. */
+export const formatLevelRefusals = (
+  { formatLevel }: Level,
+  topics: ReadonlyArray<TopicState>,
+  { allowsTransactional }: TransactionOptions
+): ReadonlyArray<string> =>
+  (formatLevel >= LEVEL_OF_TRANSACTIONS || allowsTransactional ? [] : topics.filter(isTransactional)).map(
+    ({ name }) =>
+      `topic ${name}: transactional producers write to it, and they cannot write here until all agents are upgraded: finish the upgrade, leave it out with --exclude-topic, or add --allow-transactional`
+  )
+
+export const hasOpenTransactions = (topic: TopicState): boolean => openProducersOf(topic).length > 0
+
+const ADVICE = "wait until the source has committed or aborted it and try again, or add --allow-transactional"
+
+export const openTransactionText = (topic: TopicState): string => {
+  const producerIds = openProducersOf(topic).slice(0, mirrorLimits.mirrorNamesShown)
+  return `topic ${topic.name}: a transaction${producersText(producerIds)} is open at the source: ${ADVICE} to abort it here`
+}
+
+export const pendingOffsetsText = (groupId: string): string =>
+  `group ${groupId}: it has offsets in a transaction that is open at the source: ${ADVICE} to use its earlier offsets`
+
+/** Without the source, nothing shows whether all partitions and groups were copied up to the same transaction. */
+export const uncheckedTransactionWarnings = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
+  topics
+    .filter(isTransactional)
+    .map(
+      ({ name }) =>
+        `topic ${name}: its last transactions may be copied only in part, and may not match the committed offsets of their groups`
+    )
+
+const openProducersOf = ({ partitions }: TopicState): ReadonlyArray<number> => [
+  ...new Set(partitions.flatMap(({ transactions }) => [...(transactions?.open.keys() ?? [])]))
+]

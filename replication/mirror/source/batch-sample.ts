@@ -1,0 +1,55 @@
+/** Reads the headers of a few batches of a source partition, to find out which producers write to it. */
+import { Effect } from "effect"
+import { type Cluster } from "#core/client/cluster.ts"
+import { type ClusterError } from "#core/client/cluster-error.ts"
+import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
+import { isPlaceholder } from "#core/fetch/end-marker.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { markerOf } from "#core/records/transaction-marker.ts"
+import { mirrorLimits } from "../limits.ts"
+
+export interface SampledBatch {
+  readonly baseOffset: number
+  readonly nextOffset: number
+  /** The id is -1 for a producer that is not idempotent. */
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly baseSequence: number
+  /** The type of the transaction marker, or undefined for a batch of ordinary records. */
+  readonly marker: "committed" | "aborted" | undefined
+}
+
+export const sampleBatches = Effect.fnUntraced(function* (
+  source: Cluster,
+  from: PartitionOffset
+): Effect.fn.Return<ReadonlyArray<SampledBatch>, ClusterError> {
+  const bounds = { partitionBytes: mirrorLimits.mirrorSampleBytes, timeoutMs: mirrorLimits.mirrorQueryMs }
+  const { batches } = (yield* fetchOnce(source, [from], bounds))[0]!
+  const sampled: Array<SampledBatch> = []
+  batchHeader.walkBatches(batches, (at) => {
+    if (isPlaceholder(batches, at)) return
+    const marker = batchHeader.isControl(batches, at) ? markerOf(batches, at) : undefined
+    sampled.push({
+      baseOffset: batchHeader.baseOffset(batches, at),
+      nextOffset: batchHeader.nextOffset(batches, at),
+      producerId: batchHeader.producerId(batches, at),
+      producerEpoch: batchHeader.producerEpoch(batches, at),
+      baseSequence: batchHeader.baseSequence(batches, at),
+      marker
+    })
+  })
+  return sampled
+})
+
+/**
+ * Adds the producers of the batches to `known`, and keeps the most recently added producer ids. The producer of an
+ * abort marker is not added.
+ */
+export const withProducers = (
+  known: ReadonlyArray<number>,
+  batches: ReadonlyArray<SampledBatch>
+): ReadonlyArray<number> => {
+  const ids = batches.flatMap(({ producerId, marker }) => (marker === "aborted" ? [] : [producerId]))
+  return [...new Set([...known, ...ids])].slice(-mirrorLimits.mirrorLateProducersShown)
+}

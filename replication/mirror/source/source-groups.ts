@@ -1,0 +1,90 @@
+/**
+ * Reads the groups of a mirror's source that the document selects, with their committed offsets in the given topics.
+ */
+import { Effect } from "effect"
+import { type ClusterError } from "#core/client/cluster-error.ts"
+import {
+  type GroupOffsets,
+  type ListedGroup,
+  listGroups,
+  fetchGroupOffsets,
+  type OffsetOptions,
+  PENDING_OFFSET
+} from "#core/client/admin/groups.ts"
+import { isUnsupported } from "#core/client/leaders.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { isIncluded } from "../document/topic-patterns.ts"
+
+export const NO_GROUPS = "committed offsets of groups, because the source does not support ListGroups"
+
+export interface SourceGroup extends ListedGroup {
+  readonly offsets: GroupOffsets
+}
+
+export interface SourceGroups {
+  /** False if the source does not support listing its groups. */
+  readonly areListed: boolean
+  /**
+   * The sequence number of the last log entry that this agent had applied before it read the source
+   * (core/model/copied-offset.ts).
+   */
+  readonly readAtSeq: number
+  /** The database's time before the source was read. The offsets include all commits up to that time. */
+  readonly readAtMs: number
+  /** The ids of all groups, including those that the document does not select. */
+  readonly all: ReadonlyArray<string>
+  /** The selected groups that have offsets in the topics, or whose offsets cannot be read. Sorted by id. */
+  readonly groups: ReadonlyArray<SourceGroup>
+  /** The groups that have offsets for the topics in an open transaction. It is empty without `requireStable`. */
+  readonly pending: ReadonlyArray<string>
+  /** One warning for each group whose protocol this cluster does not support. */
+  readonly warnings: ReadonlyArray<string>
+}
+
+/** `topics` holds the topics' names at the source. */
+export const readSourceGroups = Effect.fnUntraced(function* (
+  { document, source, log }: OpenMirror,
+  topics: ReadonlySet<string>,
+  options?: OffsetOptions
+): Effect.fn.Return<SourceGroups, ClusterError> {
+  const [readAtSeq, readAtMs] = [log.state.seq, Math.floor(log.databaseMs())]
+  const listed =
+    document.groups?.include?.length === 0
+      ? []
+      : yield* Effect.catchIf(listGroups(source, mirrorLimits.mirrorQueryMs), isUnsupported, () => Effect.undefined)
+  const selected = (listed ?? [])
+    .filter(({ groupId }) => topics.size > 0 && isIncluded(document.groups, groupId))
+    .toSorted((left, right) => (left.groupId < right.groupId ? -1 : 1))
+  // A share group has no committed offsets, so the mirror cannot tell which topics it consumes.
+  const committing = selected.filter(({ type }) => type !== "share")
+  const found = yield* fetchGroupOffsets(source, committing, options)
+  const pending: Array<string> = []
+  const groups = committing.flatMap((group): ReadonlyArray<SourceGroup> => {
+    const all = found.get(group.groupId)!
+    if ("_tag" in all) return [{ ...group, offsets: all }]
+    const inTopics = all.filter(({ topic }) => topics.has(topic))
+    const offsets = inTopics.filter(({ offset }) => offset !== PENDING_OFFSET)
+    if (offsets.length < inTopics.length) pending.push(group.groupId)
+    return inTopics.length > 0 ? [{ ...group, offsets }] : []
+  })
+  const warnings = [
+    ...selected.filter(({ type }) => type === "share").map(shareText),
+    ...groups.filter(({ type }) => type === "streams").map(streamsText)
+  ]
+  return {
+    areListed: listed !== undefined,
+    readAtSeq,
+    readAtMs,
+    all: (listed ?? []).map(({ groupId }) => groupId),
+    groups,
+    pending,
+    warnings
+  }
+})
+
+const shareText = ({ groupId }: ListedGroup): string =>
+  `group ${groupId} is a share group, which this cluster does not support, and its state is not copied: keep its topics at the source, or use a consumer group`
+
+const streamsText = ({ groupId }: ListedGroup): string =>
+  `group ${groupId} is a streams group, which this cluster does not support: its offsets are copied, but the application needs group.protocol=classic here`

@@ -1,0 +1,152 @@
+/** Publishes metrics about the mirrors that this agent works on. */
+import { Effect } from "effect"
+import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
+import { missedOf } from "../mirrors-in-log.ts"
+import { Mirrors } from "../mirrors.ts"
+import { sumsOf } from "../copy/missed-offsets.ts"
+import { sumOfLags } from "./partition-lag.ts"
+import { buildFeedStatus, type FedPartitionStatus } from "../reverse/feed-status.ts"
+import { STOP_KINDS } from "#core/log/features/feeds/format.ts"
+
+type Observations = ReadonlyArray<Observation>
+
+export const observeMirrors = Effect.gen(function* () {
+  const { observe } = yield* Metrics
+  const { reports, services } = yield* Mirrors
+  const { log } = services
+  const each = (read: (report: MirrorReport) => Observations) => (): Observations =>
+    reports().flatMap((report) =>
+      read(report).map(({ value, attributes }) => ({ value, attributes: { mirror: report.mirror, ...attributes } }))
+    )
+  const controlled = (read: (control: ControlReport, mirror: string) => Observations) =>
+    each(({ control, mirror }) => (control === undefined ? [] : read(control, mirror)))
+  const missed = (kind: "lost" | "expired") =>
+    controlled((_, mirror) => [{ value: sumsOf(missedOf(log.state, mirror))[kind] }])
+  yield* observe("mirrorLag", each(lagIn("records")))
+  yield* observe("mirrorLagBytes", each(lagIn("bytes")))
+  yield* observe("mirrorLagSeconds", each(lagIn("seconds")))
+  yield* observe("mirrorUnknownLag", each(unknownLags))
+  yield* observe(
+    "mirrorContactAge",
+    each((report) => contactAge(report, log.databaseMs()))
+  )
+  yield* observe(
+    "mirrorBytes",
+    each(({ bytesCopied }) => [{ value: bytesCopied }])
+  )
+  yield* observe("mirrorForwardedRecords", each(forwardedIn("records")))
+  yield* observe("mirrorForwardedBytes", each(forwardedIn("bytes")))
+  yield* observe("mirrorForwardFailures", each(forwardedIn("failedBatches")))
+  yield* observe("mirrorLost", missed("lost"))
+  yield* observe("mirrorExpired", missed("expired"))
+  yield* observe(
+    "mirrorGroups",
+    controlled(({ groups }) => groupStates(groups))
+  )
+  yield* observe(
+    "mirrorFedGroups",
+    controlled(({ fedGroups = [] }) => groupStates(fedGroups))
+  )
+  yield* observe(
+    "mirrorGroupAge",
+    controlled((control) => syncAges(control, log.databaseMs()))
+  )
+  yield* observe("mirrorLate", controlled(lateRecords))
+  const fed = (read: (partitions: FedPartitions) => Observations) =>
+    each((report) => {
+      if (report.feed === undefined) return []
+      const topics = buildFeedStatus(log.state, report.mirror, new Map([["", report]]))
+      return read(
+        topics.flatMap(({ topic, partitions }) =>
+          partitions.flatMap((one) => (one.agent === undefined ? [] : [{ topic, ...one }]))
+        )
+      )
+    })
+  yield* observe("mirrorFeedLag", fed(byTopic((total, { lagRecords }) => total + lagRecords)))
+  yield* observe("mirrorFeedLagSeconds", fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))))
+  yield* observe("mirrorFeedStopped", fed(stoppedFeeds))
+  yield* observe(
+    "mirrorFedBytes",
+    each(({ feed }) => (feed === undefined ? [] : [{ value: feed.bytesFed }]))
+  )
+  yield* observe("mirrorProblems", each(problemCount))
+})
+
+/**
+ * A partition whose lag is unknown has no series. With more than `mirrorSeriesMax` partitions, the metric has a single
+ * series for the total, which is omitted if any partition's lag is unknown.
+ */
+const lagIn =
+  (field: keyof Lag) =>
+  ({ partitions }: MirrorReport): Observations => {
+    if (partitions.length <= mirrorLimits.mirrorSeriesMax) {
+      return partitions.flatMap(({ topic, partition, lag }) =>
+        lag === undefined ? [] : [{ value: lag[field], attributes: { topic, partition: String(partition) } }]
+      )
+    }
+    const lags = partitions.flatMap(({ lag }) => lag ?? [])
+    return lags.length < partitions.length ? [] : [{ value: sumOfLags(lags)[field] }]
+  }
+
+const forwardedIn =
+  (field: "records" | "bytes" | "failedBatches") =>
+  ({ forwarded }: MirrorReport): Observations =>
+    forwarded === undefined ? [] : [{ value: forwarded[field] }]
+
+const unknownLags = ({ partitions }: MirrorReport): Observations => [
+  { value: partitions.filter(({ lag }) => lag === undefined).length }
+]
+
+const contactAge = ({ partitions }: MirrorReport, nowMs: number): Observations => {
+  const contacts = partitions.map(({ lastContactAtMs }) => lastContactAtMs ?? -Infinity)
+  const ageMs = nowMs - contacts.reduce((left, right) => Math.min(left, right), Infinity)
+  return Number.isFinite(ageMs) ? [{ value: Math.max(0, ageMs) / 1_000 }] : []
+}
+
+const groupStates = (groups: ControlReport["groups"]): Observations =>
+  Array.from(
+    Map.groupBy(groups, ({ state }) => state),
+    ([state, { length }]) => ({ value: length, attributes: { state } })
+  )
+
+/** Returns the time since each group's last sync, for the `mirrorSeriesMax` groups whose last sync is oldest. */
+const syncAges = ({ groups }: ControlReport, nowMs: number): Observations =>
+  groups
+    .flatMap(({ group, state, syncedAtMs }) =>
+      syncedAtMs === undefined || state === "moved"
+        ? []
+        : [{ value: Math.max(0, nowMs - syncedAtMs) / 1_000, attributes: { group } }]
+    )
+    .toSorted((left, right) => right.value - left.value)
+    .slice(0, mirrorLimits.mirrorSeriesMax)
+
+const lateRecords = ({ lateWrites }: ControlReport): Observations => [
+  { value: lateWrites.reduce((sum, { records }) => sum + records, 0) }
+]
+
+type FedPartitions = ReadonlyArray<FedPartitionStatus & { readonly topic: string }>
+
+const byTopic =
+  (add: (total: number, partition: FedPartitionStatus) => number) =>
+  (partitions: FedPartitions): Observations =>
+    Array.from(
+      Map.groupBy(partitions, ({ topic }) => topic),
+      ([topic, some]) => ({ value: some.reduce(add, 0), attributes: { topic } })
+    ).slice(0, mirrorLimits.mirrorSeriesMax)
+
+const stoppedFeeds = (partitions: FedPartitions): Observations =>
+  STOP_KINDS.map((reason) => ({
+    value: partitions.filter(({ stop }) => stop === reason).length,
+    attributes: { reason }
+  }))
+
+const problemCount = ({ problem, partitions, control, feed, forwarded }: MirrorReport): Observations => {
+  const failures = feed?.partitions.map(({ failure }) => failure) ?? []
+  const own = [...failures, problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
+    (why) => why !== undefined
+  )
+  const failed = [...(control?.groups ?? []), ...(control?.fedGroups ?? [])].filter(({ state }) => state === "failed")
+  return [{ value: own.length + failed.length + (control?.troubles.length ?? 0) }]
+}

@@ -1,0 +1,138 @@
+/**
+ * Keeps this cluster's ACLs in sync with a mirror's source (followed-acls.ts), if the mirror's document enables that.
+ */
+import { Effect } from "effect"
+import { chunksOf } from "effect/Array"
+import { fullText, rowProblem } from "#core/agent/security/security-tables.ts"
+import { describeAcls } from "#core/client/admin/acls.ts"
+import { type CommitLog } from "#core/log/commit-log.ts"
+import { type ChangeSecurity } from "#core/log/format/command.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { aclKey, aclOfKey, decodeAcl } from "#core/security/acl-codes.ts"
+import { type Acl } from "#core/security/acl.ts"
+import { auditAcls } from "#core/authorization/change-audit.ts"
+import { aclChanges, translateAcl, withNamedTopics } from "./followed-acls.ts"
+import { mirrorLimits } from "../limits.ts"
+import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { mirrorTopicsBySource, topicsOfMirror } from "../mirrors-in-log.ts"
+import { allOf, isRunning, type Precondition, submitWhile } from "../precondition.ts"
+import { namesText } from "../status/problems.ts"
+import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+
+/**
+ * Reads the source's ACLs and derives the local ACLs from them. `planned` lists the mirror topics that do not exist
+ * yet.
+ */
+export const surveyAcls = Effect.fnUntraced(function* (
+  { document, source, log: { state } }: OpenMirror,
+  planned: ReadonlyArray<readonly [sourceTopic: string, topic: string]> = []
+) {
+  const coded = yield* Effect.mapError(describeAcls(source, mirrorLimits.mirrorQueryMs), (error) => {
+    if (error.reason !== "Refused") return error
+    const fix =
+      "the source needs an authorizer, and the mirror's user needs the Describe permission on the cluster; or remove `acls`"
+    return new MirrorError({ message: `${failureText(error)}: ${fix}` })
+  })
+  const localNames = new Map(planned)
+  for (const [there, { name }] of mirrorTopicsBySource(state, document.name)) localNames.set(there, name)
+  const isRenamed = document.topics.rename !== undefined || [...localNames].some(([there, here]) => there !== here)
+  const known = { localNames, isRenamed, exists: (name: string) => state.topicByName(name) !== undefined }
+  const decoded = coded.map(decodeAcl)
+  const all = decoded.filter((acl) => typeof acl !== "string")
+  const unknown = new Set(decoded.filter((acl) => typeof acl === "string"))
+  const skipped =
+    unknown.size === 0 ? [] : [`ACLs of kinds that this cluster does not support: ${[...unknown].join(", ")}`]
+  const topics = withNamedTopics(document, known, all)
+  return { all, skipped, wanted: all.flatMap((acl) => translateAcl(document, topics, acl)) }
+})
+
+/**
+ * Syncs the ACLs and returns a description of those that were skipped. Nothing changes if the source does not respond,
+ * or if all topics of the mirror have been promoted.
+ */
+export const syncAcls = Effect.fnUntraced(function* (
+  mirror: OpenMirror
+): Effect.fn.Return<ReadonlyArray<string>, Failure> {
+  const { document, log } = mirror
+  const isOver = () =>
+    topicsOfMirror(log.state, document.name).length === 0 && promotedOf(log.state, document.name).size > 0
+  if (document.acls === undefined || isOver()) return []
+  const { wanted, skipped } = yield* surveyAcls(mirror)
+  const owner = document.name
+  const problem = wanted.map((acl) => rowProblem("acls", [aclKey(acl), owner])).find((each) => each !== undefined)
+  if (problem !== undefined) return yield* new MirrorError({ message: problem })
+  yield* log.ownBarrier
+  if (isOver()) return skipped
+  const notes = promotedOf(log.state, owner)
+  const promoted = new Set(Array.from(notes.values(), ({ topic }) => topic))
+  const isAsSeen = allOf(isRunning(document), hasPromoted(owner, notes.size))
+  const { changes, withheld } = aclChanges(log.state.security.acls.rows, wanted, { owner, promoted })
+  yield* auditAclChanges(owner, changes)
+  if (yield* change(log, isAsSeen, changes))
+    return withheld.length === 0 ? skipped : [...skipped, withheldText(withheld)]
+  return yield* new MirrorError({
+    message: "the mirror was changed or a topic was promoted at the same time: try again"
+  })
+})
+
+const withheldText = (acls: ReadonlyArray<Acl>): string =>
+  `changes to ACLs of ${namesText([...new Set(acls.map(({ principal }) => principal))])}, because they could lock clients of promoted topics out, or depend on such a change: change those ACLs in this cluster if that is intended`
+
+/**
+ * An administrator of the source controls these ACLs, so their changes are audited like the ACL changes that a client
+ * requests.
+ */
+const auditAclChanges = (mirror: string, changes: ChangeSecurity["changes"]): Effect.Effect<void> => {
+  const actor = { principal: `Mirror:${mirror}` }
+  const aclsWithout = (side: "before" | "after"): ReadonlyArray<Acl> =>
+    changes
+      .filter((row) => row[side] === undefined)
+      .map(({ key }) => aclOfKey(key))
+      .filter((acl) => typeof acl !== "string")
+  return Effect.andThen(
+    auditAcls("audit.create_acls", actor, aclsWithout("before")),
+    auditAcls("audit.delete_acls", actor, aclsWithout("after"))
+  )
+}
+
+/** Returns the keys of the ACLs that the mirror has created. */
+export const aclsOfMirror = (state: Pick<LogState, "security">, mirror: string): ReadonlyArray<string> =>
+  [...state.security.acls.rows].flatMap(([key, owner]) => (owner === mirror ? [key] : []))
+
+/**
+ * Turns the mirror's ACLs into ordinary ACLs of this cluster, so that a later mirror with the same name does not remove
+ * them.
+ */
+export const releaseAcls = (
+  log: CommitLog["Service"],
+  mirror: string,
+  precondition: Precondition
+): Effect.Effect<unknown, Failure> =>
+  change(
+    log,
+    precondition,
+    aclsOfMirror(log.state, mirror).map((key) => ({ key, before: mirror, after: "" }))
+  )
+
+/**
+ * Applies the changes with compare-and-set, so that an ACL that an operator creates concurrently does not become the
+ * mirror's. Returns false if the precondition no longer holds.
+ */
+const change = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  precondition: Precondition,
+  all: ChangeSecurity["changes"]
+) {
+  for (const changes of chunksOf(all, logLimits.securityRowsPerCommand)) {
+    const outcome = yield* submitWhile(log, precondition, { kind: "change-security", table: "acls", changes })
+    if (outcome === undefined) return false
+    const { result } = outcome
+    if (result === "changed") continue
+    return yield* new MirrorError({
+      message: result === "full" ? fullText("acls") : "this cluster's ACLs were changed at the same time: try again"
+    })
+  }
+  return true
+})

@@ -1,0 +1,261 @@
+/**
+ * Keeps a mirror's topics, configs, committed offsets and ACLs in sync with the source, and watches the source for
+ * writes to promoted topics. One agent is the controller of each mirror. If two agents both act as the controller, they
+ * only send duplicate requests.
+ *
+ * Each task has its own loop, so a task that is slow or that the source refuses does not delay the others.
+ */
+import { Effect } from "effect"
+import { agentsForRole } from "#core/model/agent-profile.ts"
+import { isOwner } from "#core/model/rendezvous.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { isReservationResource } from "#core/log/state/resource-configs.ts"
+import { observeAbandoned } from "../ownership/abandoned-copies.ts"
+import { watchEffects } from "../config-watch.ts"
+import { clearStaleNotes } from "../forward/stale-notes.ts"
+import { findLateWrites, isLoss, remainingLossesOf, type WatchedPartition } from "../carry-over/late-writes.ts"
+import { mirrorLimits } from "../limits.ts"
+import { syncAcls } from "./mirror-acls.ts"
+import { type Failure, failureText } from "../mirror-error.ts"
+import { groupWarningsOf, syncGroups } from "./mirror-groups.ts"
+import { type ControlReport, type GroupSync, type Observed } from "../status/mirror-report.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { isSealed } from "../mirrored-topic.ts"
+import { type CommitOrder } from "../offsets/commit-order.ts"
+import { feedGroups, type ProvisionalOffsets } from "../offsets/group-feed.ts"
+import { reconcileHomes, undoDelayedCommits } from "../offsets/group-homes.ts"
+import { pageOffsetMaps } from "../offsets/map-pages.ts"
+import { isTwoWay, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
+import { UnconfirmedCommits } from "../offsets/unconfirmed-commits.ts"
+import { topicsOfMirror } from "../mirrors-in-log.ts"
+import { shortenNames } from "../ownership/local-topics.ts"
+import { GroupActivity, observeWayBack } from "../plan/observations.ts"
+import { namesText } from "../status/problems.ts"
+import { promotedOf } from "../promotion/promoted-topics.ts"
+import { release } from "../promotion/promotion.ts"
+import { type SourceTopic, listSourceTopics } from "../source/source-cluster.ts"
+import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
+import { confirmSource } from "../source/source-identity.ts"
+import { surveyTopics, syncTopics, takenNamesOf } from "./topic-sync.ts"
+import { checkFeedPermissions } from "../source/write-permission.ts"
+
+export interface MirrorController {
+  /** Runs forever, unless it hits a defect. */
+  readonly run: Effect.Effect<unknown>
+  /** Returns undefined while another agent is the controller. */
+  readonly report: () => ControlReport | undefined
+}
+
+type Findings = Partial<
+  Pick<ControlReport, "skipped" | "warnings" | "observed"> & { readonly problems: ReadonlyArray<string> }
+>
+
+interface Controller extends OpenMirror {
+  /** The findings of the last execution of each task. */
+  readonly findings: Map<string, Findings>
+  /** The topics of the source. Undefined until they have been read once. */
+  sourceTopics?: ReadonlyArray<SourceTopic>
+  groups: ReadonlyArray<GroupSync>
+  /** The groups whose offsets are fed to the source. */
+  fedGroups: ReadonlyArray<GroupSync>
+  readonly provisional: ProvisionalOffsets
+  readonly unconfirmed: UnconfirmedCommits
+  readonly order: CommitOrder
+  readonly groupActivity: GroupActivity
+  lateWrites: ReadonlyArray<WatchedPartition>
+}
+
+interface Task {
+  readonly name: string
+  readonly everyMs: number
+  /** Selects the effects that start the next round at once. */
+  readonly isUrgent?: (effect: LogEffect) => boolean
+  readonly round: (controller: Controller) => Effect.Effect<Findings, Failure>
+}
+
+export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorController => {
+  const controller: Controller = {
+    ...mirror,
+    order,
+    findings: new Map(),
+    groups: [],
+    fedGroups: [],
+    provisional: new Map(),
+    unconfirmed: new UnconfirmedCommits(),
+    groupActivity: new GroupActivity(),
+    lateWrites: []
+  }
+  const { mirrorSourceCheckMs, mirrorLateCheckMs, mirrorGroupFeedMs } = mirrorLimits
+  const tasks: ReadonlyArray<Task> = [
+    { name: "following topics", everyMs: mirrorSourceCheckMs, isUrgent: reservesName, round: followTopics },
+    { name: "following groups", everyMs: mirrorSourceCheckMs, round: followGroups },
+    { name: "following ACLs", everyMs: mirrorSourceCheckMs, round: followAcls },
+    { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
+    { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
+    { name: "watching stale writes", everyMs: mirrorSourceCheckMs, round: watchStaleWrites },
+    { name: "watching abandoned records", everyMs: mirrorSourceCheckMs, round: watchAbandoned },
+    ...(mirror.document.reverse === true
+      ? [
+          { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
+          { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: storeOffsetMaps },
+          { name: "checking the way back", everyMs: mirrorSourceCheckMs, round: checkWayBack }
+        ]
+      : [])
+  ]
+  return {
+    run: Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
+    report: () => {
+      if (!isMine(mirror)) return undefined
+      const { findings, groups, fedGroups, lateWrites } = controller
+      const all = (kind: Exclude<keyof Findings, "observed">) =>
+        [...findings.values()].flatMap((each) => each[kind] ?? [])
+      const unchecked = tasks.filter(({ name }) => !findings.has(name)).map(({ name }) => name)
+      const starting = unchecked.length === 0 ? [] : [`the first check has not finished yet: ${unchecked.join(", ")}`]
+      return {
+        troubles: [...starting, ...all("problems")],
+        skipped: all("skipped"),
+        warnings: all("warnings"),
+        groups: groups.map(withShortName),
+        ...(fedGroups.length > 0 && { fedGroups: fedGroups.map(withShortName) }),
+        observed: [...findings.values()].reduce<Observed>((merged, { observed }) => ({ ...merged, ...observed }), {}),
+        lateWrites: remainingLossesOf(mirror, lateWrites)
+      }
+    }
+  }
+}
+
+const withShortName = (each: GroupSync): GroupSync => ({ ...each, group: truncate(each.group) })
+
+/** A group that is not synced now keeps the time of its last sync. */
+const withLastSync = (groups: ReadonlyArray<GroupSync>, known: ReadonlyArray<GroupSync>): ReadonlyArray<GroupSync> => {
+  const before = new Map(known.map(({ group, syncedAtMs }) => [group, syncedAtMs]))
+  return groups.map((each) => ({ syncedAtMs: before.get(each.group), ...each }))
+}
+
+const isMine = ({ directory, document }: OpenMirror): boolean =>
+  isOwner(directory.self, agentsForRole("mirror", directory.members()), `mirror ${document.name}`)
+
+const repeat = Effect.fnUntraced(function* (controller: Controller, { name, everyMs, isUrgent, round }: Task) {
+  const facts = { mirror: controller.document.name, task: name }
+  const urged = isUrgent && (yield* watchEffects(controller.log, isUrgent))
+  const pause = urged === undefined ? Effect.sleep(everyMs) : Effect.timeoutOption(urged.await, everyMs)
+  for (let hasFailed = false; ; yield* pause) {
+    urged?.closeUnsafe()
+    if (!isMine(controller)) {
+      // Another agent is the controller now. These findings would be outdated when this agent becomes the controller
+      // again.
+      controller.findings.delete(name)
+      controller.order.clear()
+      continue
+    }
+    const done = yield* Effect.result(round(controller))
+    if (done._tag === "Failure") {
+      const why = failureText(done.failure)
+      if (!hasFailed) yield* logEvent("mirror.task_failed", { ...facts, why })
+      controller.findings.set(name, { problems: [`${name} failed and will be retried: ${why}`] })
+    } else {
+      if (hasFailed) yield* logEvent("mirror.task_recovered", facts)
+      controller.findings.set(name, done.success)
+    }
+    hasFailed = done._tag === "Failure"
+  }
+}, Effect.scoped)
+
+/** Clients are waiting for the topic of a reserved name. */
+const reservesName = (effect: LogEffect): boolean =>
+  effect.kind === "configured" && effect.configs.length > 0 && isReservationResource(effect.resource)
+
+const followTopics: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const survey = yield* surveyTopics(controller)
+  yield* confirmSource(controller)
+  controller.sourceTopics = survey.all
+  const problems = (yield* syncTopics(controller, survey)).slice(0, mirrorLimits.mirrorProblemsShown)
+  const observed = { nameConflicts: shortenNames(takenNamesOf(controller.log.state, survey)) }
+  return { observed, skipped: survey.skipped, problems: problems.map(({ topic, why }) => `topic ${topic}: ${why}`) }
+})
+
+const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const { state } = controller.log
+  const topics = syncedTopicsOf(state, controller.document.name)
+  if (topics.length === 0) {
+    controller.groups = []
+    return {}
+  }
+  const found = yield* Effect.result(
+    readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic)))).pipe(
+      Effect.tap((source) => reconcileHomes(controller, topics, source)),
+      Effect.flatMap((source) => undoDelayedCommits(controller, topics, source)),
+      Effect.flatMap((source) =>
+        Effect.map(syncGroups(controller, topics, source), (synced) => ({ ...synced, source }))
+      )
+    )
+  )
+  if (found._tag === "Failure") {
+    const why = "its offsets cannot be compared with those at the source"
+    controller.groups = controller.groups.map((known) => ({ ...known, state: "failed", why }))
+    return yield* Effect.fail(found.failure)
+  }
+  const { source, groups, outdated } = found.success
+  controller.groups = withLastSync(groups, controller.groups)
+  return {
+    skipped: source.areListed ? [] : [NO_GROUPS],
+    warnings: groupWarningsOf(controller, topics, source),
+    observed: yield* controller.groupActivity.observe(controller, source, outdated)
+  }
+})
+
+const feedCommittedOffsets: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const { log, document, provisional } = controller
+  const topics = syncedTopicsOf(log.state, document.name).filter((topic) => isTwoWay(log.state, topic))
+  const groups = topics.length === 0 ? [] : yield* feedGroups(controller, topics, provisional)
+  controller.fedGroups = withLastSync(groups, controller.fedGroups)
+  return {}
+})
+
+const storeOffsetMaps: Task["round"] = (controller) =>
+  Effect.as(pageOffsetMaps(controller, controller.document.name), {})
+
+const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
+
+const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNotes(controller), {})
+
+const watchAbandoned: Task["round"] = (controller) =>
+  Effect.map(observeAbandoned(controller), (observed) => ({ observed }))
+
+const checkWayBack: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const mirrored = topicsOfMirror(controller.log.state, controller.document.name)
+  return { observed: yield* observeWayBack(controller), problems: yield* checkFeedPermissions(controller, mirrored) }
+})
+
+/** Completes the promotion of sealed topics, because the agent that started the promotion may have died. */
+const finishPromotion: Task["round"] = (controller) => {
+  const sealed = topicsOfMirror(controller.log.state, controller.document.name).filter(isSealed)
+  return Effect.as(release(controller, sealed), {})
+}
+
+const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
+  const known = new Set(controller.lateWrites.filter(isLoss).map(({ topic }) => topic))
+  if (promotedOf(controller.log.state, controller.document.name).size === 0) {
+    // A rollback has ended the last promotion, and the mirror copies the source's records again.
+    controller.lateWrites = []
+    return {}
+  }
+  const there = controller.sourceTopics ?? (yield* listSourceTopics(controller.source))
+  const { watched, diverged } = yield* findLateWrites(controller, there, controller.lateWrites)
+  controller.lateWrites = watched
+  for (const late of controller.lateWrites.filter(isLoss)) {
+    if (known.has(late.topic)) continue
+    known.add(late.topic)
+    yield* logEvent("mirror.source_still_written", {
+      mirror: controller.document.name,
+      ...late
+    })
+  }
+  const problem = `the source has truncated or recreated these promoted topics, and may have records that \`carry-over\` cannot find: ${namesText(diverged)}: if you need those records, copy them with another mirror and topics.rename`
+  return {
+    observed: { lateWrites: { atMs: Math.round(controller.log.databaseMs()) } },
+    problems: diverged.length === 0 ? [] : [problem]
+  }
+})

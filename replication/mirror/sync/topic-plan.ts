@@ -1,0 +1,79 @@
+/**
+ * Decides what a mirror does with a topic of its source [pure]: create it in this cluster, keep it in sync, or leave it
+ * alone.
+ */
+import { topicConfigsProblem } from "#core/config/topic-config.ts"
+import { type TopicState } from "#core/log/state/log-state.ts"
+import { mirrorNameOf, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
+import { isInternalTopic } from "#core/model/internal-topics.ts"
+import { limits } from "#core/model/limits.ts"
+import { topicNameProblem } from "#core/model/topic-name.ts"
+import { type OrProblem } from "#core/model/problem.ts"
+import { type FollowedSettings } from "./followed-settings.ts"
+import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
+import { type SourceTopic } from "../source/source-cluster.ts"
+
+export type TopicPlan =
+  | ({ readonly kind: "create" } & FollowedSettings)
+  | ({ readonly kind: "follow"; readonly topic: TopicState } & FollowedSettings)
+  | { readonly kind: "promoted" }
+  /** The topic cannot be mirrored. The value of `kind` is part of the released JSON format. */
+  | { readonly kind: "refuse"; readonly why: string }
+
+export interface TopicFacts {
+  readonly source: SourceTopic
+  /** The configs for the mirror topic, or the reason why they are unknown. */
+  readonly settings: OrProblem<FollowedSettings>
+  /** The name of the mirror topic. */
+  readonly name: string
+  /** The local topic with that name, or with a name that collides with it by Kafka's rule for "." and "_". */
+  readonly topic: TopicState | undefined
+  readonly wasPromoted: boolean
+  /** The other mirror that is about to create a topic with that name. */
+  readonly reservedFor?: string | undefined
+  /** Set if the name still holds the pin of another source topic, or if the topic would inherit conflicting pins. */
+  readonly pinProblem?: string | undefined
+}
+
+export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
+  const { topic, settings } = facts
+  if (facts.wasPromoted) return { kind: "promoted" }
+  const why = conflictOf(mirror, facts)
+  if (why !== undefined) return { kind: "refuse", why }
+  // A topic whose configs are unknown is not mirrored, because the configs must be in effect before the first record is
+  // written.
+  if (typeof settings === "string") return { kind: "refuse", why: settings }
+  const conflict = topicConfigsProblem(settings.settings)
+  if (conflict !== undefined) return { kind: "refuse", why: `${conflict}: change \`settings\` in the mirror file` }
+  return topic === undefined ? { kind: "create", ...settings } : { kind: "follow", topic, ...settings }
+}
+
+const OTHER_NAME = "add it to topics.rename or topics.exclude"
+
+const conflictOf = (
+  mirror: string,
+  { source, name, topic, reservedFor, pinProblem }: TopicFacts
+): string | undefined => {
+  const problem = isInternalTopic(name) ? `${name} is an internal topic of this cluster` : topicNameProblem(name)
+  if (problem !== undefined) return `${problem}: ${OTHER_NAME}`
+  if (source.partitions > limits.partitionsPerTopicMax) {
+    return `it has ${source.partitions} partitions, but the maximum is ${limits.partitionsPerTopicMax}: add it to topics.exclude`
+  }
+  if (topic === undefined)
+    return reservedFor === undefined ? pinProblem : `mirror ${reservedFor} writes to ${name}: ${OTHER_NAME}`
+  if (topic.name !== name)
+    return `its name collides with ${topic.name}, because they differ only in "." and "_": ${OTHER_NAME}`
+  const owner = mirrorNameOf(topic)
+  if (owner === undefined) return unconfirmedProblem(topic) ?? ordinaryTopicText(topic)
+  if (owner !== mirror) return `mirror ${owner} writes to ${name}: ${OTHER_NAME}`
+  if (sourceNameOf(topic) !== source.name) return sameNameText(name, sourceNameOf(topic))
+  const isOther = isRecreated(topic, source.topicId) || source.partitions < topic.partitions.length
+  return isOther ? divergedText(mirror, name) : undefined
+}
+
+/** Even an empty topic must not simply be deleted, because a producer can write to it at any moment. */
+const ordinaryTopicText = ({ name }: TopicState): string =>
+  `this cluster already has an ordinary topic ${name}, so each cluster accepts records that the other lacks: to keep both topics, add it to topics.rename; for other options, see "Topic names" in docs/reference/mirrors.md`
+
+export const sameNameText = (name: string, other: string): string =>
+  `${name} is already the mirror topic of ${other}: ${OTHER_NAME}`

@@ -1,0 +1,49 @@
+/** Layers that stand in for services which a test does not examine. */
+import { Effect, Layer } from "effect"
+import { BlockPeers } from "#core/fetch/cache/block-peers.ts"
+import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
+import { BlockServer } from "#core/peer/block-server.ts"
+import { WriteCheck } from "#core/ports/write-check.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { HISTOGRAMS, type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
+
+/** The layer for an agent that has no peers and reads everything from buckets. */
+export const noBlockPeers: Layer.Layer<BlockPeers> = Layer.succeed(BlockPeers, {
+  ownerOf: () => undefined,
+  ownerCount: () => 1,
+  requestRuns: () => Effect.die("there are no other agents"),
+  distrust: () => {},
+  session: "f".repeat(32),
+  zone: ""
+})
+
+/** The layer for an agent that does not cache the segments that it writes. */
+export const uncachedWrites: Layer.Layer<WrittenSegments> = Layer.succeed(WrittenSegments, {
+  segmentIdOf: (random) => random,
+  keep: () => {}
+})
+
+/** Refuses all requests. It is for agents that do not read segments. */
+export const closedBlockServer: Layer.Layer<BlockServer> = Layer.succeed(BlockServer, {
+  block: () =>
+    Effect.succeed({
+      errorCode: errorCodes.THROTTLING_QUOTA_EXCEEDED,
+      errorMessage: "this agent does not serve blocks",
+      bytes: Buffer.alloc(0)
+    }),
+  bytesInFlight: () => 0
+})
+
+/** The layer for agents without buckets. */
+export const passingWriteCheck: Layer.Layer<WriteCheck> = Layer.succeed(WriteCheck, {
+  isWriting: () => true,
+  isWritable: () => true,
+  ask: Effect.succeed(true)
+})
+
+/** Counts in plain numbers, and publishes nothing. */
+export const unpublishedMetrics: Layer.Layer<Metrics> = Layer.sync(Metrics, () => ({
+  counters: makeCounters(),
+  record: Object.fromEntries(Object.keys(HISTOGRAMS).map((name) => [name, (_value: number) => {}])) as Histograms,
+  observe: () => Effect.void
+}))

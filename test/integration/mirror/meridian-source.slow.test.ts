@@ -1,0 +1,91 @@
+/**
+ * Goal: a Meridian cluster with several regions works as a source, including the way back.
+ * Method: the source is a playground with three regions, so its metadata has guest addresses. Its topics are inline and
+ * pinned to another region, and both clusters issue the same producer ids.
+ */
+import { type Admin, type Producer } from "kafkajs"
+import { assert, it } from "vitest"
+import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
+import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
+import { until } from "../../support/until.ts"
+import { KafkaClient } from "../kafka-client.ts"
+import {
+  endsOf,
+  mirrorOf,
+  readUntilLast,
+  type Started,
+  startIn,
+  startWith,
+  writeDocument
+} from "./mirrored-playgrounds.ts"
+
+const TOPICS = { inline: ["meridian.inline", "true"], pinned: ["meridian.placement", "local:us-west-2"] }
+const NAMES = Object.keys(TOPICS)
+const NO_DELAYS = ["--setting", "format.upgrade.delay.ms=1000", "--setting", "group.initial.rebalance.delay.ms=0"]
+
+const send = (sender: Pick<Producer, "sendBatch">, value: string) =>
+  sender.sendBatch({ topicMessages: NAMES.map((topic) => ({ topic, messages: [{ value }] })) })
+
+const transact = async (producer: Producer, value: string, outcome: "commit" | "abort"): Promise<void> => {
+  const transaction = await producer.transaction()
+  await send(transaction, value)
+  await transaction[outcome]()
+}
+
+const commitOffset = async ({ port }: Started, committedOffset: number): Promise<void> => {
+  const client = await KafkaClient.connect(port)
+  const topics = [{ name: "pinned", partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: "" }] }]
+  const response = await client.request(OffsetCommit, 8, {
+    groupId: "billing",
+    generationIdOrMemberEpoch: -1,
+    memberId: "",
+    topics
+  })
+  client.close()
+  assert.strictEqual(response.topics[0].partitions[0].errorCode, 0)
+}
+
+const committedOffsetOf = async (admin: Admin): Promise<string> =>
+  (await admin.fetchOffsets({ groupId: "billing", topics: ["pinned"] }))[0].partitions[0].offset
+
+it("mirrors another Meridian cluster, and is promoted, rolled back and promoted again", async () => {
+  const [source, copy] = await Promise.all([startIn(temporaryDirectory(), ...NO_DELAYS), startWith("new")])
+  const [sourceAdmin, admin] = [source.client.admin(), copy.client.admin()]
+  const topics = Object.entries(TOPICS).map(([topic, [name, value]]) => ({ topic, configEntries: [{ name, value }] }))
+  await until("the source has reached format level 5", () => sourceAdmin.createTopics({ topics }).catch(() => false))
+  const [old, moved] = [source, copy].map(({ client }) => client.producer({ transactionalId: "app", idempotent: true }))
+  const forwarded = copy.client.producer({ idempotent: true })
+  await old.connect()
+  await transact(old, "aborted at the source", "abort")
+  await transact(old, "old", "commit")
+
+  const mirror = mirrorOf(copy)
+  const run = async (action: string, ...flags: ReadonlyArray<string>): Promise<string> => {
+    const { exitCode, stdout, stderr } = await mirror(action, "old", ...flags)
+    assert.strictEqual(exitCode, 0, stdout + stderr)
+    return stdout
+  }
+  const document = writeDocument(copy, source, { include: '"*"', more: "forward: true\nreverse: true" })
+  const applied = await until("the mirror is applied", async () => (await mirror("apply", document)).stdout)
+  assert.include(applied, "meridian.inline, meridian.placement, because such settings refer to the source's regions")
+  for (const topic of NAMES) await until(`${topic} exists`, async () => (await endsOf(copy, topic)).length > 0)
+  await Promise.all([moved.connect(), forwarded.connect()])
+  await send(forwarded, "forwarded")
+
+  await run("promote", "--allow-active-clients")
+  await transact(moved, "aborted here", "abort")
+  await transact(moved, "promoted", "commit")
+  await commitOffset(copy, 9)
+  await run("rollback")
+  const offsets = [await committedOffsetOf(admin), await committedOffsetOf(sourceAdmin)]
+  assert.deepEqual(offsets, ["9", "6"], "the source lacks two markers and an aborted record")
+  await transact(old, "returned", "commit")
+  await send(forwarded, "forwarded again")
+
+  await run("promote", "--allow-active-clients")
+  await send(forwarded, "last")
+  const expected = ["old", "forwarded", "promoted", "returned", "forwarded again", "last"]
+  const read = await Promise.all([source, copy].flatMap((each) => NAMES.map((topic) => readUntilLast(each, topic))))
+  assert.deepEqual(read, [expected, expected, expected, expected])
+  await Promise.all([sourceAdmin, admin, old, moved, forwarded].map((each) => each.disconnect()))
+}, 90_000)

@@ -1,0 +1,139 @@
+// Goal: the clusters that the releases of formats 4 and 5 wrote open unchanged, and their clients continue.
+// Method: one agent of the current program runs on a copy of the data in test/goldens. Everything that clients can read is compared with
+// what the released program returned.
+import { mkdirSync, readFileSync } from "node:fs"
+import { join } from "node:path"
+import { fileURLToPath } from "node:url"
+import { Effect } from "effect"
+import { assert, it, onTestFinished } from "vitest"
+import * as tcpConnector from "#backends/network/tcp-connector.ts"
+import { connect } from "#core/client/connection.ts"
+import { Produce } from "#core/protocol/api/00-produce.ts"
+import { Metadata } from "#core/protocol/api/03-metadata.ts"
+import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
+import { buildBatch } from "#core/records/build-batch.ts"
+import { unpack } from "../../goldens/format-1/archive.ts"
+import { type Expected, type GoldenAgent, mirrorCommand, readState, startAgent } from "../../goldens/format-4/agent.ts"
+import { missingFeatures, USERS } from "../../goldens/format-4/features.ts"
+import { findMissingAdditions } from "../../goldens/format-5/features.ts"
+import * as Format5 from "../../goldens/format-5/state.ts"
+import { presentMeridian } from "../../peers/released-meridian.ts"
+import { type TestUser } from "../../samples/scram-users.ts"
+import { bundle } from "../../system/harness.ts"
+import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
+import { until } from "../../support/until.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { beat } from "./released-data.ts"
+import { endTransaction, produce } from "../requests.ts"
+
+const goldens = fileURLToPath(new URL("../../goldens", import.meta.url))
+
+/** Authenticates, and returns the topics that the user's ACLs show. */
+const topicsVisibleTo = (port: number, { user, password, mechanism }: Required<Omit<TestUser, "iterations">>) =>
+  Effect.gen(function* () {
+    const security = { protocol: "SASL_PLAINTEXT", sasl: { mechanism, username: user, password } } as const
+    const connection = yield* connect({ host: "127.0.0.1", port, clientId: "test", security })
+    const { topics } = yield* connection.request(Metadata, 12, { topics: null, allowAutoTopicCreation: false })
+    return topics.map(({ name }) => name!).toSorted()
+  }).pipe(Effect.scoped, Effect.provide(tcpConnector.layer), Effect.runPromise)
+
+/** Returns the new record's offset, or the name of the error. */
+const append = async (client: KafkaClient, name: string): Promise<number | string> => {
+  const records = buildBatch({ records: [{ key: Buffer.from("key"), value: null }], timestampMs: Date.now() })
+  const topicData = [{ name, partitionData: [{ index: 0, records }] }]
+  const { responses } = await client.request(Produce, 9, {
+    transactionalId: null,
+    acks: -1,
+    timeoutMs: 60_000,
+    topicData
+  })
+  const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
+  return errorCode === errorCodes.NONE ? baseOffset : errorName(errorCode)
+}
+
+const unpacked = async (archive: string): Promise<string> => {
+  const dir = join(temporaryDirectory(), "cluster")
+  mkdirSync(dir)
+  await unpack(join(goldens, archive), dir)
+  return dir
+}
+
+const readExpected = (folder: string): unknown =>
+  JSON.parse(readFileSync(join(goldens, folder, "expected.json"), "utf8"))
+
+const start = async (program: string, dir: string): Promise<GoldenAgent> => {
+  const agent = await startAgent(program, dir)
+  onTestFinished(agent.stop)
+  return agent
+}
+
+/** Checks what both formats have: merged and compacted records, groups, ACLs, users and a mirror. */
+const openAndContinue = async (program: string, dir: string, { state, members }: Expected): Promise<KafkaClient> => {
+  const { topics } = state.contents
+  assert.deepStrictEqual(missingFeatures(dir, topics), [])
+  const { client, saslPort } = await start(program, dir)
+  assert.deepStrictEqual(await readState(client), state)
+  for (const member of members) assert.strictEqual(await beat(client, member), errorCodes.NONE, member.groupId)
+  assert.deepStrictEqual(await topicsVisibleTo(saslPort, USERS[0]), ["bulk"])
+  assert.deepStrictEqual(await topicsVisibleTo(saslPort, USERS[1]), ["codecs", "compacted"])
+  for (const name of ["bulk", "compacted", "old.idempotent"]) {
+    assert.strictEqual(await append(client, name), topics[name]!.partitions[0]!.highWatermark, name)
+  }
+  assert.strictEqual(await append(client, "old.bulk"), "POLICY_VIOLATION", "a mirror topic is still read-only")
+  return client
+}
+
+const batchOf = (value: string) => ({ records: [{ key: null, value: Buffer.from(value) }], timestampMs: Date.now() })
+
+const continueTransactions = async (client: KafkaClient, { open }: Format5.Expected): Promise<void> => {
+  assert.deepStrictEqual(await Format5.readCommitted(client, "ledger"), ["first committed"])
+  for (const run of Format5.RUNS) {
+    await produce(client, "ledger", { ...batchOf(`${run} continued`), baseSequence: 1 }, open[run])
+    await endTransaction(client, open[run], "committed")
+    const { groups } = (await readState(client)).contents
+    assert.strictEqual(groups[run]!.offsets["bulk/0"]![0], Format5.STAGED_OFFSETS.open)
+  }
+  const stored = Format5.RUNS.flatMap((run) => [`${run} committed`, `${run} open`])
+  assert.deepStrictEqual(await Format5.readCommitted(client, "ledger"), [
+    ...stored,
+    "first continued",
+    "second continued"
+  ])
+}
+
+const continueMirror = async (client: KafkaClient, source: GoldenAgent): Promise<void> => {
+  const { TWO_WAY, readCommitted } = Format5
+  await mirrorCommand(client, "apply", { ...TWO_WAY, document: Format5.twoWayDocumentOf(source) })
+  await mirrorCommand(client, "resume", TWO_WAY)
+  await until("the feed catches up", async () => (await Format5.readFeed(client)).lagRecords === 0)
+  assert.deepStrictEqual(await readCommitted(source.client, "fed-back"), ["forwarded", "fed", "not fed yet"])
+  await until("a write is forwarded", async () => (await append(client, "forwarded")) === 1)
+  assert.lengthOf(await readCommitted(source.client, "forwarded"), 2)
+  await until("that write is mirrored", async () => (await readCommitted(client, "forwarded")).length === 2)
+}
+
+it("data of 1fd4e1a opens unchanged, and its clients continue", async () => {
+  await openAndContinue(bundle, await unpacked("format-4/sqlite.tar.zst"), readExpected("format-4") as Expected)
+})
+
+it("data of fab56b2 opens unchanged, and its transactions, moves and two-way mirror continue", async () => {
+  const dir = await unpacked("format-5/sqlite.tar.zst")
+  const expected = readExpected("format-5") as Format5.Expected
+  assert.deepStrictEqual(await findMissingAdditions(dir), { inCheckpoint: [], atEnd: [] })
+  // The open transactions would time out at once, and the move would wait a minute for its index flushes.
+  const program = await presentMeridian({ transactionTimeoutCheckMs: 3_600_000, indexFlushKeepMs: 500 }, onTestFinished)
+  const client = await openAndContinue(program, dir, expected)
+  assert.deepStrictEqual(await Format5.readAddedState(client), expected.added)
+
+  await continueTransactions(client, expected)
+  await continueMirror(client, await start(program, await unpacked("format-5/source.tar.zst")))
+  await until("the level is raised, the inline runs are packed, and the records are moved", async () => {
+    return (await findMissingAdditions(dir)).atEnd.length === 3
+  })
+  const { topics } = (await readState(client)).contents
+  for (const name of ["inline", "async", "pinned", "moved-first", "moved-second"]) {
+    const { records, highWatermark } = expected.state.contents.topics[name]!.partitions[0]!
+    assert.deepStrictEqual(topics[name]!.partitions[0]!.records, records, name)
+    assert.strictEqual(await append(client, name), highWatermark, name)
+  }
+})

@@ -1,0 +1,12 @@
+// Goal: what was released stays. Data that the program of 61978b4 wrote, to directories and SQLite, opens whole in today's, and
+// clients go on where they were.
+// Method: a copy of the golden data under three regions of today's program, as processes; all that clients can read is compared
+// with what the old program answered.
+import { it } from "@effect/vitest"
+import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
+import { goOnWith, unpackReleasedData } from "./released-data.ts"
+
+it("data of 61978b4 opens whole: records, offsets, configs, quotas and groups; and more is written to it", async () => {
+  const dir = temporaryDirectory()
+  await goOnWith(dir, await unpackReleasedData("sqlite", dir))
+})

@@ -1,0 +1,25 @@
+/** Runs before every test file. */
+import { Effect, Random } from "effect"
+import { beforeEach } from "vitest"
+import { bufferPool } from "#core/model/memory/buffer-pool.ts"
+import { seededRandom } from "../support/seeded-random.ts"
+import { testSeed } from "../support/random-runs.ts"
+
+// Released buffers are overwritten, in this process and in the agents that it starts.
+bufferPool.isPoisoning = true
+process.env["MERIDIAN_POISON_BUFFERS"] = "1"
+
+const defaultRandom = Effect.runSync(Random.Random)
+
+// The jitter of the product's retries and takeovers follows the seed of the tests.
+beforeEach(() => {
+  defaultRandom.nextDoubleUnsafe = seededRandom(testSeed())
+})
+
+// Commands write their results to standard output. What goes through the console is shown only if the test fails.
+process.stdout.write = (text: string | Uint8Array, ...rest: Array<unknown>): boolean => {
+  console.log(Buffer.from(text).toString().trimEnd())
+  const onWritten = rest.find((argument) => typeof argument === "function")
+  if (onWritten !== undefined) process.nextTick(onWritten)
+  return true
+}

@@ -1,0 +1,120 @@
+/**
+ * A mirror takes over from Kafka 0.11, 2.8 and 3.9: records of each format and codec that the version has, the broker's
+ * retention, a group and an ACL. The mirror detects a topic that was recreated during a pause, even if topics have no
+ * ids.
+ */
+import { strict as assert } from "node:assert"
+import { join } from "node:path"
+import { Effect } from "effect"
+import { type Admin } from "kafkajs"
+import { type Cluster } from "#core/client/cluster.ts"
+import { deleteTopic } from "#core/client/admin/topics.ts"
+import { type OldVersion, oldVersions, startOldKafka } from "../../peers/apache-kafka/old-kafka.ts"
+import { until } from "../../support/until.ts"
+import { type Cluster as Playground, freePorts } from "../harness.ts"
+import { applyMirror, askMirror, SOON_READY, untilStatus } from "./mirror-commands.ts"
+import { adminOf } from "./mirror-source.ts"
+import { checkGroups, topicsOf } from "./source-client.ts"
+import { checkRecords, clusterAt, codecsOf, readBatches, run, stepDeadlineMs, writeBatches } from "./source-reader.ts"
+import { type SystemTest } from "../system-test.ts"
+
+/** In Kafka's numeric codes: allows the user to write to the topic with this literal name. */
+const ACL = {
+  resourceType: 2,
+  resourceName: "format-2",
+  resourcePatternType: 3,
+  principal: "User:shop",
+  host: "*",
+  operation: 4,
+  permissionType: 3
+}
+const topicResource = 2
+
+const propertiesOf = (version: OldVersion) => ({
+  "log.retention.ms": "-1",
+  "delete.topic.enable": "true",
+  "auto.create.topics.enable": "false",
+  "super.users": "User:ANONYMOUS",
+  "authorizer.class.name": `kafka.security.${version.startsWith("0.") ? "auth.SimpleAclAuthorizer" : "authorizer.AclAuthorizer"}`
+})
+
+const at = <A, E, R>(bootstrap: string, use: (cluster: Cluster) => Effect.Effect<A, E, R>): Promise<A> =>
+  run(Effect.flatMap(clusterAt(bootstrap), use))
+
+export const mirrorsOfOld = oldVersions.map((version): SystemTest => ({
+  name: `mirror: takes over from Kafka ${version}`,
+  needs: ["meridian", "kafka"],
+  deadlineMs: 500_000,
+  run: async (context) => {
+    const { dir, onEnd, say, startCluster } = context
+    const kafka = await startOldKafka({
+      version,
+      dir: join(dir, "kafka"),
+      port: await freePorts(),
+      properties: propertiesOf(version)
+    })
+    onEnd(kafka.stop)
+    const copy = await startCluster({
+      settings: { ...SOON_READY, "acl.mode": "enforce", "super.users": "User:ANONYMOUS" }
+    })
+    const topics = await at(kafka.bootstrap, (source) =>
+      Effect.forEach(topicsOf(version), (topic) =>
+        Effect.map(writeBatches(source, topic, topic.codecs), (count) => ({ ...topic, count }))
+      )
+    )
+    await at(kafka.bootstrap, (source) =>
+      Effect.andThen(writeBatches(source, { name: "anew" }, [0]), checkGroups(source, "format-2"))
+    )
+    const [there, here] = [await adminOf(kafka.bootstrap, context), await adminOf(copy.bootstrapOfAll, context)]
+    await there.createAcls({ acl: [ACL] })
+
+    await applyMirror(copy, kafka.bootstrap, { acls: {} })
+    await untilStatus(
+      copy,
+      "all is copied",
+      (status) => status.topics.length > topics.length && status.lag?.records === 0
+    )
+    const verified = await askMirror(copy, "verify", "old")
+    say(verified.trim().replaceAll("\n", "; "))
+    await checkRecreation({ bootstrap: kafka.bootstrap, admin: there }, copy)
+    await askMirror(copy, "promote", "old", "--allow-active-clients")
+
+    for (const { name, codecs, count } of topics) {
+      assert.match(verified, new RegExp(`^${name}: equal \\(${count} records`, "m"))
+      const batches = await at(copy.bootstrap[0]!, (cluster) => readBatches(cluster, name, count))
+      checkRecords(batches, count, name === "format-0" ? "none" : "kept")
+      assert.deepEqual(codecsOf(batches), codecs)
+    }
+    const [positions] = await here.fetchOffsets({ groupId: "readers" })
+    assert.deepEqual(positions?.partitions, [{ partition: 0, offset: "42", metadata: "half" }])
+    const resources = [{ type: topicResource, name: "format-2", configNames: ["retention.ms"] }]
+    const described = await here.describeConfigs({ resources, includeSynonyms: false })
+    assert.equal(described.resources[0]?.configEntries[0]?.configValue, "-1")
+    assert.equal((await here.describeAcls(ACL)).resources.length, 1)
+  }
+}))
+
+async function checkRecreation(
+  source: { readonly bootstrap: string; readonly admin: Admin },
+  copy: Playground
+): Promise<void> {
+  await askMirror(copy, "pause", "old")
+  // The command returns when the pause is in the log. Each agent stops copying when it has applied that entry.
+  await untilStatus(copy, "no agent copies", ({ topics: [anew] }) => anew?.partitions[0]?.agent === undefined)
+  await at(source.bootstrap, (cluster) => deleteTopic(cluster, "anew", stepDeadlineMs))
+  const topics = [{ topic: "anew", numPartitions: 1, replicationFactor: 1 }]
+  await until("the topic is recreated", stepDeadlineMs, () =>
+    source.admin.createTopics({ topics, waitForLeaders: false })
+  )
+  // The records themselves must differ. A topic config such as LogAppendTime cannot be relied on here, because Kafka
+  // 0.11 may still be deleting the old topic's configs, and then deletes those of the new topic.
+  const count = await at(source.bootstrap, (cluster) => writeBatches(cluster, { name: "anew" }, [0, 0], 1_000))
+  await askMirror(copy, "resume", "old")
+  await untilStatus(copy, "the copy stops", ({ topics: [anew] }) =>
+    /truncated or recreated/.test(anew?.partitions[0]?.trouble ?? "")
+  )
+  await assert.rejects(askMirror(copy, "promote", "old"), /mirror restart old --topic anew/)
+  await askMirror(copy, "restart", "old", "--topic", "anew")
+  await untilStatus(copy, "the new topic is copied", ({ topics: [anew] }) => anew?.partitions[0]?.nextOffset === count)
+  await askMirror(copy, "verify", "old", "--topic", "anew")
+}

@@ -1,0 +1,130 @@
+/**
+ * Tests the Prometheus metrics. Every region must report throughput by topic and lag by group. promtool's lint may
+ * complain only about the older metric names in milliseconds, which stay for compatibility. A real Prometheus scrapes
+ * the cluster, and runs the queries of the dashboards and of docs/reference/metrics.md. The alerts must fire as
+ * alert-cases.ts specifies.
+ */
+import { strict as assert } from "node:assert"
+import { readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { Kafka, logLevel } from "kafkajs"
+import { dashboardQueries, ruleQueries, rulesFile } from "../../support/dashboards.ts"
+import { run, stop } from "../../peers/child-process.ts"
+import { platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
+import { installPrometheus, type Prometheus, startPrometheus } from "../../peers/prometheus.ts"
+import { until } from "../../support/until.ts"
+import { alertCaseCount, alertTests } from "./alert-cases.ts"
+import { agentAt } from "../cluster-agent.ts"
+import { freePorts } from "../harness.ts"
+import { type SystemTest } from "../system-test.ts"
+
+const topic = "orders"
+const group = 'shipping "1"\\2'
+const count = 50
+const committed = 30
+const stepDeadlineMs = 60_000
+const regionPortStride = 100
+
+export const prometheus: SystemTest = {
+  name: "prometheus: lag and throughput are told, dashboards have data, and alerts fire when they should",
+  needs: ["prometheus", "meridian"],
+  deadlineMs: 240_000,
+  run: async ({ startCluster, dir, say, onEnd }) => {
+    const { promtool } = await installPrometheus()
+    const cluster = await startCluster()
+    const targets = cluster.bootstrap.map((_, region) => `127.0.0.1:${cluster.httpPort + regionPortStride * region}`)
+    const server = await startPrometheus({ dir, port: await freePorts(), targets, rulesFile })
+    onEnd(() => stop(server.process))
+    await cluster.createTopic(topic, 1)
+    const records = Array.from({ length: count }, (_, number) => {
+      return { key: Buffer.from(String(number)), value: Buffer.from(String(number)) }
+    })
+    await platformaticProduce({ bootstrap: cluster.bootstrap[0]!, topic, records })
+    assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
+    await commit(cluster.bootstrap[2]!)
+    const agents = cluster.bootstrap.map((_, region) =>
+      agentAt({
+        name: `region ${region}`,
+        region,
+        httpPort: cluster.httpPort + regionPortStride * region,
+        pid: () => cluster.pidsOf(region)[0]!
+      })
+    )
+    for (const agent of agents) {
+      await until(`${agent.name} tells the lag`, stepDeadlineMs, async () => {
+        const { text } = await agent.http("/metrics")
+        const lag =
+          /^meridian_consumer_group_lag\{group="shipping \\"1\\"\\\\2",topic="orders",partition="0",.*\} (\d+)$/m
+        return Number(lag.exec(text)?.[1]) === count - committed
+      })
+    }
+    const [writer, reader] = [await agents[0]!.metrics(), await agents[1]!.metrics()]
+    assert.equal(writer!.sum("meridian_topic_produce_records_total", `topic="${topic}"`), count)
+    assert.equal(reader!.sum("meridian_topic_fetch_records_total", `topic="${topic}"`), count)
+
+    const { text } = await agents[0]!.http("/metrics")
+    const linted = await run(promtool, ["check", "metrics"], {
+      input: text,
+      deadlineMs: stepDeadlineMs,
+      exitCodes: [0, 3]
+    })
+    const complaints = linted.stderr.trim().split("\n")
+    assert.deepEqual(
+      complaints.filter((line) => !/^meridian_[a-z_]+_ms /.test(line)),
+      []
+    )
+    say(`promtool: ${complaints.length} complaints, all of names in milliseconds`)
+
+    // promtool expects YAML, and JSON is valid YAML.
+    writeFileSync(join(dir, "alerts.json"), JSON.stringify(alertTests()))
+    await run(promtool, ["check", "rules", "--lint-fatal", rulesFile], { deadlineMs: stepDeadlineMs })
+    await run(promtool, ["test", "rules", join(dir, "alerts.json")], { deadlineMs: stepDeadlineMs })
+    say(`alerts fire as they should in ${alertCaseCount} cases`)
+    say(await askQueries(server))
+  }
+}
+
+/** The panels that have no data in a healthy playground without authentication, mirrors or tiering. */
+const emptyPanels =
+  /^mirrors|^buckets.json: (Errors|Repairs|Scrub findings|Missing copies|Tiering lag)|^agents.json: (Authentications|ACL denials|Certificates)|^topics.json: Lag in time/
+
+async function askQueries(server: Prometheus): Promise<string> {
+  await until("Prometheus is ready", stepDeadlineMs, server.isReady)
+  const panels = dashboardQueries().map((query) => ({
+    ...query,
+    expr: query.expr.replaceAll("$__rate_interval", "5m").replaceAll(/\$[a-z]+/g, ".*")
+  }))
+  const others = [...ruleQueries().map(({ expr }) => expr), ...documentedQueries()]
+  const filled = panels.filter(({ where }) => !emptyPanels.test(where))
+  for (const { where, expr, shown } of filled) {
+    await until(`${where} has data with the labels of its legend`, stepDeadlineMs, async () =>
+      (await server.query(expr)).some((labels) => shown.every((label) => label in labels))
+    )
+  }
+  for (const expr of [...panels.map((panel) => panel.expr), ...others]) await server.query(expr)
+  await until("the rules know all regions", stepDeadlineMs, async () => {
+    return (await server.query("job_region:meridian_region_drained:last == 0")).length === 3
+  })
+  assert.deepEqual(await server.query('ALERTS{alertstate="firing"}'), [])
+  return `Prometheus answers ${panels.length} queries of dashboards, ${filled.length} with data, and ${others.length} of rules and docs`
+}
+
+async function commit(bootstrap: string): Promise<void> {
+  const kafka = new Kafka({ clientId: "system-test", brokers: bootstrap.split(","), logLevel: logLevel.ERROR })
+  const admin = kafka.admin()
+  await admin.connect()
+  try {
+    const partitions = [{ partition: 0, offset: String(committed) }]
+    await admin.setOffsets({ groupId: group, topic, partitions })
+  } finally {
+    await admin.disconnect()
+  }
+}
+
+function documentedQueries(): readonly string[] {
+  const page = readFileSync(new URL("../../../docs/reference/metrics.md", import.meta.url), "utf8")
+  const blocks = [...page.matchAll(/```promql\n(.*?)```/gs)].map(([, block]) => block!)
+  const queries = blocks.flatMap((block) => block.split(/\n\s*\n/)).map((query) => query.replace(/^#.*\n/gm, "").trim())
+  assert(queries.length > 0, "docs/reference/metrics.md has queries")
+  return queries
+}

@@ -1,0 +1,197 @@
+/**
+ * A cluster of three regions in which each agent runs either a released version or the current one, and can be
+ * restarted as the other. The database is PostgreSQL if a server is installed, and otherwise a SQLite file.
+ *
+ * Invariant: agents exit when they are asked to, and never by themselves. `requireRunning` checks that.
+ */
+import { strict as assert } from "node:assert"
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { delay, type Running, stop } from "../../peers/child-process.ts"
+import { postgresMissing } from "../../peers/postgres/postgres.ts"
+import { presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
+import { type Agent, agentAt, allReady, describeAgent } from "../cluster-agent.ts"
+import { startDatabase } from "../database/database-cluster.ts"
+import { build, bundle, type ClientCluster, type ClusterOptions, createTopic, freePorts } from "../harness.ts"
+import { type Context } from "../system-test.ts"
+import { startAgentProcess } from "../../support/agent-process.ts"
+
+export type Version = "released" | "present"
+
+export interface VersionedAgent extends Agent {
+  readonly version: () => Version
+  readonly port: number
+  readonly peerPort: number
+  readonly httpPort: number
+  /** The path of this agent's own topology file. */
+  readonly config: string
+  /** Rewrites that file with a different `security` section, while the agent runs. */
+  readonly edit: (security: object) => void
+  /** Stops the agent with SIGTERM or SIGKILL, restarts it, and waits until it is ready. */
+  readonly restart: (how: Restart) => Promise<void>
+}
+
+export interface Restart {
+  readonly version: Version
+  readonly end: "stopped" | "killed"
+  /** Settings that apply only to this start. */
+  readonly settings?: Settings
+  readonly security?: object
+  /** The value of `--roles`, which released versions do not have. */
+  readonly roles?: string
+}
+
+export interface VersionClusterOptions {
+  /** The default is the first release. */
+  readonly releasedCommit?: string
+  /** The number of agents in the first region. The other regions have one agent each. */
+  readonly homeAgents?: number
+  /** The settings of every start of an agent. */
+  readonly settings?: Settings
+  readonly limits?: Readonly<Record<Version, NonNullable<ClusterOptions["limits"]>>>
+}
+
+export interface VersionCluster extends ClientCluster {
+  /** The first agent of each region, followed by the other agents of the first region. */
+  readonly agents: readonly VersionedAgent[]
+  /** Starts one more agent, which is expected to exit by itself. Returns its exit code and its log. */
+  readonly tryAgent: (name: string, version: Version) => Promise<{ readonly code: unknown; readonly log: string }>
+  readonly requireRunning: () => void
+  /** Returns the logs of all agents. Each line starts with its agent's name. */
+  readonly log: () => string
+}
+
+type Settings = Readonly<Record<string, number>>
+
+const host = "127.0.0.1"
+const regions = ["us-east-1", "us-west-2", "eu-west-1"] as const
+const portStride = 100
+const peerPortOffset = 50
+const stopDeadlineMs = 15_000
+const refusedDeadlineMs = 30_000
+
+/** An agent's region, and its index among the agents of that region. */
+interface Place {
+  readonly region: number
+  readonly index: number
+}
+
+export async function startVersionCluster(
+  context: Context,
+  version: Version,
+  options: VersionClusterOptions = {}
+): Promise<VersionCluster> {
+  const { homeAgents = 1 } = options
+  const launcher = await makeLauncher(context, options)
+  const places = [
+    ...regions.map((_, region) => ({ region, index: 0 })),
+    ...Array.from({ length: homeAgents - 1 }, (_, index) => ({ region: 0, index: index + 1 }))
+  ]
+  const agents = places.map((place) => startAgent(launcher, place, version))
+  context.onFailure(async () => await Promise.all(agents.map(describeAgent)))
+  await allReady(agents)
+  const bootstrap = agents.slice(0, regions.length).map(({ port }) => `${host}:${port}`)
+  const readLog = (name: string): string => readFileSync(launcher.logOf(name), "utf8")
+  return {
+    agents,
+    bootstrap,
+    bootstrapOfAll: bootstrap.join(","),
+    createTopic: async (topic, partitions) => await createTopic(bootstrap.join(","), topic, partitions, 1),
+    tryAgent: async (name, as) => {
+      const running = launcher.launch(name, { region: 0, index: homeAgents }, as)
+      const code = await Promise.race([running.exited, delay(refusedDeadlineMs)])
+      return { code, log: readLog(name) }
+    },
+    requireRunning: () => agents.forEach((agent) => void agent.pid()),
+    log: () =>
+      agents
+        .flatMap(({ name }) =>
+          readLog(name)
+            .split("\n")
+            .map((line) => `${name} | ${line}`)
+        )
+        .join("\n")
+  }
+}
+
+interface Launcher {
+  readonly logOf: (name: string) => string
+  readonly configOf: (name: string) => string
+  readonly portsOf: (place: Place) => Pick<VersionedAgent, "port" | "peerPort" | "httpPort">
+  readonly writeConfig: (name: string, parts: Partial<Restart>) => void
+  readonly launch: (name: string, place: Place, version: Version, parts?: Partial<Restart>) => Running
+}
+
+async function makeLauncher(
+  context: Context,
+  { releasedCommit, settings, limits }: VersionClusterOptions
+): Promise<Launcher> {
+  const dir = join(context.dir, "agents")
+  for (const region of regions) mkdirSync(join(dir, region), { recursive: true })
+  const metadata = postgresMissing() === undefined ? (await startDatabase(context)).url() : "sqlite:metadata.db"
+  context.say(`metadata on ${metadata.startsWith("sqlite") ? "SQLite" : "PostgreSQL"}`)
+  if (limits === undefined) await build()
+  const programs = {
+    released: await releasedMeridian(limits?.released, releasedCommit),
+    present: limits === undefined ? bundle : await presentMeridian(limits.present, context.onEnd)
+  }
+  const [firstPort, firstHttpPort] = [await freePorts(), await freePorts()]
+  const logOf = (name: string): string => join(dir, `${name}.log`)
+  const configOf = (name: string): string => join(dir, `${name}.json`)
+  const portsOf: Launcher["portsOf"] = ({ region, index }) => {
+    const offset = portStride * region + index
+    return { port: firstPort + offset, peerPort: firstPort + offset + peerPortOffset, httpPort: firstHttpPort + offset }
+  }
+  const writeConfig: Launcher["writeConfig"] = (name, parts) => {
+    const topology = topologyOf(metadata, { ...parts, settings: { ...settings, ...parts.settings } })
+    writeFileSync(configOf(name), JSON.stringify(topology))
+  }
+  const launch: Launcher["launch"] = (name, place, version, parts = {}) => {
+    writeConfig(name, parts)
+    const { port, peerPort, httpPort } = portsOf(place)
+    const own = { config: configOf(name), region: regions[place.region]!, name, host, roles: parts.roles }
+    // The database has no standby, which would make the cluster degraded. The releases do not know this setting.
+    const more = version === "present" ? ["--setting", "metadata.standby.required=false"] : []
+    const flags = { ...own, port, peerPort, httpPort, logFormat: "pretty", more } as const
+    const running = startAgentProcess(programs[version], flags, { logFile: logOf(name) })
+    context.onEnd(async () => await stop(running))
+    return running
+  }
+  return { logOf, configOf, portsOf, writeConfig, launch }
+}
+
+function startAgent(launcher: Launcher, place: Place, version: Version): VersionedAgent {
+  const name = `${regions[place.region]}-${place.index + 1}`
+  const ports = launcher.portsOf(place)
+  let now = { running: launcher.launch(name, place, version), version }
+  const pid = (): number => {
+    if (!now.running.isRunning()) throw new Error(`${name} has ended by itself, see ${launcher.logOf(name)}`)
+    return now.running.pid
+  }
+  const agent = agentAt({ name, region: place.region, httpPort: ports.httpPort, pid })
+  return {
+    ...agent,
+    ...ports,
+    version: () => now.version,
+    config: launcher.configOf(name),
+    edit: (security) => launcher.writeConfig(name, { security }),
+    restart: async ({ version: next, end, ...parts }) => {
+      pid()
+      now.running.kill(end === "stopped" ? "SIGTERM" : "SIGKILL")
+      const code = await Promise.race([now.running.exited, delay(stopDeadlineMs)])
+      assert.equal(code, end === "stopped" ? 0 : "SIGKILL", `${name} (${now.version}) ends when it is asked to`)
+      now = { running: launcher.launch(name, place, next, parts), version: next }
+      await allReady([agent])
+    }
+  }
+}
+
+/** Uses only fields and settings that the released version knows, because it rejects all others. */
+const topologyOf = (metadata: string, { settings, security }: Partial<Restart>): object => ({
+  cluster: "versions",
+  regions: regions.map((name) => ({ name })),
+  buckets: regions.map((name) => ({ name, region: name, url: `file:${name}?fsync=false` })),
+  metadata: { url: metadata },
+  security,
+  settings: { "flush.interval.ms": 0, ...settings }
+})

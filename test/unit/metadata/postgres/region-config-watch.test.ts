@@ -1,0 +1,101 @@
+/**
+ * Goal: a running agent finishes an interrupted placement, and reports the survival goal that the database really has.
+ * Method: the watch on the test clock, against a model of the server (fake-cockroachdb.ts).
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { TestClock } from "effect/testing"
+import { metadataStoreLimits } from "#backends/metadata/limits.ts"
+import { migrate } from "#backends/metadata/postgres/migrator.ts"
+import { PlacementWatch } from "#backends/metadata/postgres/region-config-watch.ts"
+import { place, readDatabaseRegions } from "#backends/metadata/postgres/configure-regions.ts"
+import { MetadataError } from "#core/ports/metadata-store.ts"
+import { LogCollector } from "../../../support/log-collector.ts"
+import { FakeCockroachDb, PLACEMENT } from "./fake-cockroachdb.ts"
+
+const { placementReadMs, placementReadFailuresMax, placementRetryMs, placementRetryMaxMs } = metadataStoreLimits
+const NOT_SURVIVING = "database.not_region_tolerant"
+
+const call = <A>(work: () => Promise<A>): Effect.Effect<A, MetadataError> =>
+  Effect.tryPromise({
+    try: work,
+    catch: (cause) => new MetadataError({ reason: "Unavailable", outcome: "definite", operation: "test", cause })
+  })
+
+/** The fake settles within microtasks, so one turn of the event loop finishes whatever is due. */
+const settle = Effect.promise(() => new Promise((resolve) => void setImmediate(resolve)))
+const advance = (ms: number): Effect.Effect<unknown> => Effect.andThen(TestClock.adjust(ms), settle)
+
+const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], mayPlace = true) {
+  const server = Object.assign(new FakeCockroachDb(), { fault })
+  yield* call(() => migrate(server.session(), { cluster: "c", placement: PLACEMENT }))
+  const logs = new LogCollector()
+  const { run, survival } = new PlacementWatch({
+    wanted: PLACEMENT,
+    read: call(() => readDatabaseRegions(server.session().run)),
+    place: mayPlace ? call(() => place(server.session(), PLACEMENT, "if-due")) : undefined
+  })
+  assert.isUndefined(survival().actual)
+  yield* Effect.forkScoped(Effect.provide(run, logs.layer), { startImmediately: true })
+  yield* settle
+  return { server, logs, survival }
+})
+
+describe("an agent on CockroachDB", () => {
+  it.effect("reports a half-finished placement once, and finishes it without a restart", () =>
+    Effect.gen(function* () {
+      const { server, logs, survival } = yield* startAgent({ sql: /ADD REGION/, code: "57014" })
+      assert.deepInclude(survival().actual, { goal: "zone", regions: ["us-east-1"] })
+      assert.include(survival().why, "57014")
+      yield* advance(placementRetryMs)
+      assert.deepStrictEqual(logs.events("Error"), [NOT_SURVIVING])
+      assert.lengthOf(logs.events("Warn"), 1)
+      server.fault = undefined
+      yield* advance(2 * placementRetryMs)
+      assert.deepStrictEqual([survival().actual?.goal, survival().why], ["region", undefined])
+    })
+  )
+
+  it.effect("retries a refused placement slowly, so that a later GRANT takes effect", () =>
+    Effect.gen(function* () {
+      const { server } = yield* startAgent({ sql: /ALTER DATABASE/, code: "42501" })
+      server.fault = undefined
+      yield* advance(placementRetryMaxMs - 1)
+      assert.isUndefined(server.goal)
+      yield* advance(1)
+      assert.strictEqual(server.goal, "region")
+    })
+  )
+
+  it.effect("reports a goal that an operator lowers, and does not undo it", () =>
+    Effect.gen(function* () {
+      const { server, logs, survival } = yield* startAgent(undefined)
+      assert.deepStrictEqual(logs.events("Error"), [])
+      server.goal = "zone"
+      yield* advance(placementRetryMaxMs)
+      assert.deepStrictEqual([server.goal, survival().actual?.goal], ["zone", "zone"])
+      assert.deepStrictEqual(logs.events("Error"), [NOT_SURVIVING])
+    })
+  )
+
+  it.effect("no longer claims a goal that it cannot read", () =>
+    Effect.gen(function* () {
+      const { server, survival } = yield* startAgent(undefined)
+      server.fault = { sql: /SHOW DATABASES/, code: "57014" }
+      for (let failures = 0; failures < placementReadFailuresMax; failures += 1) {
+        assert.strictEqual(survival().actual?.goal, "region")
+        yield* advance(placementReadMs)
+      }
+      assert.isUndefined(survival().actual)
+      assert.include(survival().why, "57014")
+    })
+  )
+
+  it.effect("only reports with metadata.migrate: manual", () =>
+    Effect.gen(function* () {
+      const { logs, survival } = yield* startAgent({ sql: /SURVIVE/, code: "57014" }, false)
+      assert.include(survival().why, "meridian metadata migrate")
+      assert.deepStrictEqual(logs.events("Error"), [NOT_SURVIVING])
+    })
+  )
+})

@@ -1,0 +1,73 @@
+/**
+ * Goal: an agent's metrics of its cost are its counters at list prices. Method: counters by hand, on the test clock, and what
+ * observers are told.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { Effect } from "effect"
+import { TestClock } from "effect/testing"
+import * as InstrumentedStore from "#backends/object/instrumented.ts"
+import * as MemoryStore from "#backends/object/memory.ts"
+import { Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
+import { type TopologyBucket } from "#regions/topology/topology.ts"
+import { CostRate } from "#replication/cost/cost-rate.ts"
+import { observeCost } from "#replication/cost/metrics.ts"
+import { observedMetrics } from "../../bin/observed-metrics.ts"
+
+const GIB = 1024 ** 3
+
+const bucketOf = (name: string, region: string): TopologyBucket => ({
+  name,
+  region,
+  zone: region,
+  location: { kind: "s3", bucket: name, prefix: "", pathStyle: false }
+})
+
+describe("an agent's cost", () => {
+  it.effect("is told per bucket and kind, so far and at the pace of the last minute", () =>
+    Effect.gen(function* () {
+      const { metrics, observed } = observedMetrics()
+      const opened = ["near", "far"].map((bucket) => InstrumentedStore.make(MemoryStore.make({ bucket })))
+      const [near, far] = opened.map(({ counters }) => counters)
+      const forwarded = { far: { forwardedBytesSent: 0 } }
+      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened, forwarded).pipe(
+        Effect.provideService(Metrics, metrics)
+      )
+      const told = (name: ObservedName, bucket: string, kind: string): number =>
+        observed(name).find(({ attributes }) => attributes?.["bucket"] === bucket && attributes["kind"] === kind)!.value
+      yield* TestClock.adjust(60_000)
+      assert.strictEqual(told("costDollarsPerHour", "near", "put"), 0)
+      near!.put.requests += 1_000
+      near!.get.requests += 500
+      near!.head.requests += 500
+      near!.put.bytes += GIB
+      far!.put.bytes += GIB / 2
+      forwarded.far.forwardedBytesSent += GIB / 2
+      yield* TestClock.adjust(60_000)
+      assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
+      assert.closeTo(told("costDollars", "near", "get"), 0.0004, 1e-12)
+      assert.strictEqual(told("costDollars", "near", "transfer"), 0)
+      assert.closeTo(told("costDollars", "far", "transfer"), 0.02, 1e-12)
+      // All of it in the last minute, so sixty times as much an hour.
+      assert.closeTo(told("costDollarsPerHour", "near", "put"), 0.3, 1e-9)
+      assert.closeTo(told("costDollarsPerHour", "far", "transfer"), 1.2, 1e-9)
+      yield* TestClock.adjust(120_000)
+      assert.strictEqual(told("costDollarsPerHour", "near", "put"), 0)
+      assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
+    }).pipe(Effect.scoped)
+  )
+
+  it("has no pace before two looks, and remembers no more than its window", () => {
+    const rate = new CostRate(60_000)
+    assert.strictEqual(rate.perHour(), 0)
+    rate.sample(0, 1)
+    assert.strictEqual(rate.perHour(), 0)
+    rate.sample(30_000, 2)
+    assert.strictEqual(rate.perHour(), 120)
+    rate.sample(60_000, 2)
+    assert.strictEqual(rate.perHour(), 60)
+    rate.sample(90_000, 2)
+    assert.strictEqual(rate.perHour(), 0)
+    rate.sample(1_000_000, 3)
+    assert.isAbove(rate.perHour(), 0, "a look that came late is the end of a longer window")
+  })
+})

@@ -1,0 +1,422 @@
+/**
+ * Goal: committed offsets flow from the cluster in which a group runs to the other one, and never back.
+ * Method: single rounds of both directions in a chosen order. Offset 20 in this cluster is offset 15 at the source.
+ */
+import { Effect } from "effect"
+import { assert, describe, it } from "vitest"
+import { memberKey } from "#core/groups/consumer/consumer-group.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
+import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { buildPack } from "#core/log/upkeep/pack-builder.ts"
+import { packIdOf } from "#core/segment/pack-id.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { mirrorLimits } from "#replication/mirror/limits.ts"
+import { renewCommittedOffsets, syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
+import { localOffsetsOf, passToSource } from "#replication/mirror/offsets/group-feed.ts"
+import { checkGroupPermissions } from "#replication/mirror/offsets/group-permissions.ts"
+import { buildFeedEnd } from "#replication/mirror/reverse/end-feed.ts"
+import { applyEffects, TOPIC } from "../../../log/log-builders.ts"
+import { GROUP, offsetOf, producerOf } from "../../../log/features/transactions/transaction-driver.ts"
+import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
+import { World } from "./offsets-world.ts"
+
+/** Offsets 10 to 14 are markers and aborted records. */
+const shifted = (): World => {
+  const world = new World()
+  world.feed([
+    [15, 10],
+    [30, 25]
+  ])
+  return world
+}
+
+const offsetsOf = ({ committed, source }: World) => [committed?.offset, source.committed?.offset]
+
+const commitThere = ({ source }: World, offset: number): void => void (source.committed = { offset, metadata: "" })
+
+const endTransaction = (world: World): void => {
+  const producer = producerOf(1, world.state)
+  producer.nowMs = ++world.nowMs
+  producer.add()
+  producer.end("committed")
+}
+
+const buildNextPack = ({ state, nowMs }: World) => {
+  const { pack, chunks } = buildPack(state, { segmentId: packIdOf(TOPIC), createdAtMs: nowMs, bucketSet: "quorum" })
+  return { pack: { ...pack, ackedBuckets: [] }, chunks }
+}
+
+const deferPack = (world: World): void => {
+  const { pack, chunks } = buildNextPack(world)
+  world.submit({ kind: "pack-runs", pack, deferredBytes: Buffer.concat(chunks) })
+}
+
+/** Returns the offsets after both directions have run twice. */
+const sync = async (world: World) => {
+  for (let round = 0; round < 2; round++) {
+    await world.followOffsets()
+    await world.feedOffsets()
+  }
+  return offsetsOf(world)
+}
+
+describe("a group that runs in this cluster", () => {
+  it("gets its offset and metadata at the source once, and no echo", async () => {
+    const world = shifted()
+    world.commit(12, "stream time")
+    assert.deepEqual(await sync(world), [12, 10])
+    assert.deepEqual([world.source.committed?.metadata, world.source.commits], ["stream time", 1])
+  })
+
+  it("waits for a deferred pack only with the offsets that it did not see before the first marker", async () => {
+    const world = shifted()
+    world.commit(3)
+    world.source.isDenied = true
+    assert.equal(await world.feedOffsets(), "failed")
+    world.source.isDenied = false
+    endTransaction(world)
+    deferPack(world)
+    assert.deepEqual(await sync(world), [3, 3])
+    world.commit(5)
+    assert.deepEqual(await sync(world), [5, 3])
+    world.state.unpacked.deferred.clear()
+    assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it.for(["unpacked", "deferred"])("waits for an earlier %s marker after the clock is set back", async (kind) => {
+    const world = shifted()
+    // A command does not wait for the packer.
+    Object.assign(world.mirror, { order: undefined })
+    endTransaction(world)
+    if (kind === "deferred") deferPack(world)
+    const { state } = world
+    const commit = { kind: "commit-offsets", epoch: state.epoch, groupId: GROUP, offsets: [offsetOf(5)] } as const
+    applyEffects(state, decide(state, [commit], { nowMs: world.nowMs, databaseMs: world.nowMs - 60_000 }).effects)
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["waiting", 5, undefined])
+    if (kind === "deferred") state.unpacked.deferred.clear()
+    else world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    // A later marker does not delay the offset.
+    endTransaction(world)
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 5, 5])
+  })
+
+  it("does not send an offset that is reset while it waits for a marker", async () => {
+    const world = shifted()
+    endTransaction(world)
+    world.commit(9)
+    const feeding = world.feedOffsets()
+    world.submit({ kind: "pack-runs", pack: buildNextPack(world).pack })
+    endTransaction(world)
+    world.commit(2)
+    assert.deepEqual([await feeding, ...offsetsOf(world)], ["waiting", 2, undefined])
+  })
+
+  it("is never ahead of the fed records at the source", async () => {
+    const world = shifted()
+    world.produce(10)
+    world.commit(35, "stream time")
+    assert.deepEqual([await world.feedOffsets(), await world.feedOffsets()], ["waiting", "waiting"])
+    assert.deepEqual([world.source.committed, world.source.commits], [{ offset: 25, metadata: "" }, 1])
+    world.feed([[40, 35]])
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], ["synced", 35, 30])
+  })
+
+  it("keeps a reset, even while its old members are still listed at the source", async () => {
+    const world = shifted()
+    commitThere(world, 20)
+    await sync(world)
+    world.source.hasMembers = true
+    world.commit(5)
+    assert.deepEqual([...(await sync(world)), await world.feedOffsets()], [5, 20, "moved"])
+    world.source.hasMembers = false
+    assert.deepEqual(await sync(world), [5, 5])
+  })
+
+  it("has moved, and has not failed, if an older broker reports that its members are rebalancing", async () => {
+    const world = shifted()
+    Object.assign(world.source, { hasMembers: true, membersError: errorCodes.REBALANCE_IN_PROGRESS })
+    world.commit(5)
+    assert.equal(await world.feedOffsets(), "moved")
+  })
+
+  it("is not overwritten by a source offset that was read before its commit", async () => {
+    const world = shifted()
+    commitThere(world, 20)
+    await sync(world)
+    await world.followOffsets(async () => {
+      world.commit(5)
+      await world.feedOffsets()
+    })
+    assert.deepEqual(offsetsOf(world), [5, 5])
+    world.commit(6)
+    world.commit(25, "", { readAtSeq: world.state.seq })
+    assert.equal(world.committed?.offset, 6, "the sequencer checks the owner too")
+  })
+
+  it("is fed again if it commits while its offset is on the way", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.onCommit = async () => world.source.commits === 0 && world.commit(22)
+    await world.feedOffsets()
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("gets its newest offset back after a slow agent has overwritten it", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.onCommit = () => {
+      world.source.onCommit = async () => {}
+      world.commit(22)
+      return world.feedOffsets()
+    }
+    await world.feedOffsets()
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it.for([
+    ["a newer offset", 20, (world: World) => world.commit(22), [22, 17]],
+    ["the final translation", 35, (world: World) => world.feed([[40, 35]]), [35, 30]]
+  ] as const)("keeps %s that a slow agent overwrites before it is marked", async ([, first, change, expected]) => {
+    const world = shifted()
+    world.produce(10)
+    world.commit(first)
+    world.source.onCommit = async () => {
+      world.source.onCommit = async () => {}
+      change(world)
+    }
+    await world.feedOffsets()
+    // The other agent's commit has reached the source before that of the slow agent.
+    const [{ offsets }] = localOffsetsOf(world.mirror, [world.partition.topic])
+    await Effect.runPromise(passToSource(world.mirror, offsets))
+    assert.deepEqual(await sync(world), expected)
+  })
+
+  it("keeps the offset that an open transaction has staged, and feeds it after the commit", async () => {
+    const world = shifted()
+    const producer = producerOf(2, world.state)
+    world.commit(20)
+    producer.stage(22)
+    assert.deepEqual(await sync(world), [20, 15])
+    producer.end("committed")
+    assert.deepEqual(await sync(world), [22, 17])
+  })
+
+  it("is fed again when the source expires its offset, but only while it has members", async () => {
+    const world = shifted()
+    world.commit(20)
+    await sync(world)
+    world.source.committed = undefined
+    assert.deepEqual(await sync(world), [20, undefined])
+    const records = [[memberKey("m"), Uint8Array.of(1)]] as const
+    world.submit({ kind: "change-group", epoch: world.state.epoch, groupId: GROUP, records, ends: false })
+    assert.deepEqual(await sync(world), [20, 15])
+  })
+
+  it("fails, in the status and in the dry run, if the source denies the commit", async () => {
+    const world = shifted()
+    const check = () =>
+      Effect.runPromise(checkGroupPermissions(world.mirror, { groups: [{ groupId: GROUP }] }, "orders"))
+    assert.deepEqual([await check(), world.source.committed], [[], undefined])
+    world.source.isDenied = true
+    world.commit(20)
+    assert.equal(await world.feedOffsets(), "failed")
+    assert.match((await check())[0].message, /may not commit .*: ledger: grant it Read/)
+  })
+})
+
+describe("a commit of the feed that is delayed past a newer one", () => {
+  const withDelayedCommit = async (): Promise<World> => {
+    const world = shifted()
+    world.commit(20)
+    world.source.isDelaying = true
+    assert.equal(await world.feedOffsets(), "failed")
+    world.source.isDelaying = false
+    world.commit(25)
+    assert.deepEqual(await sync(world), [25, 20])
+    return world
+  }
+
+  it("is undone at the source, and is not copied back even if the first correction fails", async () => {
+    const world = await withDelayedCommit()
+    Object.assign(world.source, { committed: world.source.delayed[0], isDenied: true })
+    assert.deepEqual(await sync(world), [25, 15])
+    world.source.isDenied = false
+    assert.deepEqual(await sync(world), [25, 20])
+  })
+
+  it("is undone only once, so that a reset to the same offset can be repeated", async () => {
+    const world = await withDelayedCommit()
+    for (const expected of [20, 15]) {
+      commitThere(world, 15)
+      assert.equal((await sync(world))[1], expected)
+    }
+  })
+
+  it.for([
+    ["to another offset", 16, 0],
+    ["to the same offset much later", 15, mirrorLimits.mirrorUnconfirmedCommitMs]
+  ] as const)("is not confused with a reset at the source %s", async ([, offset, laterMs]) => {
+    const world = await withDelayedCommit()
+    world.nowMs += laterMs
+    commitThere(world, offset)
+    assert.deepEqual(await sync(world), [offset + 5, offset])
+  })
+})
+
+describe("a group that runs at the source", () => {
+  it("is followed forwards and backwards after it has returned, up to the fed records", async () => {
+    const world = shifted()
+    world.commit(20)
+    await sync(world)
+    for (const [there, here] of [
+      [18, 23],
+      [3, 3],
+      [28, 30]
+    ]) {
+      commitThere(world, there)
+      assert.deepEqual(await sync(world), [here, there])
+    }
+    assert.equal(world.source.commits, 1)
+  })
+
+  it("is still followed after the promotion has renewed its offset", async () => {
+    const world = shifted()
+    commitThere(world, 3)
+    await sync(world)
+    world.nowMs += 2 * mirrorLimits.mirrorOffsetFreshMs
+    await Effect.runPromise(renewCommittedOffsets(world.mirror, [world.partition.topic]))
+    assert.isAbove(world.committed!.committedAtMs, world.nowMs - 10)
+    commitThere(world, 8)
+    assert.deepEqual(await sync(world), [8, 8])
+  })
+
+  it("is not rewound by an offset that was never fed, once it has passed that offset", async () => {
+    const world = shifted()
+    world.commit(20)
+    world.source.hasMembers = true
+    commitThere(world, 22)
+    world.nowMs += mirrorLimits.mirrorGroupReturnMs + 1
+    await sync(world)
+    world.source.hasMembers = false
+    assert.deepEqual(await sync(world), [27, 22])
+  })
+})
+
+describe("a group that commits in both clusters", () => {
+  const synced = async (): Promise<World> => {
+    const world = shifted()
+    commitThere(world, 2)
+    await sync(world)
+    return world
+  }
+
+  it.for([4, 9])("keeps its later commit of %i at the source", async (offset) => {
+    const world = await synced()
+    world.commit(6)
+    await world.followOffsets()
+    commitThere(world, offset)
+    assert.deepEqual([await world.feedOffsets(), ...(await sync(world))], ["waiting", offset, offset])
+  })
+
+  it.for([
+    ["here", (world: World) => world.commit(6), 6],
+    ["at the source", (world: World) => commitThere(world, 5), 5]
+  ] as const)("keeps both offsets if their order is unknown, until it commits %s", async ([, commit, offset]) => {
+    const world = await synced()
+    world.commit(6)
+    commitThere(world, 4)
+    assert.deepEqual([await world.feedOffsets(), ...(await sync(world))], ["waiting", 6, 4])
+    world.nowMs += 2 * mirrorLimits.mirrorOffsetFreshMs
+    await Effect.runPromise(renewCommittedOffsets(world.mirror, [world.partition.topic]))
+    assert.deepEqual(await sync(world), [6, 4])
+    commit(world)
+    assert.deepEqual(await sync(world), [offset, offset])
+  })
+
+  it("is not confused with the feed's own commit, if a read of the source has just missed that", async () => {
+    const world = await synced()
+    world.commit(6)
+    await world.followOffsets(() => world.feedOffsets())
+    world.commit(8)
+    assert.deepEqual(await sync(world), [8, 8])
+  })
+
+  it.for([4, 9])(
+    "keeps offset %i at the source when the controller changes, until it commits again",
+    async (offset) => {
+      const world = await synced()
+      world.commit(6)
+      await world.followOffsets()
+      world.mirror.order.clear()
+      commitThere(world, offset)
+      assert.deepEqual([await world.feedOffsets(), ...(await sync(world))], ["waiting", 6, offset])
+      world.commit(7)
+      assert.deepEqual(await sync(world), [7, 7])
+    }
+  )
+
+  it.for([
+    [[], "waiting"],
+    [[[GROUP, { state: "failed", why: "denied" }]], "failed"]
+  ])("is left to the controller by a command that has the report %j", async ([reported, state]) => {
+    const world = await synced()
+    world.commit(6)
+    commitThere(world, 4)
+    Object.assign(world.mirror, { order: undefined, reportedGroups: new Map(reported) })
+    assert.deepEqual([await world.feedOffsets(), ...offsetsOf(world)], [state, 6, 4])
+  })
+
+  it("is not confused with another agent that has fed a provisional offset", async () => {
+    const world = await synced()
+    world.produce(10)
+    world.commit(38)
+    await sync(world)
+    commitThere(world, 28)
+    world.feed([[40, 35]])
+    assert.deepEqual(await sync(world), [38, 33])
+  })
+})
+
+it.for([0, 25])("exchanges no offsets with another topic of the same name, whose group is at %i", async (offset) => {
+  const world = new World({ sourceTopicId: "original" })
+  world.source.topicId = "original"
+  world.feed([[30, 30]])
+  world.commit(10)
+  assert.deepEqual(await sync(world), [10, 10])
+  world.source.topicId = "other"
+  commitThere(world, offset)
+  assert.deepEqual(await sync(world), [10, offset])
+  world.commit(12)
+  assert.deepEqual(await sync(world), [12, offset])
+})
+
+it("copies no offset while the source does not describe the topic", async () => {
+  const world = shifted()
+  world.commit(5)
+  await sync(world)
+  world.source.topicError = errorCodes.LEADER_NOT_AVAILABLE
+  commitThere(world, 9)
+  assert.deepEqual(await sync(world), [5, 9])
+})
+
+it("sends no offset beyond the fed records if the feed ends during a round", async () => {
+  const world = shifted()
+  world.produce(10)
+  world.commit(35)
+  const feedEnd = buildFeedEnd(world.state, promotionOf(world.state, world.partition.topic))
+  world.source.onCommit = async () => world.submit(feedEnd)
+  await world.feedOffsets()
+  assert.deepEqual(offsetsOf(world), [35, 25])
+})
+
+it("does not let a promotion complete without the offsets of a topic that the source has not identified", async () => {
+  const { mirror, partition, source } = new World()
+  source.committed = { offset: 0, metadata: "" }
+  const sync = Effect.flatMap(readSourceGroups(mirror, new Set(["orders"])), (groups) =>
+    syncGroups(mirror, [partition.topic], groups)
+  )
+  source.topicError = errorCodes.LEADER_NOT_AVAILABLE
+  assert.isFalse((await Effect.runPromise(sync)).isComplete)
+  source.topicError = errorCodes.NONE
+  assert.isTrue((await Effect.runPromise(sync)).isComplete)
+})

@@ -1,0 +1,229 @@
+/**
+ * A mirror whose topic "orders" is promoted and fed back. The log state, the sequencer's rules and the pages are real.
+ * The test plays the reverse feed, the clients and the source.
+ */
+import { Effect } from "effect"
+import { type Cluster } from "#core/client/cluster.ts"
+import { ClusterError } from "#core/client/cluster-error.ts"
+import { type Command } from "#core/log/format/command.ts"
+import { type FeedProgress } from "#core/log/features/feeds/format.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
+import { readAtSeqOf } from "#core/model/copied-offset.ts"
+import { UUID_ZERO } from "#core/model/uuid.ts"
+import { type IndexPage } from "#core/ports/metadata-store.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import * as batchHeader from "#core/records/batch-header.ts"
+import { syncGroups } from "#replication/mirror/sync/mirror-groups.ts"
+import { type OpenMirror } from "#replication/mirror/mirror-services.ts"
+import { CommitOrder } from "#replication/mirror/offsets/commit-order.ts"
+import { feedGroups } from "#replication/mirror/offsets/group-feed.ts"
+import { UnconfirmedCommits } from "#replication/mirror/offsets/unconfirmed-commits.ts"
+import { reconcileHomes, undoDelayedCommits } from "#replication/mirror/offsets/group-homes.ts"
+import { toLocalOffset, toSourceOffset } from "#replication/mirror/offsets/translation.ts"
+import { readSourceGroups } from "#replication/mirror/source/source-groups.ts"
+import { promotionCommandOf } from "../../../log/features/feeds/feed-builders.ts"
+import { batchOf, commitOf, NOW_MS, runOf, settle, TOPIC } from "../../../log/log-builders.ts"
+import { GROUP, offsetOf, stateWithTransactions } from "../../../log/features/transactions/transaction-driver.ts"
+
+const BROKER = { host: "source", port: 9092 }
+const LATEST = -1
+
+/** A source with one partition and one group. */
+class Source {
+  committed: { offset: number; metadata: string } | undefined
+  topicId = UUID_ZERO
+  topicError: number = errorCodes.NONE
+  hasMembers = false
+  /** The error with which the source rejects a commit while the group has members. */
+  membersError: number = errorCodes.UNKNOWN_MEMBER_ID
+  isDenied = false
+  commits = 0
+  /** If true, commits fail, and `delayed` gets the offsets that the source may still store. */
+  isDelaying = false
+  readonly delayed: Array<{ offset: number; metadata: string }> = []
+  /** Runs after a commit has been sent, and before the source stores it. */
+  onCommit: () => Promise<unknown> = async () => {}
+  readonly batches: Array<Buffer> = []
+  logStartOffset = 0
+
+  get endOffset(): number {
+    const last = this.batches.at(-1)
+    return last === undefined ? 0 : batchHeader.baseOffset(last, 0) + batchHeader.lastOffsetDelta(last, 0) + 1
+  }
+
+  readonly #view = {
+    number: 1,
+    from: BROKER,
+    brokers: new Map([[1, BROKER]]),
+    topics: new Map([["orders", { errorCode: 0, topicId: UUID_ZERO, leaders: [1] }]])
+  }
+
+  readonly cluster = {
+    view: () => this.#view,
+    viewAfter: () => Effect.succeed(this.#view),
+    follow: () => {},
+    request: (_broker, { api, body }) =>
+      Effect.tryPromise({ try: async () => this.#responses[api.name](body), catch: (error) => error })
+  } as unknown as Cluster
+
+  readonly #responses = {
+    Metadata: () => ({
+      topics: [{ name: "orders", errorCode: this.topicError, topicId: this.topicId, partitions: [] }]
+    }),
+    FindCoordinator: () => ({ errorCode: 0, ...BROKER }),
+    ListGroups: () => ({
+      errorCode: 0,
+      groups: [{ groupId: GROUP, groupState: this.hasMembers ? "Stable" : "Empty", groupType: "classic" }]
+    }),
+    OffsetFetch: () => {
+      const { offset = -1, metadata = "" } = this.committed ?? {}
+      const partitions = [{ partitionIndex: 0, committedOffset: offset, metadata, errorCode: 0 }]
+      return { groups: [{ groupId: GROUP, errorCode: 0, topics: [{ name: "orders", partitions }] }] }
+    },
+    OffsetCommit: async ({ memberId, topics }) => {
+      const [{ committedOffset: offset, committedMetadata: metadata }] = topics[0].partitions
+      if (this.isDelaying) {
+        this.delayed.push({ offset, metadata })
+        throw new ClusterError({
+          reason: "GivenUp",
+          outcome: "indefinite",
+          operation: "OffsetCommit",
+          cause: "timeout"
+        })
+      }
+      await this.onCommit()
+      this.commits += 1
+      const unknown = this.hasMembers || memberId !== "" ? this.membersError : 0
+      const errorCode = this.isDenied ? errorCodes.GROUP_AUTHORIZATION_FAILED : unknown
+      if (errorCode === 0) this.committed = { offset, metadata }
+      return { topics: [{ name: "orders", partitions: [{ partitionIndex: 0, errorCode }] }] }
+    },
+    ListOffsets: ({ topics }) => {
+      const offset = topics[0].partitions[0].timestamp === LATEST ? this.endOffset : this.logStartOffset
+      const partitions = [{ partitionIndex: 0, errorCode: 0, offset, timestamp: -1 }]
+      return { topics: [{ name: "orders", partitions }] }
+    },
+    Fetch: ({ topics }) => {
+      const { fetchOffset } = topics[0].partitions[0]
+      const isAhead = (batch: Buffer) =>
+        batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) >= fetchOffset
+      const records = fetchOffset < this.logStartOffset ? null : Buffer.concat(this.batches.filter(isAhead))
+      const ends = { highWatermark: this.endOffset, lastStableOffset: this.endOffset }
+      return { responses: [{ topic: "orders", partitions: [{ partitionIndex: 0, errorCode: 0, records, ...ends }] }] }
+    }
+  }
+}
+
+export class World {
+  readonly state = stateWithTransactions()
+  readonly partition = this.state.topicById(TOPIC)!.partitions[0]!
+  readonly source = new Source()
+  readonly pages = new Map<number, IndexPage>()
+  /** The batches that a carry-over has committed. */
+  readonly carried: Array<Buffer> = []
+  nowMs = NOW_MS
+  pageReads = 0
+  #segments = 0
+
+  constructor(promotion: Parameters<typeof promotionCommandOf>[1] = {}) {
+    this.submit(promotionCommandOf(this.state, promotion))
+  }
+
+  submit(command: Command) {
+    return settle(this.state, [command], (this.nowMs += 1))[0]
+  }
+
+  readonly mirror = {
+    document: { name: "old", reverse: true },
+    source: this.source.cluster,
+    order: new CommitOrder(),
+    unconfirmed: new UnconfirmedCommits(),
+    log: {
+      state: this.state,
+      submit: (command) => Effect.sync(() => this.submit(command)),
+      ownBarrier: Effect.void,
+      databaseMs: () => this.nowMs
+    },
+    // The runs of this world have no bytes.
+    runs: { read: () => [] },
+    store: {
+      writeIndexPages: (pages) => Effect.sync(() => pages.forEach((page) => this.pages.set(page.baseOffset, page))),
+      findIndexPage: ({ query }) => Effect.sync(() => ((this.pageReads += 1), this.pages.get(query.offset))),
+      deleteIndexPagesBefore: ([{ offset }]) =>
+        Effect.sync(() => {
+          for (const number of this.pages.keys()) if (number < offset) this.pages.delete(number)
+          return { pages: 0, completed: 1 }
+        })
+    },
+    directory: { self: { region: "us-east-1" } },
+    coordinator: {
+      submit: (_api, { topics }, { clientId }) =>
+        Effect.sync(() => {
+          const [{ committedOffset, committedMetadata }] = topics[0].partitions
+          this.commit(committedOffset, committedMetadata, { readAtSeq: readAtSeqOf(clientId) })
+          return { topics: [] }
+        })
+    },
+    buffer: {
+      append: ([{ batch, summary, carried }], onResolved) => {
+        const [[outcome]] = this.submit(commitOf((this.#segments += 1), [runOf([summary], { carried })])).runs
+        if (outcome.result === "accepted") this.carried.push(batch)
+        onResolved([outcome])
+      }
+    }
+  } as unknown as OpenMirror
+
+  /** Appends offsets in this cluster. */
+  produce(offsetCount: number, fields: Parameters<typeof batchOf>[0] = {}): void {
+    this.submit(commitOf((this.#segments += 1), [runOf([batchOf({ offsetCount, ...fields })])]))
+  }
+
+  get progress(): FeedProgress {
+    return feedProgressOf(this.state, this.partition)!
+  }
+
+  /**
+   * Stores that the feed has passed these points, the last of which is its position. Returns whether that was stored.
+   */
+  feed(points: ReadonlyArray<readonly [number, number]>, more: Partial<FeedProgress> = {}): boolean {
+    const jumps = points.map(([offset, sourceOffset]) => ({ offset, sourceOffset }))
+    const missing = jumps.at(-1)!.offset - this.partition.highWatermark
+    if (missing > 0) this.produce(missing)
+    const progress = { ...this.progress, ...jumps.at(-1), revision: this.progress.revision + 1, ...more }
+    const updates = [{ topicId: TOPIC, partition: 0, progress, jumps, bytes: 0 }]
+    return this.submit({ kind: "advance-feed", updates }).areStored[0]
+  }
+
+  /** Commits the group's offset in this cluster. */
+  commit(offset: number, metadata = "", copy?: { readAtSeq: number | undefined }): void {
+    const offsets = [{ ...offsetOf(offset), metadata }]
+    this.submit({ kind: "commit-offsets", epoch: this.state.epoch, groupId: GROUP, offsets, copy })
+  }
+
+  get committed() {
+    return this.state.group(GROUP)?.offsets.get(TOPIC, 0)
+  }
+
+  readonly toSource = async (offset: number): Promise<number> =>
+    (await Effect.runPromise(toSourceOffset(this.mirror, this.partition, offset))).offset
+
+  readonly toLocal = (offset: number): Promise<number> =>
+    Effect.runPromise(toLocalOffset(this.mirror, this.partition, offset))
+
+  readonly #provisional = new Map<string, number>()
+
+  /** Feeds the committed offsets once, and returns the group's state. */
+  async feedOffsets(): Promise<string> {
+    return (await Effect.runPromise(feedGroups(this.mirror, [this.partition.topic], this.#provisional)))[0].state
+  }
+
+  /** Copies the source's offsets once. `meanwhile` runs after they have been read. */
+  async followOffsets(meanwhile = async (): Promise<unknown> => undefined): Promise<void> {
+    const topics = [this.partition.topic]
+    const found = await Effect.runPromise(readSourceGroups(this.mirror, new Set(["orders"])))
+    await meanwhile()
+    await Effect.runPromise(reconcileHomes(this.mirror, topics, found))
+    const valid = await Effect.runPromise(undoDelayedCommits(this.mirror, topics, found))
+    await Effect.runPromise(syncGroups(this.mirror, topics, valid))
+  }
+}
