@@ -1,19 +1,19 @@
 /** The checks that an agent of an agent group makes when it joins the cluster. */
 import { Effect, Layer, Schema } from "effect"
-import { waitForFormatLevel } from "#core/agent/format-level-wait.ts"
-import { LEVEL_OF_AGENT_GROUPS } from "#core/log/format/format-level.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { memoryOf, smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { regionLimits } from "./limits.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 export class AgentGroupTooEarly extends Schema.TaggedError<AgentGroupTooEarly>()("AgentGroupTooEarly", {
   formatLevel: Schema.Number
 }) {
   override get message(): string {
     return (
-      `--group needs format level ${LEVEL_OF_AGENT_GROUPS}, but the commit log is at level ${this.formatLevel}, at which ` +
+      `--group needs format level ${FEATURE_LEVELS.agentGroups}, but the commit log is at level ${this.formatLevel}, at which ` +
       "older agents could send production clients to this agent: start or upgrade all production agents, and then " +
       "wait for format.upgrade.delay.ms or lower that setting"
     )
@@ -39,7 +39,7 @@ const requireFormatLevel = Effect.gen(function* () {
     const poll = Effect.repeat(Effect.sleep(regionLimits.firstSequencerCheckMs), { until: hasSequencer })
     yield* Effect.timeoutOption(poll, regionLimits.firstSequencerWaitMs)
   }
-  if (yield* waitForFormatLevel(state, LEVEL_OF_AGENT_GROUPS)) return
+  if (yield* Effect.isSuccess(requireFeature(state, "agentGroups", "--group"))) return
   return yield* new AgentGroupTooEarly({ formatLevel: state.formatLevel })
 })
 

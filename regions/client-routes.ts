@@ -10,7 +10,6 @@
  * Invariant: every candidate serves every partition of the topic to the clients that may be sent to it. So agents remember
  * nothing about a client, and it does no harm if two agents choose differently.
  */
-import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
 import { assignmentOf } from "#core/log/features/topics/declared-replicas.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { hostOfPeer } from "#core/model/host.ts"
@@ -22,6 +21,7 @@ import { NO_REPLICAS, type RoutedClient, type Routes } from "#core/ports/cluster
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type ClientView, type Leaders } from "./client-view.ts"
 import { readerNear } from "./routing.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface RouteSources {
   readonly state: Pick<LogState, "configsOf" | "formatLevel">
@@ -35,7 +35,7 @@ export const makeRoutes = (
   topicIds: ReadonlyArray<string> = []
 ): Routes => {
   const { listener, client, apiVersion } = routed
-  const mayHaveOldAgents = state.formatLevel < LEVEL_OF_LEADER_EPOCHS
+  const mayHaveOldAgents = !hasFeature(state, "leaderEpochs")
   const epochKind = epochKindOf(client, apiVersion, mayHaveOldAgents)
   const epoch = { none: NO_EPOCH, log: LOG_EPOCH, high: HIGH_EPOCH, rising: directory.risingEpoch.current }[epochKind]
   // An old agent would refuse the client's fetches. If all candidates are old, the client gets their epoch instead.

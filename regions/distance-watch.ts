@@ -8,7 +8,6 @@
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_DISTANCES } from "#core/log/format/format-level.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { isOwner, ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { PeerPing } from "#core/peer/api/10003-peer-ping.ts"
@@ -19,6 +18,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { regionLimits } from "./limits.ts"
 import { byDistance, NEAREST_RESOURCE, nearestTo, withNearest } from "./nearest-regions.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 const TASK = "distances"
 
@@ -44,7 +44,7 @@ export const watchDistances = Effect.fnUntraced(function* (regions: ReadonlyArra
     const order = byDistance(before, new Map(measured.flat()))
     // Agents of older versions use the topology's order, so the measured order is stored only once the log's format
     // level supports it.
-    if (log.state.formatLevel < LEVEL_OF_DISTANCES) return
+    if (!hasFeature(log.state, "distances")) return
     if (order.every((region, index) => region === before[index])) return
     const { errorCode } = yield* changeConfigs({ log }, NEAREST_RESOURCE, (current) =>
       withNearest(current, self.region, order)

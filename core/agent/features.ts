@@ -2,7 +2,7 @@
  * The features that ApiVersions reports (KIP-584) [pure]. The agent's version and the log's format level determine
  * their levels, which clients cannot change.
  */
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface Feature {
   readonly name: string
@@ -18,8 +18,8 @@ export const featuresOf = (formatLevel: number): ReadonlyArray<Feature> => [
   // depends on the level.
   { name: "metadata.version", levelMin: 7, levelMax: 30, level: 30 },
   // Level 2 makes clients use transaction protocol 2 (KIP-890).
-  { name: "transaction.version", levelMin: 0, levelMax: 2, level: formatLevel >= LEVEL_OF_TRANSACTIONS ? 2 : 0 }
+  { name: "transaction.version", levelMin: 0, levelMax: 2, level: hasFeature({ formatLevel }, "transactions") ? 2 : 0 }
 ]
 
 /** The Java producer rereads the features only when this epoch has increased. */
-export const featuresEpochOf = (formatLevel: number): number => (formatLevel >= LEVEL_OF_TRANSACTIONS ? 1 : 0)
+export const featuresEpochOf = (formatLevel: number): number => (hasFeature({ formatLevel }, "transactions") ? 1 : 0)

@@ -2,9 +2,6 @@
 import { MiB } from "#core/model/byte-units.ts"
 
 export const agentLimits = {
-  /** How long a request waits for an upgraded cluster to raise its format level, and how often it checks. */
-  formatLevelWaitMs: 12_000,
-  formatLevelCheckMs: 50,
   /** The number of running or queued requests at which a connection's socket is paused. */
   requestsInFlightPerConnection: 64,
   /** The longest that a fetch waits, even if the client requests more. */

@@ -9,7 +9,13 @@
 import { limits } from "#core/model/limits.ts"
 import { DEFAULT_PLACEMENT_DEFINITION } from "./placement-config.ts"
 import { TRANSACTION_CONFIGS } from "./transaction-configs.ts"
-import { atLeast, configProblem, type ConfigType, type DynamicConfig } from "./config-definition.ts"
+import {
+  atLeast,
+  configProblem,
+  type ConfigType,
+  type DynamicConfig,
+  needsMissingFeature
+} from "./config-definition.ts"
 import { CONNECTION_CONFIGS, connectionConfigsProblem } from "./connection-limits.ts"
 import { KEPT_BROKER_CONFIGS, LISTENER_CONFIGS } from "./kept-broker-configs.ts"
 import { configLimits } from "./limits.ts"
@@ -144,7 +150,7 @@ export const brokerConfigsProblem = (
     ) ??
     refuse(
       "Agents of an older version may be running. These configs can be set a few minutes after the last agent is upgraded",
-      (name) => formatLevel < (dynamicConfigByName.get(name)!.formatLevel ?? 1)
+      (name) => needsMissingFeature(dynamicConfigByName.get(name)!, formatLevel)
     )
   )
 }
@@ -205,7 +211,7 @@ export const DYNAMIC_CONFIGS: ReadonlyArray<DynamicConfig> = [
     type: "int" as const,
     defaultValue: String(configLimits.producerIdExpirationMs),
     check: atLeast(1),
-    formatLevel: 2 as const,
+    feature: "kafkaConfigs" as const,
     doc: "How long the cluster keeps the state of an idle producer."
   },
   ...KEPT_BROKER_CONFIGS

@@ -4,6 +4,7 @@
  * Topics, brokers and groups have such configs (topic-config.ts, broker-config.ts, group-config.ts). The error messages
  * in all of these files match Kafka's, because clients and their test suites compare them.
  */
+import { type FeatureName, hasFeature } from "#core/log/format/format-level.ts"
 
 export type ConfigType = "boolean" | "string" | "int" | "short" | "long" | "double" | "list" | "class" | "password"
 
@@ -44,10 +45,10 @@ export interface DynamicConfig extends Omit<ConfigDefinition, "defaultValue"> {
   /** Restricts the config to single agents (`broker`), or to the whole cluster. */
   readonly scope?: "broker" | "cluster"
   /**
-   * The format level that the oldest running agent must support before this config can be set
+   * The feature that the oldest running agent must support before this config can be set
    * (core/log/state/oldest-agent.ts). Once it is set, an older agent would reject every later config change.
    */
-  readonly formatLevel?: 2 | 3 | 5
+  readonly feature?: FeatureName
 }
 
 /** Returns an error message, or undefined if the value is valid. `parsed` is the value as Kafka formats it. */
@@ -152,3 +153,6 @@ const PARSERS: Readonly<Record<ConfigType, (value: string) => Parsed>> = {
   class: parseText,
   password: parseText
 }
+
+export const needsMissingFeature = ({ feature }: Pick<DynamicConfig, "feature">, formatLevel: number): boolean =>
+  feature !== undefined && !hasFeature({ formatLevel }, feature)

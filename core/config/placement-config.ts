@@ -19,12 +19,12 @@ const isPlacement: Check = (parsed, name) =>
     ? invalid(name, parsed, "Value must be quorum, async or local:REGION")
     : undefined
 
-export const PLACEMENT_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "formatLevel"> = {
+export const PLACEMENT_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "feature"> = {
   name: PLACEMENT_CONFIG,
   type: "string",
   defaultValue: "quorum",
   check: isPlacement,
-  formatLevel: 5,
+  feature: "placements",
   doc:
     "Where the records are stored, and when they are acknowledged. quorum: when a quorum of regions has them. async: " +
     "when the writer's region has them, while the other copies follow. local:REGION: only in that region."
@@ -50,11 +50,11 @@ const DURABILITY = { local: 0, async: 1, quorum: 2 } as const
 export const lowersDurability = (before: Configs, after: Configs): boolean =>
   DURABILITY[placementOf(after).kind] < DURABILITY[placementOf(before).kind]
 
-export const INLINE_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "formatLevel"> = {
+export const INLINE_DEFINITION: ConfigDefinition & Pick<DynamicConfig, "feature"> = {
   name: INLINE_CONFIG,
   type: "boolean",
   defaultValue: "false",
-  formatLevel: 5,
+  feature: "transactions",
   doc:
     "Whether small batches are committed inside the commit log, without the flush interval and the PUT. The metadata " +
     "database then stores these records, so it must be as durable as the buckets."

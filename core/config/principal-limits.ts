@@ -7,6 +7,7 @@
 import { ANONYMOUS } from "#core/security/principal.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
 import { atLeast, type Check, type DynamicConfig, invalid } from "./config-definition.ts"
+import { type FeatureName } from "#core/log/format/format-level.ts"
 
 export const CONNECTIONS_PER_PRINCIPAL = "max.connections.per.principal"
 export const PRODUCERS_PER_PRINCIPAL = "max.producers.per.principal"
@@ -49,15 +50,15 @@ const withOverrides = (
   name: string,
   defaultValue: number,
   doc: string,
-  formatLevel: 3 | 5 = 3
+  feature: FeatureName = "security"
 ): ReadonlyArray<DynamicConfig> => [
-  { name, type: "int", defaultValue: String(defaultValue), check: atLeast(1), formatLevel, doc },
+  { name, type: "int", defaultValue: String(defaultValue), check: atLeast(1), feature, doc },
   {
     name: `${name}.overrides`,
     type: "string",
     defaultValue: "",
     check: overridesProblem,
-    formatLevel,
+    feature,
     doc: `Overrides ${name} for specific principals, as a semicolon-separated list of User:NAME:COUNT.`
   }
 ]
@@ -77,7 +78,7 @@ export const PRINCIPAL_CONFIGS: ReadonlyArray<DynamicConfig> = [
     TRANSACTIONAL_IDS_PER_PRINCIPAL,
     TRANSACTIONAL_IDS_DEFAULT,
     "The maximum number of transactional ids that one principal may create. An id counts until it expires.",
-    5
+    "transactions"
   )
 ]
 

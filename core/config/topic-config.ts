@@ -17,12 +17,14 @@ import {
   eachOneOf,
   invalid,
   listItems,
+  needsMissingFeature,
   oneOf,
   shownValue
 } from "./config-definition.ts"
 import { configLimits } from "./limits.ts"
+import { missingFeatureText } from "#core/log/format/format-level.ts"
 
-interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "formatLevel" | "isWithoutEffect"> {
+interface TopicConfig extends ConfigDefinition, Pick<DynamicConfig, "behind" | "feature" | "isWithoutEffect"> {
   /** The dynamic broker config that provides the default. */
   readonly brokerName?: string
 }
@@ -79,10 +81,9 @@ export const topicConfigLevelProblem = (
   formatLevel: number
 ): string | undefined => {
   const early = MERIDIAN_TOPIC_CONFIGS.find(
-    (config) => configs.has(config.name) && formatLevel < (config.formatLevel ?? 1)
+    (config) => configs.has(config.name) && needsMissingFeature(config, formatLevel)
   )
-  if (early === undefined) return undefined
-  return `${early.name} needs format level ${early.formatLevel}, which the cluster reaches a few minutes after its last agent is upgraded`
+  return early && missingFeatureText(early.feature!, early.name)
 }
 
 const NO_DEFAULTS: ReadonlyMap<string, string> = new Map()
@@ -402,7 +403,7 @@ const RECORD_VALIDATION_CONFIG: TopicConfig = {
   name: "meridian.record.validation.enable",
   type: "boolean",
   defaultValue: "true",
-  formatLevel: 5,
+  feature: "validationConfig",
   doc:
     "Whether the records of produced batches are decompressed and validated. If false, only the size, CRC and header " +
     "of a batch are checked, and a faulty producer can store records that consumers cannot read."

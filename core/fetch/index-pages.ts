@@ -22,7 +22,6 @@ import { type LogState, type PartitionState } from "#core/log/state/log-state.ts
 import { type DecodedPage, decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type AbortPage, decodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
 import { abortsStartOf } from "#core/log/state/transaction-log.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { abortPageKeyOf, generationAt, type PageKey, pageKeyOf } from "#core/log/state/generations.ts"
 import { currentPart, searchPages } from "#core/log/tail/current-pages.ts"
 import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
@@ -33,6 +32,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { fetchLimits } from "./limits.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export class IndexPageUnreadable extends Schema.TaggedError<IndexPageUnreadable>()("IndexPageUnreadable", {
   reason: Schema.Literals([
@@ -249,7 +249,7 @@ const search = (
   const reads = {
     find: (generation: number, request: IndexPageQuery) => query(state, runPagesOf(partition, generation), request),
     at: (generation: number, offset: number) => readStoredPage(state, runPagesOf(partition, generation), offset),
-    mayBeDeleted: state.state.formatLevel >= LEVEL_OF_STORAGE
+    mayBeDeleted: hasFeature(state.state, "storage")
   }
   return retryAfterSwap(partition, () => searchPages(reads, partition, wanted))
 }
@@ -264,7 +264,7 @@ const readStoredPage = Effect.fnUntraced(function* <Page extends StoredPage>(
   if (page !== undefined && offset < page.nextOffset) return page
   const { partition } = pages
   const what = { reason: "Missing", offset, cause: new Error("no page holds the offset") } as const
-  if (state.state.formatLevel < LEVEL_OF_STORAGE) return yield* failUnreadable(state, partition, what)
+  if (!hasFeature(state.state, "storage")) return yield* failUnreadable(state, partition, what)
   // A log entry that this agent has not applied yet may have made the page obsolete, so catch up with the log before
   // reporting the page as missing.
   const caughtUp = yield* Effect.result(state.barrier)

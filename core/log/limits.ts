@@ -317,6 +317,9 @@ export const logLimits = {
    * How often the sequencer checks for agents with an older format level, and how many agents it queries concurrently.
    */
   formatCheckMs: 5_000,
+  /** How long a request waits for an upgraded cluster to raise its format level, and how often it checks. */
+  formatLevelWaitMs: 12_000,
+  formatLevelCheckMs: 50,
   formatPingsAtOnce: 16,
   /**
    * An agent that finds that the database has lost rows tries for `lossNoteMs` to record the loss in the database. The

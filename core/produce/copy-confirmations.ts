@@ -10,7 +10,6 @@
  */
 import { Effect, Fiber, Latch, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_RISKS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { areQuorumMembers, REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
@@ -18,10 +17,11 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress, type SegmentWritten } from "#core/ports/segment-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** If this returns false, an async write must wait for its quorum. */
-export const mayCommitAtRisk = ({ formatLevel, atRisk }: LogState): boolean =>
-  formatLevel >= LEVEL_OF_RISKS && atRisk.size < logLimits.segmentsAtRiskMax
+export const mayCommitAtRisk = (state: LogState): boolean =>
+  hasFeature(state, "risks") && state.atRisk.size < logLimits.segmentsAtRiskMax
 
 interface Services {
   readonly log: Pick<CommitLog["Service"], "state" | "submit">

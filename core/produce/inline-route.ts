@@ -1,6 +1,5 @@
 /** Chooses between the inline lane and a segment lane for the batches of topics with `meridian.inline=true`. */
 import { type Effect } from "effect"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isInline } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
@@ -9,6 +8,7 @@ import { InlineBudget, type InlineRates } from "./inline-budget.ts"
 import { InlineLane } from "./inline-lane.ts"
 import { type Lane } from "./lanes.ts"
 import { type LaneServices } from "./segment-lane.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** Returns the reason why the database must not hold the only copy of records, with the fix, or undefined if it may. */
 export type InlineCheck = () => string | undefined
@@ -34,8 +34,7 @@ export const makeInlineRoute = (
   const isEnabled = options.inlineBytesPerSecond > 0
   return (batch, topicConfigs) => {
     if (!isInline(topicConfigs)) return undefined
-    const isPossible =
-      isEnabled && log.state.formatLevel >= LEVEL_OF_TRANSACTIONS && options.checkInline() === undefined
+    const isPossible = isEnabled && hasFeature(log.state, "transactions") && options.checkInline() === undefined
     if (isPossible && budget.admit(batch, monotonicMsOf(clock))) return lane
     metrics.counters.inlineFallbackBytes += batch.batch.length
     return undefined

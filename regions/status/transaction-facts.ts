@@ -1,10 +1,10 @@
 /** The transactions in the log state, for the status and for metrics [pure]. Every agent knows all of them. */
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { type StableOffsetLag } from "./cluster-status.ts"
 import { statusLimits } from "./limits.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface TransactionFacts {
   readonly isEnabled: boolean
@@ -41,7 +41,7 @@ export const transactionFacts = (state: TransactionSource, databaseMs: number): 
     }))
   const { waitingSinceMs } = state.unpacked
   return {
-    isEnabled: state.formatLevel >= LEVEL_OF_TRANSACTIONS,
+    isEnabled: hasFeature(state, "transactions"),
     transactionalIds: state.transactions.count,
     openCount: producers.length,
     oldest,

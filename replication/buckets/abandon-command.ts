@@ -13,7 +13,6 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
-import { LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command-check.ts"
 import { type Abandonment, type AbandonRegion } from "#core/log/features/risks/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
@@ -45,6 +44,7 @@ import {
 } from "./remaining-copies.ts"
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">
@@ -208,10 +208,8 @@ const findLostLocalIds = Effect.fnUntraced(function* (
     )
   }
   const lost = yield* Effect.mapError(findWithoutCopy(parts, live, { region, ...contents }), invalid)
-  if (lost.length > 0 && state.formatLevel < LEVEL_OF_LOST_COPIES) {
-    return yield* invalid(
-      `giving up single segments needs format level ${LEVEL_OF_LOST_COPIES}: upgrade all agents first`
-    )
+  if (lost.length > 0 && !hasFeature(state, "lostCopies")) {
+    return yield* invalid(missingFeatureText("lostCopies", "giving up single segments"))
   }
   return lost.map(({ segmentId }) => segmentId)
 })

@@ -21,7 +21,6 @@ import { PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { nextGeneration } from "#core/log/state/generations.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
@@ -34,6 +33,7 @@ import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
 import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface PlannerOptions {
   /** The value of the setting `compaction.keys.max`. */
@@ -232,7 +232,7 @@ const nextPlan = Effect.fnUntraced(function* (
   const mapped = yield* mapDirty(planner, tools, { partition, generation, dirtyOffset }, endOffset)
   if (mapped === undefined) return "later"
   const ends = { endOffset: cleanedEndOf(mapped, partition.highWatermark), goalOffset: endOffset }
-  const removesMarkers = tools.state.formatLevel >= LEVEL_OF_TRANSACTIONS
+  const removesMarkers = hasFeature(tools.state, "transactions")
   const pass = firstStep(last?.pass, { ...mapped, ...ends, removesMarkers }, config, times())
   return yield* draftPlan(tools, partition, settings, { generation, nextOffset: 0, pass })
 })

@@ -4,14 +4,13 @@
  * only duplicate it.
  *
  * Invariants:
- * - Nothing is collected until the log's format level has reached `LEVEL_OF_STORAGE`, because older agents assume that
+ * - Nothing is collected until the log's format level has reached `FEATURE_LEVELS.storage`, because older agents assume that
  *   segment lists are complete.
  * - The collector checks its log state against the database before it acts, because the database may have lost log
  *   entries that this agent has applied.
  */
 import { Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_INDEX_SUMMARIES, LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
@@ -30,6 +29,7 @@ import {
   runIncrementalRound
 } from "./round.ts"
 import { Waits } from "./waits.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export type CollectorParts = RoundParts
 
@@ -93,9 +93,9 @@ export const layer = (
 /** Runs one round of garbage collection. Returns the pause before the next round. */
 export const collectOnce = Effect.fnUntraced(function* (collector: Collector): Effect.fn.Return<number, RoundError> {
   const { parts } = collector
-  const { formatLevel } = parts.log.state
-  const isIncremental = formatLevel >= LEVEL_OF_INDEX_SUMMARIES
-  if (formatLevel < LEVEL_OF_STORAGE || (!isIncremental && !isLeader(parts))) return yield* skipRound(collector)
+  const { state } = parts.log
+  const isIncremental = hasFeature(state, "indexSummaries")
+  if (!hasFeature(state, "storage") || (!isIncremental && !isLeader(parts))) return yield* skipRound(collector)
   collector.doneAtMs ??= yield* monotonicMs
   if (isLeader(parts)) yield* collector.pages.deleteDue()
   return yield* isIncremental

@@ -18,7 +18,6 @@ import { Context, Effect, Layer } from "effect"
 import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { NameGuard } from "#core/agent/topics/name-guard.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
@@ -32,6 +31,7 @@ import { LIST_PRICES, priceKindOf } from "#replication/cost/prices.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/merge/transfer-allowance.ts"
 import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/move/move-progress.ts"
 import { type SetStorage, type StorageReport, type TopicStorage, buildStorageReport } from "./storage-report.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface StorageStatus extends StorageReport {
   readonly sets: ReadonlyArray<PricedSet>
@@ -132,7 +132,7 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     return { ...priced, liveTopics: topics.map(({ name }) => name).sort(), topics }
   })
   const moves = movesOf(log.state)
-  const whenEnabled = log.state.formatLevel < LEVEL_OF_STORAGE ? "waits for the format level" : "on"
+  const whenEnabled = hasFeature(log.state, "storage") ? "on" : "waits for the format level"
   return {
     ...report,
     sets,

@@ -1,7 +1,7 @@
 /** Derives the size of merge plans from the resources that an agent has for rewrites [pure]. */
 import { type Settings } from "#core/config/settings.ts"
-import { LEVEL_OF_LARGE_PLANS } from "#core/log/format/format-level.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export type MergeSettings = Pick<Settings, "mergeDelayMs" | "rewriteMemoryBytes" | "rewriteBytesPerSecond">
 
@@ -15,7 +15,7 @@ export interface MergeSizes {
 export const mergeSizesOf = (settings: MergeSettings, formatLevel: number): MergeSizes => {
   const { mergePlanBytes, mergePlanRuns, mergePlanRunsMax, mergePlanSlicesMax, mergePlanSeconds } = rewriteLimits
   // Agents of older versions read a whole plan into memory.
-  if (formatLevel < LEVEL_OF_LARGE_PLANS) {
+  if (!hasFeature({ formatLevel }, "largePlans")) {
     return { sliceBytes: mergePlanBytes, planBytes: mergePlanBytes, planRuns: mergePlanRuns }
   }
   const timelyBytes = Math.max(mergePlanBytes, settings.rewriteBytesPerSecond * mergePlanSeconds)

@@ -11,13 +11,11 @@ import {
   simpleArguments,
   unavailable
 } from "#core/agent/cluster-commands.ts"
-import { reachesLevel } from "#core/agent/security/security-tables.ts"
 import { type AuditFields } from "#core/authorization/change-audit.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type ConfigResource } from "#core/log/format/command.ts"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import {
   fedBackTopicsOf,
   holdOf,
@@ -81,6 +79,7 @@ import { type VerifiedPartition, verifyPartition } from "./verify/verify.ts"
 import { type MirrorPlan } from "#regions/status/mirror-plan.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 export interface MirrorSummary {
   readonly name: string
@@ -161,12 +160,8 @@ interface Cluster extends MirrorServices, Pick<Mirrors["Service"], "open" | "rep
 
 type Act<Response> = (cluster: Cluster, args: CommandArguments) => Effect.Effect<Response, Failure, Scope.Scope>
 
-const requireSourceWrites = ({ log }: Cluster, feature: string): Effect.Effect<void, CommandRefused> =>
-  log.state.formatLevel >= LEVEL_OF_SOURCE_WRITES
-    ? Effect.void
-    : invalid(
-        `${feature}: needs format level ${LEVEL_OF_SOURCE_WRITES}, which the cluster reaches some minutes after its last agent is upgraded`
-      )
+const requireSourceWrites = ({ log }: Cluster, subject: string): Effect.Effect<void, CommandRefused> =>
+  Effect.mapError(requireFeature(log.state, "sourceWrites", subject), invalid)
 
 const asInvalid = (error: Failure): CommandRefused => invalid(failureText(error))
 
@@ -203,11 +198,7 @@ const apply: Act<MirrorResponses["apply"]> = Effect.fnUntraced(function* (cluste
   const preview = withPlacementChanges(checked, log.state, document, { allowsUnpin })
   const placement = placementIn(storedDocumentOf(log.state, document.name))
   if (isDryRun === true || preview.problems.length > 0) return { preview, applied: undefined }
-  if (!(yield* reachesLevel(log))) {
-    return yield* unavailable(
-      "the cluster does not support mirrors yet: they become available some minutes after the last agent is upgraded (format.upgrade.delay.ms)"
-    )
-  }
+  yield* Effect.mapError(requireFeature(log.state, "mirrors", "a mirror"), unavailable)
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
   yield* storeDocument(cluster, document, { source, placement })
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }

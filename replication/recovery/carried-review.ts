@@ -6,7 +6,6 @@
  *   if the batch was a retry. Carried records have no producer id, and equal contents are no proof, so both are kept.
  */
 import { Effect } from "effect"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -21,6 +20,7 @@ import { offsetsText, reportDoubt } from "./doubts.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type Checking } from "./sequence-check.ts"
 import { promotionNotesOf, type Scan, visitLoggedBatches } from "./source-records.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** By fingerprint: the offset of a carried record, and whether this recovery has restored it. */
 type CarriedRecords = Map<string, { readonly offset: number; readonly isNew: boolean }>
@@ -80,7 +80,7 @@ const storeRanges = Effect.fnUntraced(function* (
     const fix = `run \`meridian mirror carry-over ${mirror} --topic ${name}\` on agents of version 0.4.0 or later`
     yield* parts.report(`${name}/${partition.partition} may lack late records of its source: ${fix}\n`)
     // Agents of version 0.3.0 ignore the ranges.
-    return yield* parts.state.formatLevel > LEVEL_OF_SOURCE_WRITES ? Effect.void : parts.requireConsent
+    return yield* hasFeature(parts.state, "switchedProducers") ? Effect.void : parts.requireConsent
   }
   for (const { fromOffset, nextOffset } of ranges) {
     const text = `source ${offsetsText(fromOffset, nextOffset)} are restored, but a carry-over would repeat them`

@@ -18,7 +18,6 @@
 import { hash } from "node:crypto"
 import { Effect } from "effect"
 import { type CarriedRun, type RunSummary } from "#core/log/format/command.ts"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -44,6 +43,7 @@ import {
 } from "./source-records.ts"
 import { storedPartitionOf } from "./transaction-progress.ts"
 import { type Visibility } from "./visibility.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface CarryParts extends CopyParts, Omit<ReaderParts, "state">, Pick<Visibility, "lacksBucket"> {
   /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */
@@ -95,7 +95,7 @@ export const withStepsOfCopies = Effect.fnUntraced(function* (
   segment: FoundSegment
 ): Checking<FoundSegment> {
   const { state } = parts
-  if (state.formatLevel < LEVEL_OF_SOURCE_WRITES) return segment
+  if (!hasFeature(state, "sourceWrites")) return segment
   const runs = [...segment.runs]
   for (const [index, run] of segment.runs.entries()) {
     const partition = storedPartitionOf(state, run)

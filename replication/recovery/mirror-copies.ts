@@ -7,7 +7,6 @@
  */
 import { Effect } from "effect"
 import { type ForwardedBatch, type RunSummary } from "#core/log/format/command.ts"
-import { LEVEL_OF_SOURCE_WRITES, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -31,6 +30,7 @@ import { copiedRunFrom, type FoundSegment, nextOffsetOf, NO_PRODUCER } from "./f
 import { type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
 import { type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface CopyParts extends LoaderParts, BackupFacts {
   readonly state: MutableLogState
@@ -78,7 +78,7 @@ export const resolveAuthor = Effect.fnUntraced(function* (
   // Below format level 5, only a mirror writes transactional batches.
   const isTransactional = segment.runs.some(({ batches }) => batches[0]!.transaction !== undefined)
   const isFirst = partitions.every((partition) => partition?.highWatermark === 0)
-  let isCopy = isTransactional && isFirst && state.formatLevel < LEVEL_OF_TRANSACTIONS && !parts.hasPacks
+  let isCopy = isTransactional && isFirst && !hasFeature(state, "transactions") && !parts.hasPacks
   for (const [index, partition] of partitions.entries()) {
     if (partition === undefined) continue
     if (!mayHaveCopies(parts, partition) || (yield* readFirstCrc(parts, partition)) !== segment.firstCrcs[index]) {
@@ -227,7 +227,7 @@ const withForwardedSequences = (
   batches: ReadonlyArray<ForwardedBatch>
 ): RunSummary => {
   const topic = state.topicById(run.topicId)
-  if (topic === undefined || batches.length === 0 || state.formatLevel < LEVEL_OF_SOURCE_WRITES) return run
+  if (topic === undefined || batches.length === 0 || !hasFeature(state, "sourceWrites")) return run
   const firstTerm = promotionOf(state, topic)?.term ?? termOf(topic)
   const terms = Array.from({ length: 1 + recoveryLimits.recoveryRollbacksMax }, (_, rollbacks) => firstTerm + rollbacks)
   const forwarded = batches

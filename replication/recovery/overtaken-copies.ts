@@ -13,7 +13,6 @@
  */
 import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { isOutputId, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
@@ -28,6 +27,7 @@ import { bytesOfRun, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { readAgain } from "./segment-loader.ts"
 import { type Checking } from "./sequence-check.ts"
 import { copiedOffsetOf, lastShiftOf, promotionNotesOf } from "./source-records.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface Copy {
   readonly segment: FoundSegment
@@ -130,7 +130,7 @@ const carry = Effect.fnUntraced(function* <E>(
   const { key } = segment.stored
   const shift = lastShiftOf(state, partition)
   const batches = yield* readSourceBatches(parts, copy, firstOffset, shift)
-  if (hasTransactions(batches) || (state.formatLevel < LEVEL_OF_SOURCE_WRITES && !parts.hasPacks)) {
+  if (hasTransactions(batches) || (!hasFeature(state, "sourceWrites") && !parts.hasPacks)) {
     const why = `records of producers have overtaken the mirror's copy in ${key}`
     yield* reportDoubt(parts, partition, `${offsets} are missing: ${why}. Carry them over from the source`)
     return false

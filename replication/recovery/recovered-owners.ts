@@ -19,7 +19,6 @@
  * stopped and run again could not tell otherwise that the topic needs one.
  */
 import { Effect } from "effect"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import {
   lastPromotionOf,
@@ -36,6 +35,7 @@ import { buildPromotionNote } from "../mirror/promotion/promoted-topics.ts"
 import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
 import { configsAfter } from "../mirror/ownership/topic-changes.ts"
 import { replaceTopicConfigs, type TopicParts } from "./recovered-topics.ts"
+import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 
 interface OwnerParts extends TopicParts {
   /** Whether the buckets have packs, which prove that the lost log had reached format level 5. */
@@ -44,8 +44,7 @@ interface OwnerParts extends TopicParts {
 
 type Changing = Effect.fn.Return<void, RecoveryFailed>
 
-const allowsRollbacks = ({ state, hasPacks }: OwnerParts): boolean =>
-  state.formatLevel >= LEVEL_OF_SOURCE_WRITES || hasPacks
+const allowsRollbacks = ({ state, hasPacks }: OwnerParts): boolean => hasFeature(state, "sourceWrites") || hasPacks
 
 /** Ends the mirroring of a topic as `meridian mirror promote` does. Open transactions are aborted when the recovery ends. */
 export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topic: TopicState): Changing {
@@ -65,7 +64,7 @@ export const promoteTopic = Effect.fnUntraced(function* (parts: OwnerParts, topi
     yield* recovery.submit(buildPromotionRecord(state, topic, { isFedBack: false }))
   }
   const mayHaveReturned = allowsRollbacks(parts)
-  if (mayHaveReturned) yield* recovery.submit({ kind: "raise-format", level: LEVEL_OF_SOURCE_WRITES })
+  if (mayHaveReturned) yield* recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.sourceWrites })
   yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror, mayHaveReturned }))
   ledger.topicPromoted(topic.topicId, mirror)
 })
@@ -75,7 +74,7 @@ export const holdCopiedTopic = Effect.fnUntraced(function* (parts: OwnerParts, t
   if (!parts.topicNames.has(topic.topicId) || ownershipOf(topic).kind !== "local" || !allowsRollbacks(parts)) return
   const mirror = claimsOn(parts.state, topic.name)[0]?.document.name
   if (mirror === undefined) return
-  yield* parts.recovery.submit({ kind: "raise-format", level: LEVEL_OF_SOURCE_WRITES })
+  yield* parts.recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.sourceWrites })
   yield* replaceTopicConfigs(parts, topic, configsAfter(topic, { kind: "recover", mirror, mayHaveReturned: true }))
 })
 

@@ -15,7 +15,6 @@
  */
 import { Effect } from "effect"
 import { type RunSummary } from "#core/log/format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -36,6 +35,7 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
 import { type Pinned, type RecoveryLedger } from "./ledger.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 export type TopicNames = ReadonlyMap<Uuid, string>
 
@@ -183,7 +183,7 @@ export const setPin = Effect.fnUntraced(function* (
   const placement = placementText(region === undefined ? { kind: "quorum" } : { kind: "local", region })
   const configs = new Map(topic.configs).set(PLACEMENT_CONFIG, placement)
   configs.delete(INLINE_CONFIG)
-  yield* parts.recovery.submit({ kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
+  yield* parts.recovery.submit({ kind: "raise-format", level: FEATURE_LEVELS.transactions })
   const pausedMirror = yield* pauseOpposingMirror(parts, topic, placement)
   yield* replaceTopicConfigs(parts, topic, configs)
   return { topic: topic.name, region, pausedMirror }

@@ -14,7 +14,6 @@
  */
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { outputIdOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
@@ -43,6 +42,7 @@ import { isAnyCompacted, type Source, sourcesOf } from "./output-search.ts"
 import { type PinParts, restorePins } from "./restored-pins.ts"
 import { putOrReplace } from "./segment-loader.ts"
 import { type PartitionLoss } from "./survey.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RefillParts extends PinParts {
   readonly store: MetadataStore["Service"]
@@ -72,7 +72,7 @@ export const refillAll = Effect.fnUntraced(function* (
     )
   }
   const losses = found.losses.filter(({ unreadable }) => unreadable.length > 0)
-  if (losses.length === 0 && !(found.isOld && state.formatLevel >= LEVEL_OF_STORAGE)) return
+  if (losses.length === 0 && !(found.isOld && hasFeature(state, "storage"))) return
   yield* recovery.flush
   yield* restorePins(parts, losses, false)
   for (const loss of losses) yield* refill(parts, loss)

@@ -19,7 +19,6 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type CommitBatches } from "#core/log/format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -50,6 +49,7 @@ import {
 } from "./transaction-progress.ts"
 import { abortOf, isRival } from "./transactional-batches.ts"
 import { type Visibility } from "./visibility.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface TransactionParts extends SequenceParts, DoubtParts, Pick<Visibility, "lostSets" | "lacksBucket"> {
   readonly state: MutableLogState
@@ -245,7 +245,7 @@ export const abortEmptyTransactions = ({ state, recovery }: TransactionParts): E
 /** Aborts the transactions for which no marker was found, and expires all transactional ids. */
 export const fenceProducers = Effect.fnUntraced(function* (parts: TransactionParts): Checking<void> {
   const { state, recovery, ledger } = parts
-  if (state.formatLevel < LEVEL_OF_TRANSACTIONS) return
+  if (!hasFeature(state, "transactions")) return
   const aborts = state.transactions.openValues().map((producer) => abortOf(producer, []))
   for (const { topicId, configs, partitions } of state.storedTopics()) {
     for (const { partition, transactions, producers } of isMirrored({ configs }) ? [] : partitions) {

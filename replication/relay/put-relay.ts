@@ -10,7 +10,6 @@
  */
 import { Clock, Deferred, Effect, Fiber, Layer, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_FORWARDED_PUTS } from "#core/log/format/format-level.ts"
 import { SegmentCommits } from "#core/log/segment-commits.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { MiB } from "#core/model/byte-units.ts"
@@ -33,6 +32,7 @@ import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { bucketToForward, type MeasuredBucket } from "./relay-choice.ts"
 import { forwardingLimits } from "./limits.ts"
 import { type ForwardingOptions } from "./put-server.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface ForwarderOptions extends ForwardingOptions {
   readonly shard: number
@@ -92,8 +92,8 @@ const write = Effect.fnUntraced(function* (forwarder: Forwarder, address: Segmen
 
 const routeOf = (forwarder: Forwarder): Route | undefined => {
   const { state, avoided, region } = forwarder
-  const { holder, formatLevel } = state
-  if (holder === undefined || holder.region === region || formatLevel < LEVEL_OF_FORWARDED_PUTS) return undefined
+  const { holder } = state
+  if (holder === undefined || holder.region === region || !hasFeature(state, "forwardedPuts")) return undefined
   if (avoided?.session === holder.session && monotonicMsOf(forwarder.clock) < avoided.untilMs) return undefined
   const agent = forwarder.directory.members().find(({ session }) => session === holder.session)
   const bucket = bucketToForward(forwarder.bucketSets.get(QUORUM_SET)!, forwarder.status.buckets(), holder.region)

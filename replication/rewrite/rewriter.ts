@@ -7,7 +7,6 @@ import { listItems } from "#core/config/config-definition.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { REWRITE_KINDS } from "#core/log/features/rewrites/format.ts"
 import { localSetOf, QUORUM_SET } from "#core/model/topic-placement.ts"
@@ -38,6 +37,7 @@ import { makePlanner, type Planner } from "./rewrite-planning.ts"
 import { makeTools } from "./rewrite-tools.ts"
 import { makeWorker } from "./rewrite-worker.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RewriterOptions {
   /** The topology's regions. They are needed only if a region has `agents: false`. */
@@ -141,7 +141,7 @@ const runAfterEachStep = Effect.fnUntraced(function* (log: CommitLog["Service"],
   const check = Effect.gen(function* () {
     yield* Effect.timeoutOption(stepped.await, rewriteLimits.rewriteCheckMs)
     stepped.closeUnsafe()
-    if (log.state.formatLevel >= LEVEL_OF_STORAGE) yield* work
+    if (hasFeature(log.state, "storage")) yield* work
     return true
   }).pipe(Effect.catchDefect((defect) => Effect.fail({ message: String(defect) })))
   const pauseMs = (_checkMs: number, isDone: boolean | undefined): number =>

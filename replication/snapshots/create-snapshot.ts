@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
 import { type RequestedTopic, type SnapshotRequest } from "#core/log/features/snapshots/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -18,6 +17,7 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { rangesOf, type SnapshotRanges } from "./snapshot-report.ts"
+import { missingFeatureText } from "#core/log/format/format-level.ts"
 
 export interface SnapshotCluster {
   readonly log: CommitLog["Service"]
@@ -152,12 +152,10 @@ const request = Effect.fnUntraced(function* (
       case "unknown-topic":
         return yield* invalid("--topic: one of the topics has just been deleted")
       case "too-early":
-        return yield* invalid(TOO_EARLY)
+        return yield* invalid(missingFeatureText("snapshots", "a snapshot"))
     }
   }
 })
-
-export const TOO_EARLY = `snapshots need format level ${LEVEL_OF_SNAPSHOTS}, which the cluster reaches after all agents are upgraded`
 
 const fullText = ({ snapshots }: LogState): string =>
   `a cluster can have ${logLimits.snapshotsMax} snapshots with ${logLimits.snapshotPartitionsMax} partitions in all, ` +

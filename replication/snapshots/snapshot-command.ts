@@ -3,11 +3,11 @@ import { Context, Effect, Layer } from "effect"
 import { type CommandArguments, type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
 import { agentLimits } from "#core/agent/limits.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_SNAPSHOTS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { CREATE_MS_MAX, type Created, createSnapshot, type SnapshotCluster, TOO_EARLY } from "./create-snapshot.ts"
+import { CREATE_MS_MAX, type Created, createSnapshot, type SnapshotCluster } from "./create-snapshot.ts"
 import { rangesOf, type SnapshotRanges, type SnapshotSummary, summaryOf } from "./snapshot-report.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 export interface SnapshotResponses {
   readonly create: Created
@@ -55,7 +55,7 @@ export const runSnapshotCommand = Effect.fnUntraced(function* (
   switch (action) {
     case "create":
       // The sequencer may be of an older version, which cannot decode the request.
-      if (state.formatLevel < LEVEL_OF_SNAPSHOTS) return yield* invalid(TOO_EARLY)
+      yield* Effect.mapError(requireFeature(state, "snapshots", "a snapshot"), invalid)
       return yield* createSnapshot(cluster, name, args)
     case "show":
       if (snapshot !== undefined) return rangesOf(state, snapshot)

@@ -1,17 +1,17 @@
 /** Drives an in-process cluster (cluster.ts) through index flushes and rewrites, for tests and benchmarks. */
 import { Effect } from "effect"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { untilEffect } from "../support/until.ts"
 import { REGIONS, type TestCluster } from "./cluster.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Agents = Pick<TestCluster, "agents" | "metadata">
 
 /** Waits until the log's format level allows rewrites, and every agent knows all others. */
 export const readyToRewrite = ({ agents }: TestCluster): Effect.Effect<void> =>
   untilEffect("the log allows rewrites and the agents know each other", () =>
-    agents.every(({ log, memberCount }) => log.state.formatLevel >= LEVEL_OF_STORAGE && memberCount() === agents.length)
+    agents.every(({ log, memberCount }) => hasFeature(log.state, "storage") && memberCount() === agents.length)
   )
 
 /** Moves all runs to index pages, and waits until every agent has applied the change. */

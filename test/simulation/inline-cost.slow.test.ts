@@ -5,7 +5,6 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
@@ -21,6 +20,7 @@ import { World } from "./engine/world.ts"
 import { SELDOM } from "./plan.ts"
 import { SimClient } from "./workload/client.ts"
 import { createTopicsRequest } from "./workload/topics.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const MINUTE_MS = 60_000
 const MONTH_MS = 730 * 60 * MINUTE_MS
@@ -106,7 +106,7 @@ it.effect(
       const counts = countRequests(cluster)
       const states = () => cluster.agents.map(({ running }) => running?.log.state)
       cluster.start()
-      world.runUntil(MINUTE_MS, () => states().every((state) => state?.formatLevel >= LEVEL_OF_TRANSACTIONS))
+      world.runUntil(MINUTE_MS, () => states().every((state) => state?.formatLevel >= FEATURE_LEVELS.transactions))
       const clients = REGIONS.map((region) => connect(cluster, region))
       const topic = { name: "trickle", partitions: PARTITIONS, configs: { "meridian.inline": "true" } }
       clients[0].process.fork(Effect.orDie(clients[0].ask(CreateTopics, 7, createTopicsRequest([topic]))))

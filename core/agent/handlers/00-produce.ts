@@ -25,7 +25,6 @@
  */
 import { Effect, Fiber } from "effect"
 import { transactionalIdResource } from "#core/security/acl.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type WorkerLost } from "#core/ports/workers.ts"
 import { RequestValidator } from "#core/produce/admission/request-validator.ts"
@@ -50,6 +49,7 @@ import { allRefused, fillInOutcomes, respond, type TopicResponses } from "#core/
 import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
 import { isProducerOf, transactionalProducerIdsOf } from "#core/produce/admission/transactional-batches.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (request, context, access) => {
   const { acks, transactionalId } = request
@@ -172,8 +172,7 @@ const logTransactionRefusal = (
   outcomes: ReadonlyArray<BatchOutcome>
 ): Effect.Effect<void> => {
   const transactionalId = request.transactionalId!
-  if (log.state.formatLevel < LEVEL_OF_TRANSACTIONS)
-    return refusals.transactionBeforeFormatLevel(context, transactionalId)
+  if (!hasFeature(log.state, "transactions")) return refusals.transactionBeforeFormatLevel(context, transactionalId)
   const isTooLarge = outcomes.some((outcome) => "result" in outcome && outcome.result === "transactionTooLarge")
   return isTooLarge ? refusals.transactionTooLarge(context, transactionalId) : Effect.void
 }

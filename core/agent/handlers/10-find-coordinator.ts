@@ -37,6 +37,7 @@ import { defaultReplicationFactor } from "../topics/replicas.ts"
 import { groupResource, transactionalIdResource } from "#core/security/acl.ts"
 import { authorizeEach, GROUP_DENIED, TRANSACTIONAL_ID_DENIED } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1
@@ -121,7 +122,11 @@ const OFFSETS_TOPIC_CONFIGS = [
 const ensureOffsetsTopic = (services: AgentServices, listener: string): Effect.Effect<void> => {
   const { log, entropy, settings } = services
   const { state } = log
-  if (state.topicByName(CONSUMER_OFFSETS) !== undefined || levelOfOldestAgent(state) < 2) return Effect.void
+  if (
+    state.topicByName(CONSUMER_OFFSETS) !== undefined ||
+    !hasFeature({ formatLevel: levelOfOldestAgent(state) }, "kafkaConfigs")
+  )
+    return Effect.void
   const command = {
     kind: "create-topic" as const,
     topicId: topicIdOf(entropy.uuid(), defaultReplicationFactor(services, listener)),

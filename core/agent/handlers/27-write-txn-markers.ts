@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { auditChange } from "#core/authorization/change-audit.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { isValidIdentity } from "#core/log/features/transactions/format.ts"
 import { errorOfAbortMarker } from "#core/log/kafka-error.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -21,6 +20,7 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { type Certainty, confirmState, findPartition } from "#core/server/topic-lookup.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Marker = RequestOf<typeof WriteTxnMarkers>["markers"][number]
 
@@ -59,7 +59,7 @@ const writeMarker = Effect.fnUntraced(function* (
   if (typeof found === "number") return found
   if (isCommit) return yield* Effect.as(refusals.commitMarker(context), errorCodes.INVALID_REQUEST)
   if (!isValidIdentity({ producerId, producerEpoch })) return errorCodes.INVALID_PRODUCER_EPOCH
-  if (log.state.formatLevel < LEVEL_OF_TRANSACTIONS) {
+  if (!hasFeature(log.state, "transactions")) {
     return yield* Effect.as(refusals.transactionBeforeFormatLevel(context, ""), errorOfAbortMarker("too-early"))
   }
   yield* auditChange("audit.abort_transaction", context, { topic: name, partition, producerId, producerEpoch })

@@ -7,7 +7,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { LEVEL_OF_LEADER_EPOCHS } from "#core/log/format/format-level.ts"
 import {
   type EndTransaction,
   type ExtendTransaction,
@@ -25,6 +24,7 @@ import { type RequestContext } from "#core/server/reply.ts"
 import { type AgentServices } from "../handler.ts"
 import { agentLimits } from "../limits.ts"
 import { waitForClose } from "./close-wait.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export type ProducerCommand = InitProducer | ExtendTransaction | EndTransaction
 
@@ -79,8 +79,8 @@ export const isRetryUnsafe = (state: LogState, context: RequestContext, command:
     : command.kind === "extend-transaction" && mayOmitRecordsInRetry(state, context)
 
 /** An old agent may have given the client several leaders, which a new agent would replace before the retry. */
-const mayOmitRecordsInRetry = ({ formatLevel }: LogState, { client }: RequestContext): boolean =>
-  formatLevel < LEVEL_OF_LEADER_EPOCHS && client.traits.has("needsSingleLeader")
+const mayOmitRecordsInRetry = (state: LogState, { client }: RequestContext): boolean =>
+  !hasFeature(state, "leaderEpochs") && client.traits.has("needsSingleLeader")
 
 const addsGroup = (command: ProducerCommand): boolean =>
   command.kind === "extend-transaction" && command.groupIds.length > 0

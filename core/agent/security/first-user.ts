@@ -8,7 +8,6 @@
 import { randomBytes } from "node:crypto"
 import { Effect, Result } from "effect"
 import { auditCredentials } from "./credential-changes.ts"
-import { reachesLevel } from "./security-tables.ts"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { credentialIdsIn, credentialProblem, credentialRowOf, DECOY_KEY } from "#core/security/credentials.ts"
@@ -18,6 +17,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { credentialsOf } from "#core/security/password-credentials.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentLimits } from "../limits.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 const FIELD = "security.firstUser"
 
@@ -44,11 +44,7 @@ const hasUser = ({ state }: SecurityLog): boolean =>
 
 const attempt = Effect.fnUntraced(function* (log: SecurityLog, user: FirstUser): Effect.fn.Return<void, string> {
   const password = yield* Effect.mapError(user.readPassword, ({ message }) => message)
-  if (!(yield* reachesLevel(log))) {
-    return yield* Effect.fail(
-      "users can be stored only once format.upgrade.delay.ms has passed since the last agent was upgraded"
-    )
-  }
+  yield* requireFeature(log.state, "security", "storing a user")
   const credentials = credentialsOf({ user: user.name, password, iterations: saslLimits.iterationsMin })
   const problem = credentials.map(credentialProblem).find((each) => each !== undefined)
   if (problem !== undefined) return yield* Effect.fail(`${FIELD}.name: ${problem}`)

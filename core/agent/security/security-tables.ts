@@ -4,23 +4,21 @@
  * Up to `logLimits.securityRowsPerCommand` rows change atomically. If a larger change fails, part of it may have been
  * applied, and it is safe to repeat.
  */
-import { Effect } from "effect"
+import { Effect, Result } from "effect"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
 import { type SecurityTableName } from "#core/log/format/command.ts"
-import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type BySecurityTable, rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
-import { waitForFormatLevel } from "../format-level-wait.ts"
+import { missingFeatureText } from "#core/log/format/format-level.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 type Log = Pick<SecurityLog, "state" | "submit">
 
 const NOUNS: BySecurityTable<string> = { credentials: "credentials", acls: "ACLs" }
-
-const LEVEL_TOO_LOW =
-  "the cluster does not store users and ACLs yet. It starts to do so format.upgrade.delay.ms after the last agent upgrade or change of sequencer. Lower that setting to shorten the wait"
+const SUBJECT = "storing users and ACLs"
 
 /** Returns why the row cannot be stored, or undefined if it can. */
 export const rowProblem = (table: SecurityTableName, [key, value = ""]: SecurityRow): string | undefined => {
@@ -39,16 +37,14 @@ export const changeSecurityRows = Effect.fnUntraced(function* (
   if (distinct.length === 0) return DONE
   const problem = distinct.map((row) => rowProblem(table, row)).find((each) => each !== undefined)
   if (problem !== undefined) return refusal(errorCodes.INVALID_REQUEST, problem)
-  if (!(yield* reachesLevel(log))) return refusal(errorCodes.UNSUPPORTED_VERSION, LEVEL_TOO_LOW)
+  const gate = yield* Effect.result(requireFeature(log.state, "security", SUBJECT))
+  if (Result.isFailure(gate)) return refusal(errorCodes.UNSUPPORTED_VERSION, gate.failure)
   for (let first = 0; first < distinct.length; first += logLimits.securityRowsPerCommand) {
     const outcome = yield* changeTogether(log, table, distinct.slice(first, first + logLimits.securityRowsPerCommand))
     if (outcome !== DONE) return outcome
   }
   return DONE
 })
-
-/** Waits briefly for the format level that is required to store users and ACLs, and returns whether the log has it. */
-export const reachesLevel = ({ state }: Log): Effect.Effect<boolean> => waitForFormatLevel(state, LEVEL_OF_SECURITY)
 
 const changeTogether = Effect.fnUntraced(
   function* (log: Log, table: SecurityTableName, rows: ReadonlyArray<SecurityRow>) {
@@ -57,7 +53,8 @@ const changeTogether = Effect.fnUntraced(
       const { result } = yield* log.submit({ kind: "change-security", table, changes })
       if (result === "changed") return DONE
       if (result === "full") return refusal(errorCodes.POLICY_VIOLATION, fullText(table))
-      if (result === "too-early") return refusal(errorCodes.UNSUPPORTED_VERSION, LEVEL_TOO_LOW)
+      if (result === "too-early")
+        return refusal(errorCodes.UNSUPPORTED_VERSION, missingFeatureText("security", SUBJECT))
     }
     return refusal(errorCodes.REQUEST_TIMED_OUT, `the ${NOUNS[table]} keep being changed concurrently: try again`)
   },

@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { LEVEL_OF_LOST_COPIES } from "#core/log/format/format-level.ts"
 import { type PartitionRange } from "#core/log/features/risks/format.ts"
 import { type EndTransaction, isSameIdentity } from "#core/log/features/transactions/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -17,6 +16,7 @@ import { rangesSince } from "#core/log/state/producer-states.ts"
 import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { probeSoleCopies } from "#core/produce/retries/copy-probe.ts"
 import { type AgentServices } from "../handler.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** Returns the command to submit, or undefined if the commit must wait. */
 export const checkCommit = Effect.fnUntraced(function* (
@@ -25,8 +25,8 @@ export const checkCommit = Effect.fnUntraced(function* (
 ): Effect.fn.Return<EndTransaction | undefined, CommitLogError> {
   const { state, lease } = services.log
   // An ordinary barrier would fail during a database failover, and kafkajs does not retry a failed commit.
-  if (state.formatLevel < LEVEL_OF_LOST_COPIES) yield* lease.renew
-  const checked = state.formatLevel < LEVEL_OF_LOST_COPIES ? command : { ...command, checkedSeq: state.seq }
+  if (!hasFeature(state, "lostCopies")) yield* lease.renew
+  const checked = hasFeature(state, "lostCopies") ? { ...command, checkedSeq: state.seq } : command
   const ranges = rangesInOneRegion(state, command)
   return ranges.length === 0 || (yield* Effect.isSuccess(probeSoleCopies(services, ranges))) ? checked : undefined
 })

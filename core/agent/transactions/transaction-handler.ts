@@ -11,7 +11,6 @@
  */
 import { Effect, Schedule } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import {
   isValidIdentity,
   NO_PRODUCER,
@@ -29,10 +28,10 @@ import { transactionalIdResource } from "#core/security/acl.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { type RequiredPermission } from "../security/access-rule.ts"
 import { checkCommit } from "./commit-check.ts"
-import { waitForFormatLevel } from "../format-level-wait.ts"
 import { type AgentServices } from "../handler.ts"
 import { isRetryUnsafe, type ProducerCommand, submitUnlessLate } from "../late-requests/transactions.ts"
 import { agentLimits } from "../limits.ts"
+import { requireFeature } from "#core/log/require-feature.ts"
 
 /** The identity is the one that the producer must use from now on. With an error, it is -1 and -1. */
 export interface TransactionReply extends ProducerIdentity {
@@ -70,7 +69,7 @@ export const waitForTransactions = Effect.fnUntraced(function* (
   context: RequestContext,
   transactionalId: string
 ) {
-  if (yield* waitForFormatLevel(log.state, LEVEL_OF_TRANSACTIONS)) return true
+  if (yield* Effect.isSuccess(requireFeature(log.state, "transactions", "a transaction"))) return true
   yield* refusals.transactionBeforeFormatLevel(context, transactionalId)
   return false
 })

@@ -17,7 +17,7 @@ import { restoreSections } from "./checkpoint-sections.ts"
 import { logLimits } from "../limits.ts"
 import { type ConfigResource, type Configs, SECURITY_TABLES } from "../format/command.ts"
 import { type Configured, type LogEffect, type LogStartMoved } from "../format/effect.ts"
-import { LEVEL_OF_STORAGE } from "../format/format-level.ts"
+import { hasFeature } from "../format/format-level.ts"
 import { type MutableLogState, type AppliedEntry } from "../state/log-state.ts"
 import { TopicLog } from "../state/topic-log.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
@@ -185,7 +185,7 @@ const whyNotTopic = (
   const { topicId } = created
   const topic = state.storedTopicById(topicId)
   if (topic === undefined) return undefined
-  if (topic.name !== created.name && formatLevel < LEVEL_OF_STORAGE)
+  if (topic.name !== created.name && !hasFeature({ formatLevel }, "storage"))
     return `topic ${topicId} is named ${topic.name}, but ${created.name} in the checkpoint`
   if (topic.partitions.length > partitions.length) return `topic ${topicId} has fewer partitions in the checkpoint`
   for (const { partition, highWatermark, logStartOffset } of topic.partitions) {

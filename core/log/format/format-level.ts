@@ -17,98 +17,99 @@ import { type CommittedRun, type LogEffect } from "./effect.ts"
 /** The highest level that this version can read. */
 export const FORMAT_LEVEL = 6
 
-/** Level 3 adds credentials, ACLs and producer owners. */
-export const LEVEL_OF_SECURITY = 3
+/** The level from which a cluster has each feature. */
+export const FEATURE_LEVELS = {
+  /** Producers expire by a clock of their own, and by the configured time. */
+  producerClock: 2,
+  /** All agents accept Kafka's broker configs and internal topics. */
+  kafkaConfigs: 2,
 
-/** Level 4 adds restorable deleted topics, and garbage collection, merging and compaction of segments. */
-export const LEVEL_OF_STORAGE = 4
+  /** Credentials, ACLs and the owners of producers. */
+  security: 3,
+  /** Mirrored runs, and the batch results that relate to them. */
+  mirrors: 3,
+  /** All agents route clients by measured distances. */
+  distances: 3,
 
-/** Level 5 adds transactions and inline runs. */
-export const LEVEL_OF_TRANSACTIONS = 5
+  /** Deleted topics can be restored, and segments are garbage collected, merged and compacted. */
+  storage: 4,
 
-/** From this level on, garbage collection stores summaries of the index. An older recovery would not delete them. */
-export const LEVEL_OF_INDEX_SUMMARIES = 5
+  /** Transactions and inline runs. */
+  transactions: 5,
+  /** Garbage collection stores summaries of the index. An older recovery would not delete them. */
+  indexSummaries: 5,
+  /** More rewrite plans, several swaps in one entry, and plans that do not fit into memory. */
+  largePlans: 5,
+  /** The limits on the size of the log state follow the agents' memory. */
+  largeState: 5,
+  /** All agents keep the agents of an agent group apart from the production agents. */
+  agentGroups: 5,
+  /** Segments at risk, and the abandonment of a region's data. */
+  risks: 5,
+  snapshots: 5,
+  /** All agents understand forwarded PUTs and early commands. */
+  forwardedPuts: 5,
+  /** Topics have placements, and their records can be moved to another bucket set. */
+  placements: 5,
+  /** All agents understand mirrors that write to their source. */
+  sourceWrites: 5,
+  /** All agents know the topic config `meridian.record.validation.enable`. */
+  validationConfig: 5,
 
-/** Level 5 also allows more rewrite plans, several swaps in one entry, and plans that do not fit into memory. */
-export const LEVEL_OF_LARGE_PLANS = 5
-/** From this level on, the limits on the size of the log state follow the agents' memory. */
-export const LEVEL_OF_LARGE_STATE = 5
+  /** The sequencer follows PostgreSQL's primary. An older agent would hand it back to the home region. */
+  primaryRegion: 6,
+  /** All agents accept leader epochs other than 0. */
+  leaderEpochs: 6,
+  /** Transactional ids are evicted, because every sequencer keeps their producers fenced. */
+  idEviction: 6,
+  /** Producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
+  switchedProducers: 6,
+  /** `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the abandonment of single local segments. */
+  lostCopies: 6,
+  /** A snapshot records which of its topics were mirror topics. */
+  snapshotMirrors: 6
+} as const
 
-/** From this level on, all agents keep the agents of an agent group apart from the production agents. */
-export const LEVEL_OF_AGENT_GROUPS = 5
+export type FeatureName = keyof typeof FEATURE_LEVELS
 
-/** Level 5 also adds segments at risk, and the abandonment of a region's data. */
-export const LEVEL_OF_RISKS = 5
+export const hasFeature = (state: { readonly formatLevel: number }, feature: FeatureName): boolean =>
+  state.formatLevel >= FEATURE_LEVELS[feature]
 
-export const LEVEL_OF_SNAPSHOTS = 5
-
-/** From this level on, all agents understand forwarded PUTs and early commands. */
-export const LEVEL_OF_FORWARDED_PUTS = 5
-
-/** From this level on, the records of a topic can be moved to another bucket set. */
-export const LEVEL_OF_MOVES = 5
-
-/** From this level on, all agents understand mirrors that write to their source. */
-export const LEVEL_OF_SOURCE_WRITES = 5
-
-/** The sequencer follows PostgreSQL's primary from this level on. An older agent would hand it back to the home region. */
-export const LEVEL_OF_PRIMARY_REGION = 6
-
-/** From this level on, all agents accept leader epochs other than 0. */
-export const LEVEL_OF_LEADER_EPOCHS = 6
-
-/** From this level, transactional ids are evicted, because every sequencer keeps their producers fenced. */
-export const LEVEL_OF_ID_EVICTION = 6
-
-/** From this level on, producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
-export const LEVEL_OF_SWITCHED_PRODUCERS = 6
-
-/**
- * Level 6 adds the batch result `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the
- * abandonment of single local segments.
- */
-export const LEVEL_OF_LOST_COPIES = 6
-
-/** From this level on, a snapshot records which of its topics were mirror topics. */
-export const LEVEL_OF_SNAPSHOT_MIRRORS = 6
+/** Returns the error message for a request that comes too early. `subject` is singular, such as "a snapshot". */
+export const missingFeatureText = (feature: FeatureName, subject: string): string =>
+  `${subject} needs format level ${FEATURE_LEVELS[feature]}, which the cluster reaches format.upgrade.delay.ms after its last agent is upgraded`
 
 /** The effect kinds that require more than level 1. */
 const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
   "time-passed": 2,
-  "rewrite-stepped": LEVEL_OF_STORAGE,
-  "topic-kept": LEVEL_OF_STORAGE,
-  "topic-restored": LEVEL_OF_STORAGE,
-  "topic-purged": LEVEL_OF_STORAGE,
-  "security-changed": LEVEL_OF_SECURITY,
-  "move-ended": LEVEL_OF_MOVES,
-  "shared-ranges-listed": LEVEL_OF_MOVES,
-  "producers-claimed": LEVEL_OF_SOURCE_WRITES,
-  "feed-advanced": LEVEL_OF_SOURCE_WRITES,
-  "jumps-paged": LEVEL_OF_SOURCE_WRITES,
-  "late-records-carried": LEVEL_OF_SOURCE_WRITES,
-  "runs-inlined": LEVEL_OF_TRANSACTIONS,
-  "runs-packed": LEVEL_OF_TRANSACTIONS,
-  "pack-deferred": LEVEL_OF_TRANSACTIONS,
-  "pack-written": LEVEL_OF_TRANSACTIONS,
-  "inline-committed": LEVEL_OF_TRANSACTIONS,
-  "inline-declined": LEVEL_OF_TRANSACTIONS,
-  "segment-at-risk": LEVEL_OF_RISKS,
-  "copies-confirmed": LEVEL_OF_RISKS,
-  "region-abandoned": LEVEL_OF_RISKS,
-  "snapshot-requested": LEVEL_OF_SNAPSHOTS,
-  "snapshot-taken": LEVEL_OF_SNAPSHOTS,
-  "snapshot-removed": LEVEL_OF_SNAPSHOTS,
-  "producer-initialized": LEVEL_OF_TRANSACTIONS,
-  "transaction-extended": LEVEL_OF_TRANSACTIONS,
-  "transaction-ended": LEVEL_OF_TRANSACTIONS,
-  "transactional-ids-expired": LEVEL_OF_TRANSACTIONS
+  "rewrite-stepped": FEATURE_LEVELS.storage,
+  "topic-kept": FEATURE_LEVELS.storage,
+  "topic-restored": FEATURE_LEVELS.storage,
+  "topic-purged": FEATURE_LEVELS.storage,
+  "security-changed": FEATURE_LEVELS.security,
+  "move-ended": FEATURE_LEVELS.placements,
+  "shared-ranges-listed": FEATURE_LEVELS.placements,
+  "producers-claimed": FEATURE_LEVELS.sourceWrites,
+  "feed-advanced": FEATURE_LEVELS.sourceWrites,
+  "jumps-paged": FEATURE_LEVELS.sourceWrites,
+  "late-records-carried": FEATURE_LEVELS.sourceWrites,
+  "runs-inlined": FEATURE_LEVELS.transactions,
+  "runs-packed": FEATURE_LEVELS.transactions,
+  "pack-deferred": FEATURE_LEVELS.transactions,
+  "pack-written": FEATURE_LEVELS.transactions,
+  "inline-committed": FEATURE_LEVELS.transactions,
+  "inline-declined": FEATURE_LEVELS.transactions,
+  "segment-at-risk": FEATURE_LEVELS.risks,
+  "copies-confirmed": FEATURE_LEVELS.risks,
+  "region-abandoned": FEATURE_LEVELS.risks,
+  "snapshot-requested": FEATURE_LEVELS.snapshots,
+  "snapshot-taken": FEATURE_LEVELS.snapshots,
+  "snapshot-removed": FEATURE_LEVELS.snapshots,
+  "producer-initialized": FEATURE_LEVELS.transactions,
+  "transaction-extended": FEATURE_LEVELS.transactions,
+  "transaction-ended": FEATURE_LEVELS.transactions,
+  "transactional-ids-expired": FEATURE_LEVELS.transactions
 }
-
-/** Level 3 adds mirrored runs and the batch results that relate to them. */
-export const LEVEL_OF_COPIES = 3
-
-/** From level 3 on, all agents route clients by measured distances. */
-export const LEVEL_OF_DISTANCES = 3
 
 const levelOf = (effect: LogEffect): number =>
   effect.kind === "segment-committed"
@@ -116,19 +117,19 @@ const levelOf = (effect: LogEffect): number =>
     : (LEVEL_OF_KIND[effect.kind] ?? 1)
 
 const levelOfRun = ({ batches, copied, excluded, carriedSequences }: CommittedRun): number => {
-  if (carriedSequences !== undefined) return LEVEL_OF_SWITCHED_PRODUCERS
-  if (copied?.forwarded?.some(({ owner }) => owner !== undefined)) return LEVEL_OF_SWITCHED_PRODUCERS
-  if (excluded.some(({ result }) => result === "unverifiable")) return LEVEL_OF_SWITCHED_PRODUCERS
-  if (excluded.some(({ result }) => result === "originalAtRisk")) return LEVEL_OF_LOST_COPIES
-  if (copied?.forwarded !== undefined) return LEVEL_OF_SOURCE_WRITES
-  let level = copied === undefined ? 1 : LEVEL_OF_COPIES
+  if (carriedSequences !== undefined) return FEATURE_LEVELS.switchedProducers
+  if (copied?.forwarded?.some(({ owner }) => owner !== undefined)) return FEATURE_LEVELS.switchedProducers
+  if (excluded.some(({ result }) => result === "unverifiable")) return FEATURE_LEVELS.switchedProducers
+  if (excluded.some(({ result }) => result === "originalAtRisk")) return FEATURE_LEVELS.lostCopies
+  if (copied?.forwarded !== undefined) return FEATURE_LEVELS.sourceWrites
+  let level = copied === undefined ? 1 : FEATURE_LEVELS.mirrors
   for (const { owner, transaction } of batches) {
-    if (transaction !== undefined) return LEVEL_OF_TRANSACTIONS
-    if (owner !== undefined) level = Math.max(level, LEVEL_OF_SECURITY)
+    if (transaction !== undefined) return FEATURE_LEVELS.transactions
+    if (owner !== undefined) level = Math.max(level, FEATURE_LEVELS.security)
   }
   for (const { result } of excluded) {
-    if (result === "notInTransaction") return LEVEL_OF_TRANSACTIONS
-    if (result === "mirrored" || result === "notNext") level = Math.max(level, LEVEL_OF_COPIES)
+    if (result === "notInTransaction") return FEATURE_LEVELS.transactions
+    if (result === "mirrored" || result === "notNext") level = Math.max(level, FEATURE_LEVELS.mirrors)
   }
   return level
 }

@@ -38,7 +38,6 @@ import {
 } from "../format/command.ts"
 import { type GroupChanged, type LogEffect, type OffsetsCommitted, type OffsetsRemoved } from "../format/effect.ts"
 import { configDigest } from "../features/conditional/config-digest.ts"
-import { LEVEL_OF_SECURITY, LEVEL_OF_STORAGE } from "../format/format-level.ts"
 import { type Rewrite } from "../features/rewrites/format.ts"
 import { type MutableLogState } from "../state/log-state.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
@@ -70,6 +69,7 @@ import {
   listSharedRanges
 } from "../features/placement/placement-rules.ts"
 import { allocateProducerIds } from "../features/producers/feature.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export type CommandResult = ResultByKind[keyof ResultByKind]
 
@@ -143,7 +143,7 @@ const timesPassed = (
   // A recovery compares the start of a move with the creation times of segments, to recognize old copies.
   const hasMove = !isRecovery && effects.some((effect) => changesBucketSet(state, effect))
   if (databaseMs < nowMs || isLate || hasPack || hasMove) passed.push(timeEffectOf(nowMs))
-  if (state.formatLevel >= 2 && uncountedMs >= logLimits.producerTimeStepMs) {
+  if (hasFeature(state, "producerClock") && uncountedMs >= logLimits.producerTimeStepMs) {
     passed.push({ kind: "time-passed", elapsedMs: uncountedMs })
   }
   return passed
@@ -334,7 +334,7 @@ const noteIndexFlushed = (
  * must never be read, so the rewrite is dropped.
  */
 const rewrite = ({ overlay, effects }: DecideContext, command: Rewrite): ResultOf<Rewrite> => {
-  if (overlay.formatLevel < LEVEL_OF_STORAGE) return { result: "later" }
+  if (!hasFeature(overlay, "storage")) return { result: "later" }
   const standing = overlay.rewrites.take(command.step)
   if (standing === "due") effects.push({ kind: "rewrite-stepped", step: command.step })
   if (standing !== "differs") return { result: standing === "due" || standing === "repeated" ? "done" : standing }
@@ -423,7 +423,7 @@ const changeSecurity = (
   { overlay, effects }: DecideContext,
   { table, changes }: ChangeSecurity
 ): ResultOf<ChangeSecurity> => {
-  if (overlay.formatLevel < LEVEL_OF_SECURITY) return { result: "too-early" }
+  if (!hasFeature(overlay, "security")) return { result: "too-early" }
   const stored = overlay.securityTable(table)
   const open = changes.filter(({ key, after }) => stored.get(key) !== after)
   if (open.length === 0) return { result: "changed" }

@@ -11,7 +11,7 @@
  */
 import { hasRole, isProduction } from "#core/model/agent-profile.ts"
 import { type PlacedAgent } from "#core/model/near-database.ts"
-import { LEVEL_OF_PRIMARY_REGION } from "#core/log/format/format-level.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface RegionPreference {
   readonly homeRegion: string
@@ -53,6 +53,6 @@ const preferredRegionsOf = ({
 export const followPrimary =
   (reported: () => string | undefined, agentRegions: ReadonlyArray<string>, log: { readonly formatLevel: number }) =>
   (): string | undefined => {
-    const primary = log.formatLevel >= LEVEL_OF_PRIMARY_REGION ? reported() : undefined
+    const primary = hasFeature(log, "primaryRegion") ? reported() : undefined
     return agentRegions.find((region) => region === primary)
   }

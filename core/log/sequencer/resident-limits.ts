@@ -13,9 +13,9 @@
 import { BASE_MEMORY_BYTES, logStateBytesOf } from "#core/config/memory-budgets.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { LEVEL_OF_LARGE_STATE } from "#core/log/format/format-level.ts"
 import { smallestMemoryOf } from "#core/model/agent-profile.ts"
 import { type OwnerCandidate } from "#core/model/rendezvous.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface ResidentLimits {
   /** At this number of in-memory runs, a flush is due immediately. */
@@ -29,9 +29,9 @@ export interface ResidentLimits {
  * version may join at any time in a rollback, so the log state must stay within that version's fixed limits.
  */
 export const stateMemoryOf = (
-  { formatLevel }: Pick<MutableLogState, "formatLevel">,
+  state: Pick<MutableLogState, "formatLevel">,
   members: ReadonlyArray<OwnerCandidate>
-): number => (formatLevel < LEVEL_OF_LARGE_STATE ? BASE_MEMORY_BYTES : smallestMemoryOf(members))
+): number => (hasFeature(state, "largeState") ? smallestMemoryOf(members) : BASE_MEMORY_BYTES)
 
 /**
  * Returns the current limits. If a smaller agent joins, `refuseAbove` falls from its previous value only as fast as

@@ -12,7 +12,7 @@ import {
   type CommitEffect,
   type Configured
 } from "../format/effect.ts"
-import { FORMAT_LEVEL, LEVEL_OF_LOST_COPIES } from "../format/format-level.ts"
+import { FORMAT_LEVEL, hasFeature } from "../format/format-level.ts"
 import { type Pack } from "../features/inline/format.ts"
 import { type SnapshotEffect } from "../features/snapshots/format.ts"
 import { assertStep } from "../features/rewrites/rewrite-check.ts"
@@ -230,7 +230,7 @@ const checkRisk = (overlay: StateOverlay, effect: RiskEffect): void => {
     return overlay.risks.add(segmentId)
   }
   const { segmentIds } = effect.kind === "copies-confirmed" ? effect : effect.abandonment
-  const mayBeLocal = effect.kind === "region-abandoned" && overlay.formatLevel >= LEVEL_OF_LOST_COPIES
+  const mayBeLocal = effect.kind === "region-abandoned" && hasFeature(overlay, "lostCopies")
   for (const segmentId of segmentIds)
     check(overlay.risks.end(segmentId) || mayBeLocal, `segment ${segmentId} is not at risk`)
 }

@@ -35,7 +35,7 @@ import {
 import { collisionKey } from "#core/model/topic-name.ts"
 import { decodeEntry, encodeEntry } from "../format/entry.ts"
 import { type InlineDeclined } from "../features/inline/format.ts"
-import { checkLevel, LEVEL_OF_TRANSACTIONS } from "../format/format-level.ts"
+import { checkLevel, hasFeature } from "../format/format-level.ts"
 import { type RunRef, type SegmentRef, segmentRefOf } from "../format/run-ref.ts"
 import { GroupLogs, type GroupRecord } from "../features/groups/group-log.ts"
 import { type KeptTopic, committedOffsetsIn } from "./kept-topic.ts"
@@ -510,7 +510,7 @@ export class MutableLogState implements LogState {
 
   private passTime(appendTimeMs: number): void {
     this.timeMs = Math.max(this.timeMs, appendTimeMs)
-    if (this.formatLevel < 2) this.producerTimeMs = this.timeMs
+    if (!hasFeature(this, "producerClock")) this.producerTimeMs = this.timeMs
     this.segments.advance(this.timeMs)
   }
 
@@ -569,7 +569,7 @@ export class MutableLogState implements LogState {
     const { topic, committedOffsets } = this.keptTopics.get(topicId)!
     this.keptTopics.delete(topicId)
     topic.rename(name)
-    if (this.formatLevel < LEVEL_OF_TRANSACTIONS) for (const each of topic.partitions) each.abortOpenTransactions()
+    if (!hasFeature(this, "transactions")) for (const each of topic.partitions) each.abortOpenTransactions()
     this.addTopic(topic)
     this.passTime(restoredAtMs)
     for (const group of committedOffsets) this.groupLogs.commit({ ...group, committedAtMs: restoredAtMs })
@@ -609,7 +609,7 @@ export class MutableLogState implements LogState {
     for (const topic of this.storedTopics()) {
       for (const partition of topic.partitions) {
         this.residentRuns -= partition.dropThrough(seq)
-        if (this.formatLevel >= LEVEL_OF_TRANSACTIONS) partition.advanceAbortWindow()
+        if (hasFeature(this, "transactions")) partition.advanceAbortWindow()
       }
     }
   }

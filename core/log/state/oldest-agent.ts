@@ -8,8 +8,9 @@
  */
 import { declaredReplicasOf } from "#core/model/topic-id.ts"
 import { type LogState } from "./log-state.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 export const levelOfOldestAgent = (state: Pick<LogState, "formatLevel" | "topics">): number => {
   const isOfNewerAgents = state.topics().every(({ topicId }) => declaredReplicasOf(topicId) !== undefined)
-  return isOfNewerAgents ? Math.max(2, state.formatLevel) : state.formatLevel
+  return isOfNewerAgents ? Math.max(FEATURE_LEVELS.kafkaConfigs, state.formatLevel) : state.formatLevel
 }

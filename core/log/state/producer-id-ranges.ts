@@ -11,7 +11,6 @@
 import { hash } from "node:crypto"
 import { type BatchSummary, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { LEVEL_OF_SWITCHED_PRODUCERS } from "#core/log/format/format-level.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type LogState } from "./log-state.ts"
 import {
@@ -21,6 +20,7 @@ import {
   rememberedRangesOf,
   sequenceResult
 } from "./producer-states.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** This reserved broker has configs once the ids have moved to the base. */
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
@@ -59,8 +59,7 @@ export const producerIdKindOf = (issuer: Issuer, producerId: number): "ambiguous
   return producerId >= base && producerId < Math.max(base, nextProducerId) + UNSEEN_IDS_MAX ? "own" : "foreign"
 }
 
-export const hasOwnRange = ({ formatLevel }: Pick<Issuer, "formatLevel">): boolean =>
-  formatLevel >= LEVEL_OF_SWITCHED_PRODUCERS
+export const hasOwnRange = (issuer: Pick<Issuer, "formatLevel">): boolean => hasFeature(issuer, "switchedProducers")
 
 /** Below format level 6, all ids are low, and producers cannot be switched. */
 export const isAmbiguousId = (issuer: Issuer, producerId: number): boolean =>

@@ -11,7 +11,7 @@ import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
 import { assertCommand } from "#core/log/format/command-check.ts"
 import { type ResultOf, type ChangeSecurity, type RaiseFormat } from "#core/log/format/command.ts"
-import { FORMAT_LEVEL, LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS, FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { backoff } from "#core/log/retry.ts"
 import { decide, timeEffectOf } from "#core/log/sequencer/decide.ts"
@@ -27,7 +27,7 @@ export const directLog: Effect.Effect<SecurityLog, CommitLogError, FollowedLog> 
   const followed = yield* FollowedLog
   const { state, ownBarrier } = followed.tail
   // A new log gets only the level that users need, because its agents may be older than this command.
-  if (state.epoch === 0) yield* append(followed, { kind: "raise-format", level: LEVEL_OF_SECURITY })
+  if (state.epoch === 0) yield* append(followed, { kind: "raise-format", level: FEATURE_LEVELS.security })
   return { state, barrier: ownBarrier, submit: (command: ChangeSecurity) => append(followed, command) }
 })
 

@@ -10,11 +10,11 @@
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "../format/command.ts"
-import { LEVEL_OF_STORAGE } from "../format/format-level.ts"
 import { logLimits } from "../limits.ts"
 import { type MutableLogState, type TopicState } from "../state/log-state.ts"
 import { isMirrored } from "../features/ownership/topic-ownership.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export class EarlyFlushes {
   private readonly budget = new TokenBucket(logLimits.earlyFlushRunsPerSecond, logLimits.earlyFlushRunsBurst)
@@ -22,7 +22,7 @@ export class EarlyFlushes {
 
   /** Returns whether the window should be flushed now. If so, the flush is charged to the budget. */
   admit(state: MutableLogState, windowAgeMs: number, nowMs: number): boolean {
-    if (state.residentRuns === 0 || state.formatLevel < LEVEL_OF_STORAGE) return false
+    if (state.residentRuns === 0 || !hasFeature(state, "storage")) return false
     if (Math.min(windowAgeMs, nowMs - this.checkedAtMs) < logLimits.earlyFlushIntervalMs) return false
     this.checkedAtMs = nowMs
     const runs = Math.max(state.residentRuns, logLimits.earlyFlushRunsMin)

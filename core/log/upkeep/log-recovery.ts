@@ -23,7 +23,6 @@ import {
   nextGeneration,
   pageKeyOf
 } from "../state/generations.ts"
-import { LEVEL_OF_COPIES, LEVEL_OF_STORAGE, LEVEL_OF_TRANSACTIONS } from "../format/format-level.ts"
 import {
   type BatchSummary,
   type ResultOf,
@@ -45,6 +44,7 @@ import { type LogTail } from "../tail/log-tail.ts"
 import { buildMoveToBase, hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
 import { buildPack } from "./pack-builder.ts"
+import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 
 /** Another process is also appending to the log, the database failed, or a step is not possible. */
 export class RecoveryFailed extends Schema.TaggedError<RecoveryFailed>()("RecoveryFailed", {
@@ -167,7 +167,7 @@ const cutPages = Effect.fnUntraced(function* (
   for (const key of oldCopyPageKeysOf(topicId, partition)) yield* store.cutIndexPages({ ...key, offset })
   // Delete the pages of unfinished rewrites. If the entry that sealed a rewrite was lost, that rewrite's pages would
   // conflict with those of the next rewrite. If the entry survived, the pages are written again.
-  for (const generation of formatLevel < LEVEL_OF_STORAGE ? [] : generationsAtWork(state)) {
+  for (const generation of hasFeature({ formatLevel }, "storage") ? generationsAtWork(state) : []) {
     const beyond = { ...pageKeyOf(topicId, partition, generation), offset: frontierOf(state, generation) }
     yield* store.cutIndexPages(beyond)
   }
@@ -301,7 +301,8 @@ const commit = Effect.fnUntraced(function* <E>(
 ) {
   const { state } = parts.tail
   // A mirrored run requires format level 3, so the log must have reached that level in the lost rows.
-  if (command.runs[0]!.copied !== undefined) yield* submit(parts, { kind: "raise-format", level: LEVEL_OF_COPIES })
+  if (command.runs[0]!.copied !== undefined)
+    yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.mirrors })
   // Likewise, transactional, inline and carried batches exist only from level 5 on.
   const isTransactional = command.runs.some(({ batches }) =>
     batches.some(({ transaction }) => transaction !== undefined)
@@ -311,7 +312,7 @@ const commit = Effect.fnUntraced(function* <E>(
     command.kind === "commit-inline" ||
     command.runs.some(({ carried }) => carried !== undefined)
   ) {
-    yield* submit(parts, { kind: "raise-format", level: LEVEL_OF_TRANSACTIONS })
+    yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.transactions })
   }
   // Decide the command at the segment's creation time, so that it is not rejected as too late.
   const options = { nowMs: Math.max(command.createdAtMs, state.timeMs), isRecovery: true, omitted }
@@ -443,7 +444,7 @@ const dropRuns = Effect.fnUntraced(function* (parts: RecoveryParts, droppedFrom:
 
 const flush = Effect.fnUntraced(function* (parts: RecoveryParts) {
   const { state } = parts.tail
-  yield* submit(parts, { kind: "raise-format", level: LEVEL_OF_STORAGE })
+  yield* submit(parts, { kind: "raise-format", level: FEATURE_LEVELS.storage })
   yield* packAll(parts)
   yield* flushWhile(
     makeRecoveryFlusher(parts, { maxMs: 0 }),

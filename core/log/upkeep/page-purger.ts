@@ -11,12 +11,12 @@
  * - The log state forgets a topic's id only after its pages are deleted or its id is in the backlog.
  */
 import { Effect } from "effect"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type IndexPageCursor, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { addToBacklog, type Deletion, readBacklog, removeFromBacklog } from "./purge-backlog.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 interface PagePurgerParts {
   readonly shard: number
@@ -57,7 +57,7 @@ export class PagePurger {
     const forgotten = deletions.slice(0, Math.max(0, deletions.length - logLimits.deletedTopicIdsKept))
     const unfinished = forgotten.filter(({ topicId }) => this.progress.get(topicId) !== "done")
     // A sequencer of an older version would not read the backlog.
-    if (this.parts.state().formatLevel < LEVEL_OF_TRANSACTIONS) return this.purgeAll(unfinished)
+    if (this.parts.state().formatLevel < FEATURE_LEVELS.transactions) return this.purgeAll(unfinished)
     const seqs = new Set(unfinished.map(({ seq }) => seq))
     const ofSameEntries = deletions.filter(({ seq }) => seqs.has(seq))
     return addToBacklog(this.parts, ofSameEntries)

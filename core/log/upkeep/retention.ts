@@ -28,12 +28,12 @@ import { ALL_BROKERS, type DeleteRecords, type DeleteRecordsResult, type LogStar
 import { type CommitLogError } from "../commit-log.ts"
 import { type LogState, type PartitionState, type RunRef } from "../state/log-state.ts"
 import { bytePositionInPage } from "../checkpoint/index-page.ts"
-import { LEVEL_OF_STORAGE } from "../format/format-level.ts"
 import { SharedPageReads } from "../tail/shared-page-reads.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages.ts"
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">
@@ -112,7 +112,7 @@ const openPageSource = Effect.fnUntraced(function* ({ store, state }: Pick<Reten
   const reads = new SharedPageReads({ store, purpose: "background", callsMax, scope: yield* Effect.scope })
   const search: PageSource["search"] = (request) =>
     searches.withPermits(1)(Effect.suspend(() => store.findIndexPage(request, "background")))
-  return { reads, search, mayBeDeleted: state().formatLevel >= LEVEL_OF_STORAGE } satisfies PageSource
+  return { reads, search, mayBeDeleted: state().formatLevel >= FEATURE_LEVELS.storage } satisfies PageSource
 })
 
 const runOnce = Effect.fnUntraced(function* (state: State) {

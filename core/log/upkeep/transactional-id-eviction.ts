@@ -19,7 +19,6 @@ import { Effect } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { type CommitLog } from "../commit-log.ts"
 import { ALL_BROKERS } from "../format/command.ts"
-import { LEVEL_OF_ID_EVICTION } from "../format/format-level.ts"
 import { logLimits } from "../limits.ts"
 import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
 import { type LogState } from "../state/log-state.ts"
@@ -29,6 +28,7 @@ import { inSlices } from "../tail/in-slices.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { submitExpiry } from "./transaction-expiry.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "steadyMs" | "onApplied">
 type Producers = ReadonlyArray<TransactionalProducer>
@@ -47,7 +47,7 @@ export const evictTransactionalIds = Effect.fnUntraced(function* (log: Log): Eff
 const evict = Effect.fnUntraced(function* (log: Log, reason: "superseded" | "idle") {
   const { state } = log
   const excess = new Excess(state, reason === "idle" ? logLimits.idleIdsUsageMax : logLimits.supersededIdsUsageMax)
-  if (excess.isZero || state.formatLevel < LEVEL_OF_ID_EVICTION) return
+  if (excess.isZero || !hasFeature(state, "idEviction")) return
   const [producers, seenSeq] = [[...state.transactions.values()], state.seq]
   const candidates =
     reason === "idle" ? findIdle(producers, log.steadyMs()) : yield* inSlices(findSuperseded(producers))

@@ -16,7 +16,6 @@
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/format/command.ts"
-import { LEVEL_OF_STORAGE, LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type WindowTask } from "#core/log/log-peers.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -30,6 +29,7 @@ import { type PagePurger } from "./page-purger.ts"
 import { makeListsWriter } from "./window-lists.ts"
 import { makeShareWriter, planShares } from "./window-pages.ts"
 import { isOvertaken, nextWindowOf, type Window, type WindowParts } from "./window.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 interface WindowFlusherParts extends Omit<WindowParts, "window"> {
   readonly submit: (command: NoteIndexFlushed) => Effect.Effect<NoteIndexFlushedResult, CommitLogError>
@@ -152,7 +152,7 @@ export class WindowFlusher {
  * level 5. A list cannot grow without new runs, so one scan for each window is enough.
  */
 const hasAbortsToPage = (state: MutableLogState, window: SeenWindow): boolean =>
-  state.formatLevel >= LEVEL_OF_TRANSACTIONS &&
+  hasFeature(state, "transactions") &&
   (window.hasAborts ??= state
     .storedTopics()
     .some(({ partitions }) => partitions.some(({ transactions }) => transactions?.needsPages === true)))
@@ -166,5 +166,5 @@ const hasMisplacedRuns = (state: MutableLogState): boolean =>
       .some(([at, ranges]) => ranges.at(-1)!.nextOffset > (partitions[at]?.residentOffset ?? Infinity))
   })
 
-const hasPagesToDelete = ({ deletedTopicIds, indexedSeq, formatLevel }: MutableLogState): boolean =>
-  formatLevel >= LEVEL_OF_STORAGE && deletedTopicIds.values().some((seq) => seq > indexedSeq)
+const hasPagesToDelete = (state: MutableLogState): boolean =>
+  hasFeature(state, "storage") && state.deletedTopicIds.values().some((seq) => seq > state.indexedSeq)

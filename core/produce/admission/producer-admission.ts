@@ -8,13 +8,13 @@
  */
 import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
-import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { ownerOf, type ProducerOwner } from "#core/security/producer-owner.ts"
 import { produceLimits } from "../limits.ts"
 import { LostBatches } from "../retries/lost-batches.ts"
 import { type ProducedBatch } from "../produced-batch.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export class ProducerAdmission {
   refusedCount = 0
@@ -34,7 +34,7 @@ export class ProducerAdmission {
 
   /** Returns the value that identifies the principal in the summaries of its batches. */
   ownerOf(principal: string): ProducerOwner {
-    if (this.#state.formatLevel < LEVEL_OF_SECURITY) return undefined
+    if (!hasFeature(this.#state, "security")) return undefined
     if (!this.#owners.has(principal)) this.#owners.set(principal, ownerOf(principal))
     return this.#owners.get(principal)
   }
@@ -44,7 +44,7 @@ export class ProducerAdmission {
    * until the refused batch is resent.
    */
   admits(batch: ProducedBatch): boolean {
-    if (batch.summary.producerId < 0 || this.#state.formatLevel < LEVEL_OF_SECURITY) return true
+    if (batch.summary.producerId < 0 || !hasFeature(this.#state, "security")) return true
     const isBehind = this.refusedCount > 0 && this.#refused.isBehindLost(batch, this.#state, this.#nowMs())
     if (!isBehind && this.#hasRoomFor(batch)) return true
     if (!isBehind) this.#refused.add(batch, this.#nowMs())

@@ -4,7 +4,6 @@
  * The sequencer knows only a batch's producer id. The agent must therefore check that this producer id belongs to the
  * request's transactional id, which is the resource that the client is authorized to write to.
  */
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -12,9 +11,9 @@ import { type RequestOf } from "#core/protocol/schema.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Certainty } from "#core/server/topic-lookup.ts"
 import { transactionalIdProblem } from "#core/agent/transactions/transaction-handler.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 
-export const TRANSACTIONS_NOT_ENABLED =
-  "transactions need format level 5, which the cluster reaches format.upgrade.delay.ms after its last agent is upgraded"
+export const TRANSACTIONS_NOT_ENABLED = missingFeatureText("transactions", "a transaction")
 
 /** Returns the producer ids of the request's transactional batches. The batches have not been validated yet. */
 export const transactionalProducerIdsOf = ({ topicData }: RequestOf<typeof Produce>): ReadonlyArray<number> => {
@@ -40,7 +39,7 @@ export const unknownProducerRefusal = (
 ): readonly [errorCode: number, text: string] => {
   const problem = transactionalIdProblem(transactionalId)
   if (problem !== undefined) return [errorCodes.INVALID_REQUEST, problem]
-  if (state.formatLevel < LEVEL_OF_TRANSACTIONS) return [errorCodes.NOT_ENOUGH_REPLICAS, TRANSACTIONS_NOT_ENABLED]
+  if (!hasFeature(state, "transactions")) return [errorCodes.NOT_ENOUGH_REPLICAS, TRANSACTIONS_NOT_ENABLED]
   return certainty === "confirmed"
     ? [errorCodes.INVALID_PRODUCER_ID_MAPPING, "the batch's producer id does not belong to the transactional id"]
     : [errorCodes.NOT_ENOUGH_REPLICAS, "this agent cannot look up the transactional id at the moment"]

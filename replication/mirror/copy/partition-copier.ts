@@ -9,7 +9,6 @@
  *   log state.
  */
 import { Effect, Latch } from "effect"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -19,6 +18,7 @@ import { type CopyBuffer } from "./copy-buffer.ts"
 import { withForwardedBatches } from "../forward/copied-sequences.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorServices } from "../mirror-services.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export class PartitionCopier {
   readonly state: PartitionState
@@ -102,7 +102,7 @@ export class PartitionCopier {
 
   #build(batches: Buffer): Copy {
     const copy = buildCopy(this.#place(), batches)
-    if (this.#logState.formatLevel < LEVEL_OF_SOURCE_WRITES) return copy
+    if (!hasFeature(this.#logState, "sourceWrites")) return copy
     return withForwardedBatches(copy, this.#logState, termOf(this.state.topic))
   }
 

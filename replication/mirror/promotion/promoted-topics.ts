@@ -9,7 +9,6 @@ import { Effect } from "effect"
 import { changeConfigs, sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
-import { LEVEL_OF_SOURCE_WRITES } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -25,6 +24,7 @@ import { numbersIn, numbersText } from "#core/model/number-list.ts"
 import { MirrorError, requireDone } from "../mirror-error.ts"
 import { mirrorResource } from "../mirrors-in-log.ts"
 import { changeConfigsWhile, isAnyMirrored, type Precondition } from "../precondition.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface PromotedTopic {
   readonly topic: string
@@ -178,7 +178,7 @@ const withNotes = (
   const notes = new Map(current)
   for (const { topic, sourceTopic, copiedOffsets, aborted, topicId, sourceTopicId } of topics) {
     if (notes.has(sourceTopic)) continue
-    const ids = topicId !== undefined && formatLevel >= LEVEL_OF_SOURCE_WRITES ? [topicId, sourceTopicId] : []
+    const ids = topicId !== undefined && hasFeature({ formatLevel }, "sourceWrites") ? [topicId, sourceTopicId] : []
     notes.set(sourceTopic, [topic, numbersText(copiedOffsets), numbersText(aborted), ...ids].join(" ").trimEnd())
     if (sizeProblem(notes) !== undefined) notes.delete(sourceTopic)
   }

@@ -8,7 +8,6 @@ import { DatabaseSync } from "node:sqlite"
 import { Clock, Effect, Semaphore } from "effect"
 import { type Command, type CommitSegment } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
@@ -18,6 +17,7 @@ import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
 import { batchOf, createTopicOf, idOf, rowAfter, runOf } from "../../unit/log/log-builders.ts"
 import { recordBytes } from "../benchmark.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 export const BYTES_PER_SECOND = 100e6
 export const SEGMENT_MS = (1_000 * limits.segmentBytes) / BYTES_PER_SECOND
@@ -47,7 +47,7 @@ export class WrittenHistory {
   /** Starts the log, with one topic that has unlimited retention. */
   readonly begin = Effect.fnUntraced(function* (this: WrittenHistory) {
     yield* this.#append([{ kind: "genesis", clusterId: CLUSTER_ID }])
-    yield* this.submitAll([{ kind: "raise-format", level: LEVEL_OF_STORAGE }])
+    yield* this.submitAll([{ kind: "raise-format", level: FEATURE_LEVELS.storage }])
     yield* this.submitAll([{ ...createTopicOf(TOPIC_NAME, 1, this.partitions), configs: [["retention.ms", "-1"]] }])
   })
 

@@ -7,7 +7,7 @@ import { Effect, Queue, References } from "effect"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
 import * as directory from "#backends/object/directory/store.ts"
 import { make as instrument } from "#backends/object/instrumented.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.ts"
 import { REGIONS, settingsOf, startAgent } from "../../integration/cluster.ts"
 import { flushAll, merged } from "../../integration/rewritten-cluster.ts"
@@ -58,7 +58,7 @@ const main = Effect.fnUntraced(function* (dir: string, region: string) {
     report: Effect.void,
     "be ready": untilEffect(
       "the log allows rewrites and the agents know each other",
-      () => log.state.formatLevel >= LEVEL_OF_STORAGE && agent.memberCount() === REGIONS.length
+      () => hasFeature(log.state, "storage") && agent.memberCount() === REGIONS.length
     ),
     flush: flushAll(cluster),
     "slow down buckets": Effect.sync(() => faults.add({ fault: { kind: "delay", ms: CALL_MS } })),

@@ -60,7 +60,7 @@ export const writeDocument = (
 export const apply = (mirror: Mirror, document: string): Promise<unknown> =>
   until("the new cluster can write copies", async () => {
     const { exitCode, stderr } = await mirror("apply", document)
-    if (exitCode !== 0) assert.match(stderr, /does not support mirrors yet/)
+    if (exitCode !== 0) assert.match(stderr, /a mirror needs format level/)
     return exitCode === 0
   })
 

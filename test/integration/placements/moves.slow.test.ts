@@ -7,7 +7,6 @@ import { Effect, Layer } from "effect"
 import { defaultSettings } from "#core/config/settings.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { LEVEL_OF_MOVES } from "#core/log/format/format-level.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
@@ -34,6 +33,7 @@ import { connected, recordsOf } from "../promised-client.ts"
 import { flushAll, readyToRewrite } from "../rewritten-cluster.ts"
 import { segmentBatchOf } from "../../unit/log/features/inline/inline-builders.ts"
 import { idOf } from "../../unit/log/log-builders.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 const [EAST, WEST, EUROPE] = REGIONS
 const VALUE_BYTES = 10_000
@@ -47,7 +47,7 @@ const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, stri
   const cluster = yield* Effect.provide(startCluster(options), logs.layer)
   yield* readyToRewrite(cluster)
   const { log } = cluster.agents[0]!
-  yield* untilEffect("the log allows moves", () => log.state.formatLevel >= LEVEL_OF_MOVES)
+  yield* untilEffect("the log allows moves", () => hasFeature(log.state, "placements"))
   const clients = yield* Effect.forEach(cluster.agents, ({ port }) => connected(port))
   const clientIn = (region: string) => clients[REGIONS.indexOf(region as never)]!
   yield* Effect.promise(() => clients[0]!.createTopic("t", { configs }))

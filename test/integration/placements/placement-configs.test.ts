@@ -45,6 +45,19 @@ const started = Effect.gen(function* () {
   return { ...cluster, logs, client, create, set, placementOf, level5 }
 })
 
+it.effect("a new cluster accepts placements and inline topics in its first request", () =>
+  Effect.gen(function* () {
+    yield* steppedClock
+    const client = yield* connected((yield* startCluster({})).agents[0].port)
+    const topics = [
+      { name: PLACEMENT, value: "async" },
+      { name: "meridian.inline", value: "true" }
+    ].map((each) => ({ name: each.name, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [each] }))
+    const created = yield* Effect.promise(() => client.request(CreateTopics, 7, { topics }))
+    for (const { errorCode, errorMessage } of created.topics) assert.equal(errorCode, errorCodes.NONE, errorMessage)
+  })
+)
+
 it.effect("a placement that the cluster cannot provide is refused with the fix", () =>
   Effect.gen(function* () {
     const { client, create, set, placementOf, level5, agents } = yield* started

@@ -7,7 +7,6 @@ import { Effect, Exit, Scope } from "effect"
 import { afterAll, beforeAll, onTestFinished } from "vitest"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { type DenialReport } from "#core/authorization/denial-report.ts"
-import { LEVEL_OF_SECURITY } from "#core/log/format/format-level.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
@@ -27,6 +26,7 @@ import { until } from "../../support/until.ts"
 import { REGIONS, settingsOf, startAgent, startCluster, type TestAgent, type TestCluster } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
 import { PromisedClient } from "../promised-client.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 const { NONE, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED: DENIED } = errorCodes
 
@@ -49,7 +49,7 @@ let cluster: TestCluster
 
 beforeAll(async () => {
   cluster = await inScope(startCluster({ settings: SETTINGS, protocols: ["SSL"] }))
-  await until("ACLs can be stored", () => cluster.agents.every(({ log }) => log.state.formatLevel >= LEVEL_OF_SECURITY))
+  await until("ACLs can be stored", () => cluster.agents.every(({ log }) => hasFeature(log.state, "security")))
 })
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)), 60_000)
 

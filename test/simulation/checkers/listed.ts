@@ -9,7 +9,6 @@
  * marked as complete.
  */
 import { type SegmentCommitted } from "#core/log/format/effect.ts"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { decodeSegmentList, type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
@@ -22,6 +21,7 @@ import { INDEX_FLUSH_MAX_MS } from "../cluster/agent.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedSegment } from "./references.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** The index flusher polls every 700 ms, and may be backing off after a failure. */
 const SLACK_MS = 32_000
@@ -188,5 +188,5 @@ const seqOf = ({ agents }: Simulation["cluster"]): number =>
 const restOf = (state: LogState): boolean =>
   state.storedTopics().every(({ partitions }) => partitions.every(({ runCount }) => runCount === 0)) &&
   state.rewrites.unlisted.length === 0 &&
-  (state.formatLevel < LEVEL_OF_STORAGE ||
+  (!hasFeature(state, "storage") ||
     (state as MutableLogState).deletedTopicIds.values().every((seq) => seq <= state.indexedSeq))

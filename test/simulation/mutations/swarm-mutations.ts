@@ -8,7 +8,7 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/log/state/producer-id-ranges.ts",
-        find: "formatLevel >= LEVEL_OF_SWITCHED_PRODUCERS",
+        find: 'hasFeature(issuer, "switchedProducers")',
         replace: "false"
       }
     ],

@@ -2,7 +2,6 @@
  * Starts the transactional actors of a simulation, and checks that all transactions end once the faults have stopped.
  */
 import { Effect } from "effect"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
@@ -17,6 +16,7 @@ import { consumeCommitted } from "./consumer.ts"
 import { type ApplicationOptions, INPUT_TOPIC } from "./plan.ts"
 import { backOff } from "./requests.ts"
 import { takeSnapshots } from "./snapshot-taker.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const COPY_TIMEOUT_MS = 5_000
 const UPGRADE_MS_MAX = 20_000
@@ -26,7 +26,7 @@ const END_MS_MAX = 90_000
 /** Waits until the log has the format level of transactions, so that a short run does not spend its time on that. */
 export const awaitFormatLevel = ({ world, cluster }: Simulation): void => {
   const isUpgraded = (): boolean =>
-    cluster.agents.some(({ running }) => (running?.log.state.formatLevel ?? 0) >= LEVEL_OF_TRANSACTIONS)
+    cluster.agents.some(({ running }) => (running?.log.state.formatLevel ?? 0) >= FEATURE_LEVELS.transactions)
   world.runUntil(world.nowMs + UPGRADE_MS_MAX, isUpgraded)
   if (!isUpgraded()) world.fail("liveness", "the log does not reach the format level of transactions")
 }

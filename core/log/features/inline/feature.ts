@@ -7,11 +7,11 @@ import { buildMarker, markReplicated, writeSequenceRange } from "#core/records/t
 import { logLimits } from "../../limits.ts"
 import { type BatchSummary } from "../../format/command.ts"
 import { type CommittedRun } from "../../format/effect.ts"
-import { LEVEL_OF_LOST_COPIES } from "../../format/format-level.ts"
 import { type ConfirmPack, type PackRuns, type PackRunsResult } from "./format.ts"
 import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "../transactions/format.ts"
 import { transactionRangeOf } from "../../state/producer-states.ts"
 import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface Marker extends ProducerIdentity {
   readonly outcome: TransactionOutcome
@@ -53,7 +53,7 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     const startOffset = partition.transactionStartOf(producerId)
     const hasRange = hasRanges && startOffset !== undefined
     writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
-    if (hasRange && outcome === "committed" && overlay.formatLevel >= LEVEL_OF_LOST_COPIES) {
+    if (hasRange && outcome === "committed" && hasFeature(overlay, "lostCopies")) {
       const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
       // The log state no longer shows where deleted batches were stored.
       if (startOffset >= partition.logStartOffset && overlay.soleRegionsOf(range).length === 0) markReplicated(stored)

@@ -17,11 +17,11 @@ import { setTimestamps } from "#core/records/stamp-batch.ts"
 import { logLimits } from "../../limits.ts"
 import { batchCountOf, type CommitSegmentResult } from "../../format/command.ts"
 import { type CommittedRun } from "../../format/effect.ts"
-import { LEVEL_OF_TRANSACTIONS } from "../../format/format-level.ts"
 import { declinedIdOf, writeInlineId } from "./inline-id.ts"
 import { type CommitInline, type InlineCommitted } from "./format.ts"
 import { type DecideContext } from "../../sequencer/decide-context.ts"
 import { decideRuns, isAheadOfClock, isTooLate, refuseAll, resultOfCommit } from "../segments/segment-rules.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export const commitInline = (context: DecideContext, command: CommitInline): CommitSegmentResult => {
   const { overlay, effects, entries, databaseMs } = context
@@ -29,7 +29,7 @@ export const commitInline = (context: DecideContext, command: CommitInline): Com
   const first = overlay.segment(segmentId, entries)
   if (first !== undefined) return resultOfCommit(first)
   const declined = { segmentId: declinedIdOf(segmentId), createdAtMs }
-  if (overlay.formatLevel < LEVEL_OF_TRANSACTIONS || overlay.hasSegment(declined.segmentId)) {
+  if (!hasFeature(overlay, "transactions") || overlay.hasSegment(declined.segmentId)) {
     return refuseAll(command, "declined")
   }
   if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")

@@ -1,13 +1,13 @@
 /** Expires the idle producers in the log state, and gives forwarded producers their owners [pure]. */
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { producerExpirationMsOf } from "#core/config/broker-config.ts"
-import { LEVEL_OF_SECURITY } from "../../format/format-level.ts"
 import { ALL_BROKERS } from "../../format/command.ts"
 import { type ProducersClaimed } from "../ownership/feature.ts"
 import { logLimits } from "../../limits.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { type MutableLogState } from "../../state/log-state.ts"
 import { NO_CONFIGS, type TopicLog } from "../../state/topic-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 type State = Pick<MutableLogState, "formatLevel" | "configsOf" | "producerTimeMs" | "producersByOwner">
 
@@ -16,7 +16,7 @@ type State = Pick<MutableLogState, "formatLevel" | "configsOf" | "producerTimeMs
  * may ignore the setting and all agents must expire the same producers.
  */
 export const expirationMsOf = (state: State): number =>
-  producerExpirationMsOf(state.formatLevel < 2 ? NO_CONFIGS : state.configsOf(ALL_BROKERS))
+  producerExpirationMsOf(hasFeature(state, "producerClock") ? state.configsOf(ALL_BROKERS) : NO_CONFIGS)
 
 export const expireProducers = (
   state: State,
@@ -38,7 +38,7 @@ export const expireProducers = (
 export const passProducerTime = (state: State, topics: Iterable<TopicLog>, elapsedMs: number): void => {
   const isSweepDue = (state.producerTimeMs % logLimits.producerSweepMs) + elapsedMs >= logLimits.producerSweepMs
   state.producerTimeMs += elapsedMs
-  if (!isSweepDue || state.formatLevel < LEVEL_OF_SECURITY) return
+  if (!isSweepDue || !hasFeature(state, "security")) return
   const { producersMax } = principalLimitsOf(state.configsOf(ALL_BROKERS))
   const owners = new Set<ProducerOwner>()
   for (const [owner, count] of state.producersByOwner.entries()) if (count > producersMax(owner) / 2) owners.add(owner)

@@ -14,7 +14,6 @@
  *   pages that the log specifies.
  */
 import { passOf } from "#core/compaction/pass.ts"
-import { LEVEL_OF_LARGE_PLANS, LEVEL_OF_TRANSACTIONS } from "../../format/format-level.ts"
 import { logLimits } from "../../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
@@ -33,6 +32,7 @@ import { type PartitionState, type RunRef, type SegmentRef, type TopicState } fr
 import { type PartitionLog } from "../../state/partition-log.ts"
 import { isNextSpan } from "../../state/generations.ts"
 import { isMisplaced, type TopicMoves } from "../placement/topic-moves.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** A rewrite whose new segments have not yet replaced the old ones. The object is replaced, never modified. */
 export interface OpenRewrite {
@@ -173,9 +173,9 @@ export const followsPlacement = (state: Pick<RewrittenState, "storedTopicById">,
 
 /** Returns how many plans may be open, and how many may be swapped but not ended. */
 export const rewriteCapsOf = (formatLevel: number): { readonly openMax: number; readonly swappedMax: number } =>
-  formatLevel < LEVEL_OF_LARGE_PLANS
-    ? { openMax: logLimits.rewritesOpenMaxAtLevel4, swappedMax: logLimits.rewritesSwappedMaxAtLevel4 }
-    : { openMax: logLimits.rewritesOpenMax, swappedMax: logLimits.rewritesSwappedMax }
+  hasFeature({ formatLevel }, "largePlans")
+    ? { openMax: logLimits.rewritesOpenMax, swappedMax: logLimits.rewritesSwappedMax }
+    : { openMax: logLimits.rewritesOpenMaxAtLevel4, swappedMax: logLimits.rewritesSwappedMaxAtLevel4 }
 
 /** Compaction removes records, so it must not touch the topics of a snapshot. Other rewrites keep all records. */
 const compactsSnapshot = ({ snapshots }: RewrittenState, plan: RewritePlan): boolean =>
@@ -274,7 +274,7 @@ export const applyStep = (
       offset: span.nextOffset
     })
     partition.swap(span, runs.get(key)!, rewrite.plan.parameters)
-    if (rewrite.plan.kind !== "compact" || state.formatLevel < LEVEL_OF_TRANSACTIONS) continue
+    if (rewrite.plan.kind !== "compact" || !hasFeature(state, "transactions")) continue
     partition.noteCleaned(Math.min(span.nextOffset, passOf(rewrite.plan.parameters).endOffset))
   }
   state.moves.noteSwapped(rewrite.plan)
@@ -311,7 +311,7 @@ export class RewritesOverlay {
    * ranges must therefore wait for the next entry. Below format level 5, every step after a swap must wait.
    */
   private dependsOnSwap(step: RewriteStep): boolean {
-    if (this.state.formatLevel < LEVEL_OF_LARGE_PLANS) return this.swapped.length > 0
+    if (!hasFeature(this.state, "largePlans")) return this.swapped.length > 0
     const plan = step.name === "planned" ? step.plan : step.name === "sealed" ? this.openOf(step)?.plan : undefined
     return this.swapped.some(
       (swapped) => swapped.planId === step.planId || (plan !== undefined && sharePartition(swapped.plan, plan))

@@ -15,7 +15,6 @@
  */
 import { type BatchResult } from "../../format/batch-result.ts"
 import { type BatchSummary, type CommitBatches, type TopicPartition } from "../../format/command.ts"
-import { LEVEL_OF_LOST_COPIES } from "../../format/format-level.ts"
 import { type PartitionRange } from "./format.ts"
 import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
 import { endOffsetOf, originalOffsetsOf } from "../../state/producer-states.ts"
@@ -24,6 +23,7 @@ import { type StateOverlay } from "../../state/state-overlay.ts"
 import { type TransactionalProducer } from "../transactions/transaction-table.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /** Returns the reason why a duplicate must not be acknowledged, or undefined if it may be. */
 export const duplicateRefusal = (
@@ -43,7 +43,7 @@ export const duplicateRefusal = (
   const regions = [...overlay.soleRegionsOf(original), ...soleRegionsInEntry(context, original)]
   if (regions.every((region) => region === own)) return undefined
   // Older agents do not know the exact result. They also return a retriable error for the other one.
-  return overlay.formatLevel >= LEVEL_OF_LOST_COPIES ? "originalAtRisk" : "snapshotPending"
+  return hasFeature(overlay, "lostCopies") ? "originalAtRisk" : "snapshotPending"
 }
 
 /** The counterpart of `soleRegionsOf` for the commits of the entry that is being decided. */

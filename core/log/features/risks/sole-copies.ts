@@ -4,7 +4,6 @@
  * A run in memory refers to its segment. For a run in an index page, the topic's placement and move show whether it
  * is in a local set, and `pagedRisks` shows whether it is at risk. Both may include too many offsets, but never too few.
  */
-import { LEVEL_OF_LOST_COPIES } from "../../format/format-level.ts"
 import { type PagedRisk, type PartitionRange } from "./format.ts"
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -13,6 +12,7 @@ import { type LogState, type PartitionState, type TopicState } from "../../state
 import { type MisplacedRanges, withoutSpan } from "../placement/misplaced-ranges.ts"
 import { overlaps } from "./segment-risks.ts"
 import { liveSpanOf } from "../placement/topic-moves.ts"
+import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 
 /** Returns the only region that is known to have the segment, or undefined if the segment has a quorum of regions. */
 export const soleRegionOf = ({ atRisk }: LogState, { segmentId, bucketSet }: SegmentAddress): string | undefined =>
@@ -66,7 +66,7 @@ const ANYWHERE: PartitionRange = { topicId: UUID_ZERO, partition: 0, baseOffset:
 
 /** Below format level 6, checkpoints cannot hold `pagedRisks`, so a paged segment at risk may have runs anywhere. */
 const pagedRisksOf = (state: LogState): ReadonlyArray<PagedRisk> => {
-  if (state.formatLevel >= LEVEL_OF_LOST_COPIES) return state.pagedRisks
+  if (hasFeature(state, "lostCopies")) return state.pagedRisks
   const newest = new Map<string, number>()
   for (const { segmentId, region, createdAtMs } of state.atRisk.values()) {
     const mayBePaged = (state.segments.seqOf(segmentId) ?? 0) <= state.indexedSeq
@@ -77,7 +77,7 @@ const pagedRisksOf = (state: LogState): ReadonlyArray<PagedRisk> => {
 
 /** Returns the next `pagedRisks`. It must be called before the format level is raised to `level`. */
 export const pagedRisksAtLevel = (state: LogState, level: number): ReadonlyArray<PagedRisk> =>
-  level < LEVEL_OF_LOST_COPIES ? [] : pagedRisksOf(state)
+  level < FEATURE_LEVELS.lostCopies ? [] : pagedRisksOf(state)
 
 /** Returns all live offsets of the partition, with the bucket sets that may hold them. */
 const storedRangesOf = ({ moves }: LogState, partition: PartitionState): MisplacedRanges => {
@@ -99,7 +99,7 @@ const keyOf = ({ topicId, partition, region }: PagedRisk): string => `${topicId}
 
 /** Returns the next `pagedRisks`. It must be called before the runs of the entries up to `seq` leave memory. */
 export const pagedRisksThrough = (state: LogState, seq: number): ReadonlyArray<PagedRisk> => {
-  if (state.formatLevel < LEVEL_OF_LOST_COPIES || state.atRisk.size === 0) return []
+  if (!hasFeature(state, "lostCopies") || state.atRisk.size === 0) return []
   const risks = new Map(stillAtRisk(state, state.pagedRisks).map((risk) => [keyOf(risk), risk]))
   for (const partition of state.storedTopics().flatMap(({ partitions }) => partitions)) {
     for (let index = 0, count = partition.countThrough(seq); index < count; index++) {

@@ -1,10 +1,10 @@
 /** Decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
-import { LEVEL_OF_SNAPSHOTS } from "../../format/format-level.ts"
 import { type DeleteSnapshot, type RequestSnapshot, type RequestSnapshotResult, type SnapshotEffect } from "./format.ts"
 import { logLimits } from "../../limits.ts"
 import { type LogState } from "../../state/log-state.ts"
 import { obstaclesOf, waitLeftMs } from "./snapshots.ts"
 import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /**
  * Takes the pending snapshot if nothing blocks it, or abandons it if its wait is over. It must run before the
@@ -28,7 +28,7 @@ export const requestSnapshot = (context: DecideContext, command: RequestSnapshot
   const { name, ttlMs, waitMs, topics } = command
   const { snapshots } = overlay
   const { pending } = snapshots
-  if (overlay.formatLevel < LEVEL_OF_SNAPSHOTS) return { result: "too-early", snapshotId: 0 }
+  if (!hasFeature(overlay, "snapshots")) return { result: "too-early", snapshotId: 0 }
   const existing = pending?.name === name ? pending : snapshots.named(name)
   if (existing !== undefined) return { result: "exists", snapshotId: existing.snapshotId }
   if (pending !== undefined) return { result: "busy", snapshotId: pending.snapshotId }

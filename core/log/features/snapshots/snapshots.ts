@@ -14,7 +14,6 @@
  * - The topics of a pending or taken snapshot are not deleted, and no compaction plan is made or sealed for them.
  * - A log start offset never passes the start of a taken snapshot's range.
  */
-import { LEVEL_OF_SNAPSHOT_MIRRORS } from "../../format/format-level.ts"
 import { type SnapshotEffect, type SnapshotRequested } from "./format.ts"
 import { topicIdsOf } from "../rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
@@ -22,6 +21,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type LogState } from "../../state/log-state.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "../../state/transaction-log.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 export interface SnapshotTopic {
   readonly topicId: Uuid
@@ -128,7 +128,7 @@ const take = (state: Pick<LogState, "topicById" | "formatLevel">, pending: Pendi
   })
   const { snapshotId, name, ttlMs } = pending
   const snapshot = { snapshotId, name, takenAtMs: atMs, expiresAtMs: atMs + ttlMs, topics }
-  if (state.formatLevel < LEVEL_OF_SNAPSHOT_MIRRORS) return snapshot
+  if (!hasFeature(state, "snapshotMirrors")) return snapshot
   const mirrorTopicIds = topics.map(({ topicId }) => topicId).filter((id) => isMirrored(state.topicById(id)))
   return mirrorTopicIds.length === 0 ? snapshot : { ...snapshot, mirrorTopicIds }
 }

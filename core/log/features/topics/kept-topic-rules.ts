@@ -4,7 +4,6 @@
  */
 import { deleteGraceMsOf } from "#core/config/topic-config.ts"
 import { ALL_BROKERS, type ResultOf, type PurgeTopic, type RestoreTopic } from "../../format/command.ts"
-import { LEVEL_OF_STORAGE, LEVEL_OF_TRANSACTIONS } from "../../format/format-level.ts"
 import { GroupLogs } from "../groups/group-log.ts"
 import { type KeptGroupOffsets, type KeptTopic } from "../../state/kept-topic.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
@@ -17,6 +16,7 @@ import { hasRoomForOffsets } from "../groups/group-limits.ts"
 import { hasRoomForMarkers, writeMarkers } from "../inline/feature.ts"
 import { takeName } from "../ownership/name-rules.ts"
 import { isEvacuated } from "../placement/placement-rules.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 /**
  * Marks a topic that is about to be deleted as restorable ("kept"). The topic is marked even if the grace period is
@@ -24,7 +24,7 @@ import { isEvacuated } from "../placement/placement-rules.ts"
  * collection would never delete those segments.
  */
 export const keepTopic = ({ overlay, effects, databaseMs }: DecideContext, topicId: Uuid): void => {
-  if (overlay.formatLevel < LEVEL_OF_STORAGE || !overlay.takeRoomToKeep(topicId)) return
+  if (!hasFeature(overlay, "storage") || !overlay.takeRoomToKeep(topicId)) return
   const configs = new Map(overlay.configsOf({ type: "topic", name: topicId }))
   const graceMs = deleteGraceMsOf(configs, new Map(overlay.configsOf(ALL_BROKERS)))
   overlay.keepTopic(topicId)
@@ -41,7 +41,7 @@ export const restoreTopic = (context: DecideContext, { topicId, name }: RestoreT
   if (overlay.topicColliding(name) !== undefined) return { result: "exists" }
   if (!hasRoomForKeptOffsets(context, kept.committedOffsets)) return { result: "full" }
   // Below level 5, applying `topic-restored` aborts these transactions without markers.
-  const abandoned = overlay.formatLevel < LEVEL_OF_TRANSACTIONS ? [] : mirroredTransactionsOf(kept)
+  const abandoned = hasFeature(overlay, "transactions") ? mirroredTransactionsOf(kept) : []
   if (!hasRoomForMarkers(context, abandoned.length)) return { result: "full" }
   if (!takeName(context, name, LOCAL)) return { result: "exists" }
   overlay.restoreTopic(kept, { name, restoredAtMs: databaseMs })

@@ -19,7 +19,6 @@ import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { logLimits } from "../../limits.ts"
 import { type BatchResult } from "../../format/batch-result.ts"
 import { type BatchSummary } from "../../format/command.ts"
-import { LEVEL_OF_TRANSACTIONS } from "../../format/format-level.ts"
 import {
   type AbortTransaction,
   type EndTransaction,
@@ -49,6 +48,7 @@ import { hasRoomForMarkers, writeMarkers } from "../inline/feature.ts"
 import { hasUncheckedRecords, mayHaveLostRecords } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback } from "../ownership/mirror-rules.ts"
 import { allocateProducerIds } from "../producers/feature.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
 
 type Refusal = Exclude<TransactionResult["result"], "done">
 
@@ -56,7 +56,7 @@ type Refusal = Exclude<TransactionResult["result"], "done">
 type Decision = ProducerIdentity | Refusal
 
 export const decideTransaction = (context: DecideContext, command: TransactionCommand): TransactionResult => {
-  const decision = context.overlay.formatLevel < LEVEL_OF_TRANSACTIONS ? "too-early" : decideKind(context, command)
+  const decision = hasFeature(context.overlay, "transactions") ? decideKind(context, command) : "too-early"
   if (typeof decision === "string") return { result: decision, ...NO_PRODUCER }
   return { result: "done", producerId: decision.producerId, producerEpoch: decision.producerEpoch }
 }

@@ -6,7 +6,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { type IndexPageCursor, MetadataError } from "#core/ports/metadata-store.ts"
-import { LEVEL_OF_TRANSACTIONS } from "#core/log/format/format-level.ts"
 import { addToBacklog, readBacklog } from "#core/log/upkeep/purge-backlog.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
@@ -15,6 +14,7 @@ import { advanceUntil } from "../../../support/until.ts"
 import { appendDecided, appendEffects, sequencerWith } from "./index-flusher-harness.ts"
 import { batchOf, commitOf, createTopicOf, idOf, NOW_MS, runOf } from "../log-builders.ts"
 import { memoryStore, type Store } from "../log-harness.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const AT_ONCE = { keepEntries: 0, maxMs: 0, checkpointEntries: 1_000_000 }
 const [OLD, NEWER, LIVE] = [idOf("topic", 1), idOf("topic", 2), idOf("topic", 3)]
@@ -103,7 +103,7 @@ describe("the pages of a purged topic", () => {
       Effect.gen(function* () {
         yield* withLimits({ deletedTopicIdsKept: 1, purgeBacklogRowsPerRead: 1 })
         const { store, state, hasPages } = yield* withDeletedTopics
-        yield* appendDecided(store, state, [{ kind: "raise-format", level: LEVEL_OF_TRANSACTIONS }])
+        yield* appendDecided(store, state, [{ kind: "raise-format", level: FEATURE_LEVELS.transactions }])
         yield* appendDecided(store, state, [{ kind: "delete-topic", topicId: LIVE, mayBeDone: false }])
         const hanging: Store = { ...store, deleteIndexPages: () => Effect.never }
         const first = yield* Effect.forkChild(sequencerWith(hanging, state, AT_ONCE).indexFlusher.run)

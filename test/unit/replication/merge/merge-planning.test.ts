@@ -5,7 +5,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { piecesOf, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { frontierOf } from "#core/log/state/generations.ts"
 import { deletePagesBefore } from "#core/log/tail/bulk-pages.ts"
@@ -19,6 +18,7 @@ import { leadersOf, rewritersOf, workerAmong } from "#replication/rewrite/work-d
 import { withLimits } from "../../../support/limits.ts"
 import { MERGE_DELAY_MS, MergingCluster } from "../../../fakes/merging-cluster.ts"
 import { memberOf } from "../../../samples/profiles.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const bytesOf = (plan: RewritePlan): number => piecesOf(plan).reduce((sum, { inputBytes }) => sum + inputBytes, 0)
 
@@ -50,7 +50,7 @@ describe("the first merge", () => {
 
   it.effect("makes only plans that an older agent can hold in memory, until the format level is 5", () =>
     Effect.gen(function* () {
-      const options = { topics: [8], formatLevel: LEVEL_OF_STORAGE, rewriteMemoryBytes: 1_024 * MiB }
+      const options = { topics: [8], formatLevel: FEATURE_LEVELS.storage, rewriteMemoryBytes: 1_024 * MiB }
       const cluster = yield* MergingCluster.start({ ...options, agentsPerRegion: 12 })
       yield* cluster.write(200, 512 * KiB)
       yield* cluster.plan()
@@ -63,7 +63,7 @@ describe("the first merge", () => {
 
   it.effect("keeps a plan within that memory even if one log entry has committed more", () =>
     Effect.gen(function* () {
-      const cluster = yield* MergingCluster.start({ topics: [1], formatLevel: LEVEL_OF_STORAGE })
+      const cluster = yield* MergingCluster.start({ topics: [1], formatLevel: FEATURE_LEVELS.storage })
       yield* cluster.write(48, 4 * MiB, 48)
       yield* cluster.mergeAll()
       assert.deepEqual(

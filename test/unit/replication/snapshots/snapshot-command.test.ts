@@ -102,7 +102,7 @@ describe("the cluster command snapshot", () => {
   it.effect("is refused before all agents are upgraded", () =>
     Effect.gen(function* () {
       const { create } = yield* start(3_600_000)
-      assert.include(yield* inTime(create()), "invalid: snapshots need format level 5")
+      assert.include(yield* inTime(create()), "invalid: a snapshot needs format level 5")
     })
   )
 

@@ -7,7 +7,6 @@ import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoi
 import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
-import { LEVEL_OF_LARGE_PLANS, LEVEL_OF_STORAGE } from "#core/log/format/format-level.ts"
 import { type RewriteResult, type RewriteStep } from "#core/log/features/rewrites/format.ts"
 import { assertStep } from "#core/log/features/rewrites/rewrite-check.ts"
 import { createLogState, type MutableLogState, type RunRef } from "#core/log/state/log-state.ts"
@@ -23,10 +22,11 @@ import { pagesOfRewrite } from "#replication/rewrite/swap-pages.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import { batchOf, commitOf, idOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 
 const indexed = (state: MutableLogState) => settle(state, [{ kind: "indexed", throughSeq: state.seq }])
 
-const withRuns = (level = LEVEL_OF_STORAGE): MutableLogState => {
+const withRuns = (level = FEATURE_LEVELS.storage): MutableLogState => {
   const state = stateWithTopic()
   settle(state, [{ kind: "raise-format", level }])
   for (let n = 1; n <= 4; n += 1) settle(state, [commitOf(n, [runOf([batchOf()])])])
@@ -145,14 +145,14 @@ describe("steps of several plans in one entry", () => {
   }
 
   it.each([
-    [LEVEL_OF_STORAGE, "done later"],
-    [LEVEL_OF_LARGE_PLANS, "done done"]
+    [FEATURE_LEVELS.storage, "done later"],
+    [FEATURE_LEVELS.largePlans, "done done"]
   ])("may follow a swap only from level 5 on: level %i", (level, results) => {
     assert.strictEqual(inOneEntry(withSealed(level), [step("swapped", 1), step("swapped", 2)]), results)
   })
 
   it("wait for the next entry if they depend on the swap", () => {
-    const state = withSealed(LEVEL_OF_LARGE_PLANS)
+    const state = withSealed(FEATURE_LEVELS.largePlans)
     take(state, planned(3, [2, 4]), written(3))
     const steps = [step("swapped", 1), step("swapped", 1), step("sealed", 3), planned(4, [0, 2])]
     assert.strictEqual(inOneEntry(state, steps), "done later later later")
@@ -162,7 +162,7 @@ describe("steps of several plans in one entry", () => {
 
 describe("a plan", () => {
   it("waits for the format level", () => {
-    assert.strictEqual(take(withRuns(LEVEL_OF_STORAGE - 1), planned(1, [0, 2])), "later")
+    assert.strictEqual(take(withRuns(FEATURE_LEVELS.storage - 1), planned(1, [0, 2])), "later")
   })
 
   it("is refused where it leaves a gap, overlaps, takes runs in memory, or meets another generation", () => {
