@@ -1,28 +1,28 @@
 /**
- * Assigns each call to the metadata store to a lane, so that one kind of work cannot queue behind another [pure].
+ * Assigns each call to the metadata store to a class, so that one kind of work cannot queue behind another [pure].
  *
- * With PostgreSQL, each lane is a separate pool of connections (postgres/connection-pool.ts). SQLite has only one connection, and
- * limits the calls of the bulk lanes instead (sqlite/bulk-turns.ts).
+ * With PostgreSQL, each class has its own connection pool (postgres/connection-pool.ts). SQLite has only one
+ * connection, and limits the calls of the bulk classes instead (sqlite/bulk-turns.ts).
  */
 import { type ReadPurpose } from "#core/ports/metadata-store.ts"
 import { type Operation } from "./store-calls.ts"
 
-export type LaneName = "append" | "member" | "request" | "bulk-write" | "bulk-read" | "bulk-delete"
+export type CallClass = "append" | "member" | "request" | "bulk-write" | "bulk-read" | "bulk-delete"
 
-/** The maximum number of connections of each lane to one server. */
-export const LANE_CONNECTIONS: Readonly<Record<LaneName, number>> = {
+/** The maximum number of connections of each class to one server. */
+export const POOL_SIZES: Readonly<Record<CallClass, number>> = {
   /** The sequencer sends one append at a time. The other connections serve retries while an append hangs. */
   append: 4,
   /** This is enough for two renewals and one listing of the agents. */
   member: 3,
-  /** This lane serves small calls that clients may be waiting for, such as barriers and the page reads of fetches. */
+  /** This class has the small calls that clients may be waiting for, such as barriers and the page reads of fetches. */
   request: 4,
   "bulk-write": 4,
   "bulk-read": 3,
   "bulk-delete": 2
 }
 
-const LANES: Partial<Record<Operation, LaneName>> = {
+const CALL_CLASSES: Partial<Record<Operation, CallClass>> = {
   append: "append",
   register: "member",
   renew: "member",
@@ -41,11 +41,11 @@ const LANES: Partial<Record<Operation, LaneName>> = {
   shrinkSegmentLists: "bulk-delete"
 }
 
-export const laneOf = (operation: Operation, args: ReadonlyArray<unknown>): LaneName => {
+export const callClassOf = (operation: Operation, args: ReadonlyArray<unknown>): CallClass => {
   const hasPurpose = operation === "readIndexPages" || operation === "findIndexPage"
   const purpose = hasPurpose ? (args[1] as ReadPurpose | undefined) : undefined
-  if (purpose === undefined) return LANES[operation] ?? "request"
+  if (purpose === undefined) return CALL_CLASSES[operation] ?? "request"
   return purpose === "request" ? "request" : "bulk-read"
 }
 
-export const isBulkLane = (lane: LaneName): boolean => lane.startsWith("bulk-")
+export const isBulk = (callClass: CallClass): boolean => callClass.startsWith("bulk-")

@@ -95,15 +95,15 @@ export const metadataStoreLimits = {
    * The interval at which an agent reads CockroachDB's survival goal, and the number of consecutive failed reads after
    * which the goal is reported as unknown.
    */
-  placementReadMs: 30_000,
-  placementReadFailuresMax: 3,
+  regionsReadMs: 30_000,
+  regionsReadFailuresMax: 3,
   /**
    * The initial and the maximum backoff before an agent retries configuring the database's regions in CockroachDB (the
-   * placement). The backoff doubles each time. If the database refused the placement, the maximum backoff applies at
-   * once.
+   * region configuration). The backoff doubles each time. If the database refused the configuration, the maximum
+   * backoff applies at once.
    */
-  placementRetryMs: 2_000,
-  placementRetryMaxMs: 300_000
+  regionsRetryMs: 2_000,
+  regionsRetryMaxMs: 300_000
 } as const
 
 assert(metadataStoreLimits.sqliteBusyMs < limits.metadataTimeoutMs, "a wait for a lock ends before the call does")

@@ -13,9 +13,9 @@ import { makeBaseTransport } from "./socket-transport.ts"
 const BEFORE_SINK = Buffer.allocUnsafeSlow(64 * 1024)
 
 /**
- * Leases are in shared memory, and Node does not promise that a socket can read into it. Node 26.15 throws an exception
- * that no caller can catch, which also rules out a probe. So only Node 24 is given shared memory. Other versions read
- * into `STAGING`, and the bytes are copied from there before any other code runs.
+ * The buffer pool is shared memory, and Node does not promise that a socket can read into it. Node 26.15 throws an
+ * exception that no caller can catch, which also rules out a probe. So only Node 24 is given shared memory. Other
+ * versions read into `STAGING`, and the bytes are copied from there before any other code runs.
  */
 const CAN_READ_INTO_SHARED = process.versions.node.startsWith("24.")
 const STAGING = Buffer.allocUnsafeSlow(256 * 1024)

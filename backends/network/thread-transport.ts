@@ -2,8 +2,8 @@
  * The main thread's side of a TLS connection that runs on a worker thread (connection-messages.ts).
  *
  * Invariants:
- * - The channel retains each leased buffer until the thread reports that it is done with it, or has exited. A lost
- *   thread closes the connection at once, and can then touch only memory that nobody else may lease.
+ * - The channel retains each pooled buffer until the thread reports that it is done with it, or has exited. A lost
+ *   thread closes the connection at once, and can then touch only memory that nobody else may use.
  * - The thread may see the end of the stream while the connection is paused. As with a socket, the owner learns of it
  *   only after `resume`, so it still processes the requests that the client sent before it closed.
  */
@@ -152,7 +152,7 @@ class ThreadConnection {
     const target = this.#target!
     const { buffer, byteOffset } = this.#sink.nextBuffer()
     const isSame = buffer === target.rest.buffer && byteOffset === target.rest.byteOffset
-    assert(isSame, "a sink must keep a leased buffer until it is full")
+    assert(isSame, "a sink must keep a pooled buffer until it is full")
     target.rest = target.rest.subarray(bytes)
     if (target.rest.length === 0) {
       target.release()
@@ -239,7 +239,7 @@ class ThreadConnection {
 const sendChunks = (channel: Channel<ToConnection>, chunks: ReadonlyArray<Uint8Array>): (() => void) => {
   const copy = copyChunks(
     chunks.filter((chunk) => !isShared(chunk)),
-    (bytes) => bufferPool.lease(bytes)
+    (bytes) => bufferPool.allocate(bytes)
   )
   let at = 0
   const portable = chunks.map((chunk) => (isShared(chunk) ? chunk : copy.subarray(at, (at += chunk.length))))

@@ -27,8 +27,8 @@ export const objectStoreLimits = {
    */
   httpSliceBytes: 512 * KiB,
   /**
-   * A transfer or checksum moves to a worker thread only if it has at least `threadBytesMin` in leased buffers, and less
-   * than `threadCopyBytesMax` in other buffers, which must be copied.
+   * A transfer or checksum moves to a worker thread only if it has at least `threadBytesMin` in pooled buffers, and
+   * less than `threadCopyBytesMax` in other buffers, which must be copied.
    */
   threadBytesMin: 128 * KiB,
   threadCopyBytesMax: 128 * KiB,

@@ -10,7 +10,7 @@ import { threadLimits } from "./limits.ts"
 import { type FromThread, Outbox, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"
 
 export interface ServedChannel<Sent> {
-  /** The memory in `transfer` moves to the main thread. A message must not contain views of leased buffers. */
+  /** The memory in `transfer` moves to the main thread. A message must not contain views of pooled buffers. */
   readonly send: (body: Sent, transfer?: ReadonlyArray<Transferable>) => void
   /** Ends the channel. Call it when nothing on this thread uses the channel's buffers any more. It is idempotent. */
   readonly end: () => void

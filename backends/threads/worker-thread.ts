@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - Each channel's listener gets `onEnd` exactly once, and nothing after that.
- * - The leased buffers in a channel's messages stay retained until the thread has ended the channel or has exited. A
+ * - The pooled buffers in a channel's messages stay retained until the thread has ended the channel or has exited. A
  *   hung thread may wake up, so its channels fail at once, but their buffers are released only when it exits.
  */
 import { type Transferable, Worker } from "node:worker_threads"
@@ -15,7 +15,7 @@ import { type FromThread, Outbox, restoreBuffers, type ThreadData, type ToThread
 
 export interface Channel<Sent> {
   /**
-   * Sends a message, unless the channel has ended. Returns a function that releases the message's leased buffers early,
+   * Sends a message, unless the channel has ended. Returns a function that releases the message's pooled buffers early,
    * for use once the thread has reported that it no longer needs them.
    */
   readonly send: (body: Sent, transfer?: ReadonlyArray<Transferable>) => () => void

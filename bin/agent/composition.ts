@@ -22,7 +22,7 @@ import { type VerifyToken } from "#core/ports/token-verifier.ts"
 import { LimitUsage, LimitUsages } from "#core/telemetry/limit-usage.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import * as ClusterView from "#regions/cluster-view.ts"
-import * as Forwarder from "#replication/relay/put-relay.ts"
+import * as PutRelay from "#replication/relay/put-relay.ts"
 import * as PutServer from "#replication/relay/put-server.ts"
 import { watchDistances } from "#regions/distance-watch.ts"
 import * as Fencing from "#regions/fencing.ts"
@@ -142,7 +142,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     ),
     andThen(overrides?.writeCache ?? Layer.empty),
     andThen(WriteCheck.layer(quorum)),
-    andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.forwarding))),
+    andThen(Layer.provide(commitLog(parts), PutServer.layer(parts.relay))),
     andThen(PinGuards.layer({ ...quorum, putTimeoutMs: settings.putTimeoutMs })),
     andThen(Packer.layer({ bucketSet: QUORUM_SET })),
     andThen(ClusterView.layer({ regions: parts.regions, listeners })),
@@ -172,7 +172,7 @@ const withDerived = (parts: AgentParts) => {
   const stores = { buckets: buckets.map(({ bucket }) => bucket), bucketSets, region, zone }
   const reads = { shard: SHARD, readPreference: regions, getTimeoutMs: settings.getTimeoutMs }
   // The writes of an agent group must not use up what the sequencer's agent allows for production agents.
-  const forwarding = { ...stores, isEnabled: settings.putForwardingEnabled && parts.agentGroup === undefined }
+  const relay = { ...stores, isEnabled: settings.putRelayEnabled && parts.agentGroup === undefined }
   const copies = { ...stores, ...reads, isOurs, incarnationOf, exchangedAtMs }
   const checkPlacement = placementCheckOf(topology, bucketSets)
   const durability = parts.databaseDurability ?? (() => LOCAL_DATABASE)
@@ -191,7 +191,7 @@ const withDerived = (parts: AgentParts) => {
     settings,
     regions,
     stores,
-    forwarding,
+    relay,
     copies,
     gate: makeControlPlaneGate()
   }
@@ -292,7 +292,7 @@ const kafkaListeners = ({
   checkPlacement,
   checkInline,
   agentGroup,
-  forwarding,
+  relay,
   gate: { commands }
 }: Parts) =>
   Agent.layer({
@@ -306,7 +306,7 @@ const kafkaListeners = ({
     agentGroup,
     commands
   }).pipe(
-    Layer.provide(Forwarder.layer({ ...forwarding, shard: SHARD })),
+    Layer.provide(PutRelay.layer({ ...relay, shard: SHARD })),
     Layer.provide(WriteForwarding.portLayer),
     andThen(Leaving.layer({ membershipTtlMs: settings.membershipTtlMs }))
   )

@@ -186,9 +186,9 @@ const observeStores = Effect.fnUntraced(function* ({ buckets, region }: AgentPar
   const remote = buckets.filter(({ bucket }) => bucket.region !== region)
   const ofQuorum = Object.values((yield* QuorumStatus).counters.buckets)
   yield* observe("crossRegionBytes", () => {
-    const forwarded = { put: ofQuorum.reduce((sum, { forwardedBytesSent }) => sum + forwardedBytesSent, 0), get: 0 }
+    const relayed = { put: ofQuorum.reduce((sum, { relayedBytesSent }) => sum + relayedBytesSent, 0), get: 0 }
     return (["put", "get"] as const).map((operation) => ({
-      value: remote.reduce((sum, { counters }) => sum + counters[operation].bytes, forwarded[operation]),
+      value: remote.reduce((sum, { counters }) => sum + counters[operation].bytes, relayed[operation]),
       attributes: { operation }
     }))
   })
@@ -215,8 +215,8 @@ const observeQuorum = Effect.gen(function* () {
     })
   )
   yield* observe(
-    "forwardedPutBytes",
-    ofFields(counters.buckets, "direction", { sent: "forwardedBytesSent", stored: "forwardedBytesStored" })
+    "relayedPutBytes",
+    ofFields(counters.buckets, "direction", { sent: "relayedBytesSent", stored: "relayedBytesStored" })
   )
   yield* observe(
     "bucketReads",

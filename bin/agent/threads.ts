@@ -86,7 +86,7 @@ export const observeBufferPool = Effect.gen(function* () {
   const metrics = yield* Metrics
   const { counters } = bufferPool
   yield* metrics.observe("bufferPoolBytes", () => [
-    { value: counters.leasedBytes, attributes: { type: "leased" } },
+    { value: counters.allocatedBytes, attributes: { type: "leased" } },
     { value: bufferPool.residentBytes, attributes: { type: "resident" } }
   ])
   yield* metrics.observe("bufferPoolOverflows", () => [{ value: counters.overflows }])

@@ -119,7 +119,7 @@ export const openPostgres = Effect.fnUntraced(function* (
     applicationName: server.applicationName === APPLICATION_NAME ? own : server.applicationName
   }))
   const { open } = yield* Effect.promise(() => import("#backends/metadata/postgres/store.ts"))
-  return yield* open({ servers: named, cluster, placement: databaseRegions(topology) })
+  return yield* open({ servers: named, cluster, regionConfig: databaseRegions(topology) })
 })
 
 const fromMemory = (store: MetadataStore["Service"]): OpenedMetadata => ({
@@ -156,7 +156,7 @@ const openServer = Effect.fnUntraced(function* (
       const { applied } = outcome.success
       if (applied.length > 0) yield* logEvent("database.migrated", { migrations: applied })
       if (logged !== undefined) yield* logEvent("database.available")
-      const survival = yield* postgres.watchPlacement(migrate)
+      const survival = yield* postgres.watchRegions(migrate)
       const connectionUsage = yield* postgres.watchConnections
       const durability = yield* watchDurability(postgres, survival)
       const { store, outOfUse, inUse, servers, primaryRegion } = postgres

@@ -51,7 +51,7 @@ export const PRODUCE_BY_NAME = 12
 export const ACKS_ALL = -1
 const EPOCH_MAX = 32_767
 
-interface Lane {
+interface PartitionState {
   readonly oneAtATime: Semaphore.Semaphore
   waiting: number
   producerId: number
@@ -61,12 +61,12 @@ interface Lane {
 
 export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): Producer => {
   const deliveryTimeoutMs = options.deliveryTimeoutMs ?? clientLimits.producerDeliveryMs
-  const lanes = new Map<string, Lane>()
+  const states = new Map<string, PartitionState>()
 
-  const deliver = Effect.fnUntraced(function* (lane: Lane, batch: ProducerBatch, deadlineMs: number) {
+  const deliver = Effect.fnUntraced(function* (state: PartitionState, batch: ProducerBatch, deadlineMs: number) {
     const operation = `Produce to ${batch.topic}/${batch.partition}`
-    if (lane.producerId < 0) yield* begin(cluster, lane, deadlineMs)
-    const records = bytesOf(batch, lane)
+    if (state.producerId < 0) yield* begin(cluster, state, deadlineMs)
+    const records = bytesOf(batch, state)
     let outcome: ClusterError["outcome"] = "definite"
     let staleNumber = 0
     for (let failures = 1; ; failures++) {
@@ -90,59 +90,62 @@ export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): P
 
   const produce = Effect.fnUntraced(function* (batch: ProducerBatch) {
     assert(batch.records.length > 0, "a batch has at least one record")
-    const lane = getOrCreateLane(lanes, batch)
+    const state = getOrCreateState(states, batch)
     const deadlineMs = (yield* monotonicMs) + deliveryTimeoutMs
-    if (lane.waiting >= clientLimits.producerBatchesWaiting) {
+    if (state.waiting >= clientLimits.producerBatchesWaiting) {
       const operation = `Produce to ${batch.topic}/${batch.partition}`
-      const cause = `${lane.waiting} batches are already queued`
+      const cause = `${state.waiting} batches are already queued`
       return yield* new ClusterError({ reason: "Overloaded", outcome: "definite", operation, cause })
     }
-    lane.waiting += 1
-    const settled = Effect.onExit(deliver(lane, batch, deadlineMs), (exit) =>
+    state.waiting += 1
+    const settled = Effect.onExit(deliver(state, batch, deadlineMs), (exit) =>
       Effect.sync(() => {
-        if (exit._tag === "Success") lane.sequence = (lane.sequence + batch.records.length) % SEQUENCES
-        else beginEpoch(lane)
+        if (exit._tag === "Success") state.sequence = (state.sequence + batch.records.length) % SEQUENCES
+        else beginEpoch(state)
       })
     )
     return yield* Effect.ensuring(
-      lane.oneAtATime.withPermits(1)(settled),
-      Effect.sync(() => (lane.waiting -= 1))
+      state.oneAtATime.withPermits(1)(settled),
+      Effect.sync(() => (state.waiting -= 1))
     )
   })
   return { produce }
 }
 
-const getOrCreateLane = (lanes: Map<string, Lane>, { topic, partition }: ProducerBatch): Lane => {
+const getOrCreateState = (states: Map<string, PartitionState>, { topic, partition }: ProducerBatch): PartitionState => {
   const key = `${topic}/${partition}`
-  const known = lanes.get(key)
+  const known = states.get(key)
   if (known !== undefined) return known
-  const lane = { oneAtATime: Semaphore.makeUnsafe(1), waiting: 0, producerId: -1, epoch: 0, sequence: 0 }
-  lanes.set(key, lane)
-  return lane
+  const state = { oneAtATime: Semaphore.makeUnsafe(1), waiting: 0, producerId: -1, epoch: 0, sequence: 0 }
+  states.set(key, state)
+  return state
 }
 
 /** Requests a producer id. Each partition has its own id, so that an epoch bump affects no other partition. */
-const begin = Effect.fnUntraced(function* (cluster: Cluster, lane: Lane, deadlineMs: number) {
+const begin = Effect.fnUntraced(function* (cluster: Cluster, state: PartitionState, deadlineMs: number) {
   const operation = "InitProducerId"
   const timeoutMs = deadlineMs - (yield* monotonicMs)
   const body = { transactionalId: null, transactionTimeoutMs: 0 }
-  lane.producerId = yield* retrying(cluster, { operation, timeoutMs }, (view) =>
+  state.producerId = yield* retrying(cluster, { operation, timeoutMs }, (view) =>
     Effect.flatMap(cluster.request(view.from, { api: InitProducerId, body }), ({ errorCode, producerId }) =>
       Effect.as(checkErrorCode(errorCode, operation), producerId)
     )
   )
-  lane.epoch = 0
-  lane.sequence = 0
+  state.epoch = 0
+  state.sequence = 0
 })
 
 /** Bumps the epoch, as Kafka's own non-transactional producers do (KIP-360). */
-const beginEpoch = (lane: Lane): void => {
-  if (lane.epoch === EPOCH_MAX) lane.producerId = -1
-  else lane.epoch += 1
-  lane.sequence = 0
+const beginEpoch = (state: PartitionState): void => {
+  if (state.epoch === EPOCH_MAX) state.producerId = -1
+  else state.epoch += 1
+  state.sequence = 0
 }
 
-const bytesOf = ({ records, timestampMs, codec }: ProducerBatch, { producerId, epoch, sequence }: Lane): Buffer =>
+const bytesOf = (
+  { records, timestampMs, codec }: ProducerBatch,
+  { producerId, epoch, sequence }: PartitionState
+): Buffer =>
   buildBatch({
     records,
     timestampMs,

@@ -100,7 +100,7 @@ const WRITE_SETTINGS = {
       "A write to a bucket fails if the bucket has not acknowledged the segment within this time. Very large " +
       "segments get more time."
   }),
-  putForwardingEnabled: boolean({
+  putRelayEnabled: boolean({
     name: "put.forwarding.enable",
     defaultValue: true,
     doc:

@@ -57,7 +57,7 @@ export class CommitOrder {
     if (connectionId === "") return false
     const { last, seq, otherSeq, loweredSeq, inFlight } = this.#writerOf(keyOf(commit))
     const isSameConnection = last?.connectionId === connectionId
-    // The client's agent has forwarded this request twice, and this copy was delayed between the agents.
+    // The client's agent has proxied this request twice, and this copy was delayed between the agents.
     if (isSameConnection && requestNumber < last.requestNumber) return true
     const rivals = inFlight.filter(({ origin }) => origin.connectionId !== connectionId)
     if (rivals.some((rival) => commit.isTransactional || isBelow(commit, rival))) return true

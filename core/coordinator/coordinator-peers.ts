@@ -1,4 +1,4 @@
-/** How an agent forwards group requests to the coordinator. core/peer implements it. */
+/** How an agent proxies group requests to the coordinator. core/peer implements it. */
 import { Context, type Effect, Schema } from "effect"
 import { type LogMember } from "#core/log/log-peers.ts"
 import { type GroupClient } from "./group-api.ts"
@@ -9,8 +9,8 @@ export class CoordinatorPeerError extends Schema.TaggedError<CoordinatorPeerErro
   cause: Schema.Defect()
 }) {}
 
-/** A client's request, as one agent forwards it to another. */
-export interface ForwardedRequest extends Omit<GroupClient, "apiVersion" | "clientId"> {
+/** A client's request, as one agent proxies it to another. */
+export interface ProxiedRequest extends Omit<GroupClient, "apiVersion" | "clientId"> {
   /** The newest sequencer epoch that the sender knows. */
   readonly epoch: number
   /** The Kafka request frame, with header and body. */
@@ -23,17 +23,17 @@ export class CoordinatorPeers extends Context.Service<
     readonly self: LogMember
     readonly members: () => ReadonlyArray<LogMember>
     /**
-     * Forwards a request and returns the response frame, which may take minutes. Returns undefined if `member` is not
+     * Proxies a request and returns the response frame, which may take minutes. Returns undefined if `member` is not
      * the coordinator, or does not support the request's API or version.
      */
-    readonly forward: (
+    readonly proxy: (
       member: LogMember,
-      forwarded: ForwardedRequest
+      proxied: ProxiedRequest
     ) => Effect.Effect<Buffer | undefined, CoordinatorPeerError>
-    /** Pings the agent. If it no longer responds, this call and all requests forwarded to it fail. */
+    /** Pings the agent. If it no longer responds, this call and all requests proxied to it fail. */
     readonly check: (member: LogMember) => Effect.Effect<void, CoordinatorPeerError>
     /**
-     * Fails all requests that were forwarded to `member` and have no response yet. Call it when `member` is no longer
+     * Fails all requests that were proxied to `member` and have no response yet. Call it when `member` is no longer
      * the coordinator.
      */
     readonly dismiss: (member: LogMember) => void

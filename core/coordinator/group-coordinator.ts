@@ -1,5 +1,5 @@
 /**
- * Serves the group requests of a shard at any agent. The sequencer handles them itself, and other agents forward them
+ * Serves the group requests of a shard at any agent. The sequencer handles them itself, and other agents proxy them
  * to the sequencer.
  *
  * The sequencer is the coordinator as long as the database confirms its epoch. It checks the epoch every
@@ -9,7 +9,7 @@
  *
  * While there is no coordinator, a request waits briefly for the next one. If the coordinator is lost during a request,
  * the request is resent if that is safe, and otherwise the client gets NOT_COORDINATOR. An agent pings the coordinator
- * while it is waiting for responses to forwarded requests.
+ * while it is waiting for responses to proxied requests.
  *
  * While no agent can write to the database, there is no coordinator, and outage-responses.ts keeps stable groups alive.
  */
@@ -36,7 +36,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { ActingCoordinator, type GroupCounters } from "./acting-coordinator.ts"
 import { type CoordinatorSettings } from "./coordinator-settings.ts"
-import { type CoordinatorPeerError, CoordinatorPeers, type ForwardedRequest } from "./coordinator-peers.ts"
+import { type CoordinatorPeerError, CoordinatorPeers, type ProxiedRequest } from "./coordinator-peers.ts"
 import { type GroupApi, type GroupClient } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
 import { expireOffsets } from "./offset-expiry.ts"
@@ -47,7 +47,7 @@ import { makeOutageResponder, type OutageResponder } from "./outage-responses.ts
 
 interface GroupCoordinatorOptions {
   readonly settings: CoordinatorSettings
-  /** The APIs that other agents may forward. */
+  /** The APIs that other agents may proxy. */
   readonly apis: ReadonlyArray<GroupApi>
   readonly authorizer?: Authorizer | undefined
 }
@@ -72,10 +72,10 @@ export class GroupCoordinator extends Context.Service<
       park: () => void
     ) => Effect.Effect<ResponseInput<A>>
     /**
-     * Handles a request that another agent has forwarded. If this agent is not the coordinator, it does nothing and
+     * Handles a request that another agent has proxied. If this agent is not the coordinator, it does nothing and
      * returns undefined.
      */
-    readonly forwarded: (forwarded: ForwardedRequest, park: () => void) => Effect.Effect<Buffer | undefined>
+    readonly proxied: (proxied: ProxiedRequest, park: () => void) => Effect.Effect<Buffer | undefined>
     /**
      * Returns all groups, or undefined if this agent is not the coordinator. The result is not a snapshot, so read it
      * before yielding to the event loop.
@@ -109,13 +109,13 @@ interface State {
   acting: ActingCoordinator | undefined
   /** Whether `acting` has loaded all groups. */
   isLoaded: boolean
-  /** The number of requests that are waiting for a response, including forwarded ones. */
+  /** The number of requests that are waiting for a response, including proxied ones. */
   waiting: number
-  /** The agent that requests are forwarded to, and its epoch. */
-  forwardedTo: { readonly member: LogMember; readonly epoch: number } | undefined
-  /** The number of forwarded requests that have no response yet. */
-  forwardsInFlight: number
-  /** A latch that is open while any forwarded request has no response yet. */
+  /** The agent that requests are proxied to, and its epoch. */
+  proxiedTo: { readonly member: LogMember; readonly epoch: number } | undefined
+  /** The number of proxied requests that have no response yet. */
+  proxiedInFlight: number
+  /** A latch that is open while any proxied request has no response yet. */
   readonly passing: Latch.Latch
 }
 
@@ -146,8 +146,8 @@ export const make = Effect.fnUntraced(function* (
     acting: undefined,
     isLoaded: false,
     waiting: 0,
-    forwardedTo: undefined,
-    forwardsInFlight: 0,
+    proxiedTo: undefined,
+    proxiedInFlight: 0,
     passing: Latch.makeUnsafe()
   }
   const stopListening = state.view.onChange(() => changed(state))
@@ -166,12 +166,12 @@ export const make = Effect.fnUntraced(function* (
     submit: (groupApi, request, client, park) => submit(state, { groupApi, request, client, park }),
     groups: () => actingNow(state)?.groups.all(),
     nodeId: () => memberOf(state)?.nodeId,
-    forwarded: (forwarded, park) => {
+    proxied: (proxied, park) => {
       const acting = actingNow(state)
-      if (acting === undefined || acting.epoch < forwarded.epoch || !isKnown(state, forwarded)) {
+      if (acting === undefined || acting.epoch < proxied.epoch || !isKnown(state, proxied)) {
         return Effect.succeed(undefined)
       }
-      const response = handleFrame(state, acting, forwarded)
+      const response = handleFrame(state, acting, proxied)
       park()
       return response
     }
@@ -179,10 +179,10 @@ export const make = Effect.fnUntraced(function* (
 })
 
 /**
- * Whether this agent supports the request's API and version. During an upgrade, newer agents may forward requests that
+ * Whether this agent supports the request's API and version. During an upgrade, newer agents may proxy requests that
  * this agent does not know.
  */
-const isKnown = ({ byKey }: State, { request }: ForwardedRequest): boolean => {
+const isKnown = ({ byKey }: State, { request }: ProxiedRequest): boolean => {
   const api = request.length < 4 ? undefined : byKey.get(request.readInt16BE(0))?.api
   return api !== undefined && isServed(api, request.readInt16BE(2))
 }
@@ -191,7 +191,7 @@ const isKnown = ({ byKey }: State, { request }: ForwardedRequest): boolean => {
 const handleFrame = (
   { byKey, registry }: State,
   acting: ActingCoordinator,
-  { request, clientHost, principal, seenSeq, origin }: ForwardedRequest
+  { request, clientHost, principal, seenSeq, origin }: ProxiedRequest
 ): Effect.Effect<Buffer> => {
   const header = decodeRequestHeader(request, registry)
   const { apiVersion, clientId } = header
@@ -214,7 +214,7 @@ interface Begun {
 const framed = ({ api, apiVersion, refuse }: Begun, begin: () => Effect.Effect<unknown>): Effect.Effect<Buffer> => {
   const encode = (responseBody: unknown) =>
     encodeResponse({ api, version: apiVersion, correlationId: 0, body: responseBody as never })
-  // An unhandled defect would close the peer connection, which carries the requests of all clients of the forwarding
+  // An unhandled defect would close the peer connection, which carries the requests of all clients of the proxying
   // agent.
   const recover = (defect: unknown) =>
     Effect.as(
@@ -261,11 +261,11 @@ const actingNow = (state: State): ActingCoordinator | undefined => {
 
 /** Called when the epoch changes, or when this agent becomes the sequencer. */
 const changed = (state: State): void => {
-  const { acting, view, forwardedTo, peers } = state
+  const { acting, view, proxiedTo, peers } = state
   if (acting !== undefined && (!view.isActing() || view.epoch() !== acting.epoch)) acting.end()
-  if (forwardedTo !== undefined && forwardedTo.epoch !== view.epoch()) {
-    state.forwardedTo = undefined
-    peers.dismiss(forwardedTo.member)
+  if (proxiedTo !== undefined && proxiedTo.epoch !== view.epoch()) {
+    state.proxiedTo = undefined
+    peers.dismiss(proxiedTo.member)
   }
   state.changed.openUnsafe()
 }
@@ -435,7 +435,7 @@ const counted = <A>(state: State, response: Effect.Effect<A>): Effect.Effect<A> 
 }
 
 /** A request encoded into its own buffer, so that it can be sent to any coordinator. */
-interface Wanted extends Omit<ForwardedRequest, "epoch" | "request"> {
+interface Wanted extends Omit<ProxiedRequest, "epoch" | "request"> {
   readonly frame: Buffer
   readonly isRepeatable: boolean
 }
@@ -473,28 +473,28 @@ const routeOnce = (
   { frame, clientHost, principal, seenSeq, origin, epoch }: Wanted & { readonly epoch: number }
 ): Effect.Effect<Buffer | undefined, CoordinatorPeerError> => {
   const { peers } = state
-  const forwarded = { epoch, clientHost, principal, seenSeq, origin, request: frame }
+  const proxied = { epoch, clientHost, principal, seenSeq, origin, request: frame }
   const acting = actingNow(state)
-  if (acting !== undefined) return handleFrame(state, acting, forwarded)
+  if (acting !== undefined) return handleFrame(state, acting, proxied)
   const member = memberOf(state)
   if (member === undefined || member.session === peers.self.session) return Effect.succeed(undefined)
-  state.forwardedTo = { member, epoch }
-  state.forwardsInFlight += 1
+  state.proxiedTo = { member, epoch }
+  state.proxiedInFlight += 1
   state.passing.openUnsafe()
   return Effect.ensuring(
-    peers.forward(member, forwarded),
-    Effect.sync(() => void (state.forwardsInFlight -= 1))
+    peers.proxy(member, proxied),
+    Effect.sync(() => void (state.proxiedInFlight -= 1))
   )
 }
 
-/** Pings the coordinator while forwarded requests are outstanding, so that they fail if it is down. */
+/** Pings the coordinator while proxied requests are outstanding, so that they fail if it is down. */
 const watchPeer = Effect.fnUntraced(function* (state: State) {
   while (true) {
-    if (state.forwardsInFlight === 0) state.passing.closeUnsafe()
+    if (state.proxiedInFlight === 0) state.passing.closeUnsafe()
     yield* state.passing.await
     yield* Effect.sleep(coordinatorLimits.groupPeerRequestMs)
-    const { forwardedTo } = state
-    if (forwardedTo !== undefined) yield* Effect.ignore(state.peers.check(forwardedTo.member))
+    const { proxiedTo } = state
+    if (proxiedTo !== undefined) yield* Effect.ignore(state.peers.check(proxiedTo.member))
   }
 })
 

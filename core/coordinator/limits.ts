@@ -6,17 +6,17 @@ import { portLimits } from "#core/ports/limits.ts"
 
 export const coordinatorLimits = {
   /**
-   * The maximum number of waiting group requests in one agent, including forwarded ones. Further requests are rejected.
+   * The maximum number of waiting group requests in one agent, including proxied ones. Further requests are rejected.
    */
   groupRequestsWaiting: 200_000,
-  /** The maximum size of a response to a forwarded request. Descriptions of many groups are requested in parts. */
+  /** The maximum size of a response to a proxied request. Descriptions of many groups are requested in parts. */
   groupResponseBytesMax: 15 * MiB,
   /** How long a request waits for a coordinator while there is none, or while groups are being loaded. */
   groupCoordinatorWaitMs: 2_000,
   /** The same wait once the database has been stalled for `groupStalledMs`. It is long enough to confirm an outage. */
   groupCoordinatorWaitStalledMs: 3_500,
   groupStalledMs: 500,
-  /** How often the coordinator is pinged while forwarded requests are outstanding. */
+  /** How often the coordinator is pinged while proxied requests are outstanding. */
   groupPeerRequestMs: 1_000,
   /** A coordinator that has not reached the database for this long stops handling requests. */
   groupCoordinatorDoubtMs: 5_000,
@@ -48,7 +48,7 @@ export const coordinatorLimits = {
 
 assert(
   coordinatorLimits.groupResponseBytesMax + 64 * KiB <= limits.peerFrameBytesMax,
-  "a forwarded response fits into a frame"
+  "a proxied response fits into a frame"
 )
 assert(
   limits.groupBytesMax * 2 < coordinatorLimits.groupResponseBytesMax,

@@ -25,12 +25,12 @@ export const withDeferredPacks = (
     Effect.suspend(() => {
       const { segmentId } = address
       const bytes = deferred.get(segmentId)?.bytes.subarray(range.offset, range.offset + range.length)
-      return bytes === undefined ? store.read(address, range, isValid) : leaseIfValid(segmentId, bytes, isValid)
+      return bytes === undefined ? store.read(address, range, isValid) : copyIfValid(segmentId, bytes, isValid)
     })
 })
 
-const leaseIfValid = Effect.fnUntraced(function* (segmentId: string, bytes: Uint8Array, isValid: SegmentCheck) {
-  const copy = bufferPool.lease(bytes.length)
+const copyIfValid = Effect.fnUntraced(function* (segmentId: string, bytes: Uint8Array, isValid: SegmentCheck) {
+  const copy = bufferPool.allocate(bytes.length)
   const release = Effect.sync(() => bufferPool.release(copy))
   copyInto(copy, 0, bytes)
   const verdict = isValid(copy)

@@ -140,7 +140,7 @@ export class ResponseViews {
     let copiedBytes = 0
     for (const records of partitions) for (const chunk of records) if (mustCopy(chunk)) copiedBytes += chunk.length
     if (copiedBytes === 0) return
-    const copies = handOver(bufferPool.lease(copiedBytes), hold)
+    const copies = handOver(bufferPool.allocate(copiedBytes), hold)
     let at = 0
     for (const records of partitions) {
       for (const [index, chunk] of records.entries()) {

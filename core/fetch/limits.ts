@@ -9,7 +9,7 @@ export const fetchLimits = {
   stalledBlocksMax: 16_384,
   /** The memory that a decoded page of 256 runs takes. */
   fullIndexPageBytes: 80 * KiB,
-  /** The most concurrent calls that read pages by offset. They leave one connection of their lane free for barriers. */
+  /** The most concurrent calls that read pages by offset. They leave one connection of their pool free for barriers. */
   indexPageCallsInFlight: 3,
   /** After an index page read gets no response from the database, other reads fail immediately for this long. */
   indexPageFailFastMs: 1_000,

@@ -163,7 +163,7 @@ const copyRunsFrom =
       Effect.flatMap(buckets.loadRuns(block, runs, holdSources), (loaded) => {
         const failure = loaded.values().find(isUnreadable)
         if (failure !== undefined) return Effect.fail(failure)
-        const copies = bufferPool.lease(totalBytesOf(runs))
+        const copies = bufferPool.allocate(totalBytesOf(runs))
         let at = 0
         for (const run of runs) {
           const source = loaded.get(run) as CachedBlock | Buffer
@@ -180,7 +180,7 @@ const copyBlockFrom =
   (block, runs, hold) =>
     withHold((holdSource) =>
       Effect.map(buckets.loadBlock(block, runs, holdSource), (whole) => {
-        const copy = bufferPool.lease(block.byteLength)
+        const copy = bufferPool.allocate(block.byteLength)
         whole.copyAsStored(copy)
         return handOver(copy, hold)
       })

@@ -18,7 +18,7 @@ import { Clock, Context, Effect, FiberSet, Layer, type Scope } from "effect"
 import { abortTimedOutTransactions, expireTransactionalIds } from "./upkeep/transaction-expiry.ts"
 import { evictTransactionalIds } from "./upkeep/transactional-id-eviction.ts"
 import { limits } from "#core/model/limits.ts"
-import { ForwardedPuts } from "#core/ports/relayed-puts.ts"
+import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type ResultOf, type SubmittableCommand, type Command, isGroupCommand } from "./format/command.ts"
 import { assertCommand } from "./format/command-check.ts"
@@ -165,7 +165,7 @@ const make = Effect.fnUntraced(function* (
   const inlineSubmitter = new Submitter({ tail, sequencer, peers, clock })
   yield* Effect.forkScoped(guardedLoop(tail, inlineSubmitter.runOnceUsed))
   const segmentSubmitter = new Submitter({ tail, sequencer, peers, clock })
-  const held = new HeldCommands(yield* ForwardedPuts)
+  const held = new HeldCommands(yield* RelayedPuts)
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
   const failover = makeFailoverWatch({ tail, sequencer, submitter, broadcaster, peers, clock })

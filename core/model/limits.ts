@@ -259,7 +259,7 @@ export const limits = {
    * The maximum total size of one group's ids, records and offset metadata in the log state, which every agent holds.
    */
   groupRecordsBytesMax: 8 * MiB,
-  /** The largest group request that is forwarded to another agent. */
+  /** The largest group request that is proxied to another agent. */
   groupRequestBytesMax: 15 * MiB,
 
   // --- Configs ---
@@ -312,10 +312,10 @@ assert(
   "a run must fit into a page"
 )
 assert(limits.groupBytesMax * 2 <= limits.groupRecordsBytesMax, "the largest group must fit into the log state")
-assert(limits.groupRequestBytesMax + 64 * KiB <= limits.peerFrameBytesMax, "a forwarded request must fit into a frame")
+assert(limits.groupRequestBytesMax + 64 * KiB <= limits.peerFrameBytesMax, "a proxied request must fit into a frame")
 assert(
   limits.groupBytesMax < limits.groupRequestBytesMax,
-  "the largest group assignments must be small enough to forward"
+  "the largest group assignments must be small enough to proxy"
 )
 assert(
   limits.putTimeoutMs + (limits.segmentBytesMax / MiB) * limits.storeCallMsPerMiB < limits.putStuckMs,

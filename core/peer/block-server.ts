@@ -4,7 +4,7 @@
  * Invariants: at most `peerLimits.peerBlocksServed` requests are in progress, and responses that have not been written
  * to their sockets total at most `servedBytesMaxOf(cache.bytes)`. A request reserves the memory for its response
  * before it reads the block. The request times out after `limits.peerBlockTimeoutMs`, because the requesting agent has
- * stopped waiting by then. A request is never forwarded to a third agent.
+ * stopped waiting by then. A request is never proxied to a third agent.
  */
 import { Context, Effect, Layer } from "effect"
 import { Budget } from "#core/model/budget.ts"

@@ -118,7 +118,7 @@ export const peerLimits = {
    */
   groupWaitMaxMs: 24 * 3_600_000,
   /**
-   * The timeout for pinging the coordinator's agent while group requests that were forwarded to it have no response.
+   * The timeout for pinging the coordinator's agent while group requests that were proxied to it have no response.
    */
   groupPingTimeoutMs: 3_000
 } as const

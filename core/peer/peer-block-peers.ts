@@ -1,6 +1,6 @@
 /**
- * Implements BlockPeers (core/fetch/cache/block-peers.ts), which uses the other agents of a region as a block cache. Blocks
- * travel on dedicated links.
+ * Implements BlockPeers (core/fetch/cache/block-peers.ts), which uses the other agents of a region as a block cache.
+ * Blocks travel on dedicated links.
  *
  * A block's owner is one of the live agents that serve clients in this agent's region or zone (see `scope`), possibly
  * this agent itself. It is the segment's author if that is one of them, and is otherwise chosen by rendezvous hashing.

@@ -3,12 +3,12 @@
  *
  * Invariants: requests are sent in call order, and responses arrive in the same order. The connection becomes usable
  * only after the other side has proved to be the expected agent. At most `limits.peerRequestsInFlight` requests are
- * outstanding, and further requests wait in a limited queue. On a connection for group requests (the `groups` lane),
+ * outstanding, and further requests wait in a limited queue. On a connection for group requests (the `groups` class),
  * responses arrive in any order, and many more requests may be outstanding.
  *
  * A timeout fails only the request that timed out, and its late response is dropped. The connection is closed only if
  * it is stuck: no response of any kind arrived before the timeout, and all earlier requests have timed out too. Block
- * requests have short timeouts, so a connection of the `blocks` lane is closed only after a longer silence. Otherwise
+ * requests have short timeouts, so a connection of the `blocks` class is closed only after a longer silence. Otherwise
  * an agent that was waiting for a slow bucket would look dead.
  */
 import { Effect, Exit, Scope } from "effect"
@@ -47,16 +47,16 @@ export interface PeerConnectOptions {
   /** If this is undefined, any agent of the cluster is accepted. */
   readonly expected?: ExpectedPeer | undefined
   /** The kind of traffic that the connection carries. It defaults to `log`. */
-  readonly lane?: PeerLane
+  readonly traffic?: TrafficClass
 }
 
 /** The kind of traffic that a connection carries. */
-export type PeerLane = "log" | "blocks" | "groups" | "puts"
+export type TrafficClass = "log" | "blocks" | "groups" | "puts"
 
 export interface PeerRequestOptions {
   /**
    * The timeout includes the wait before the request is sent. It is capped at limits.clientRequestTimeoutMs, or at
-   * peerLimits.groupWaitMaxMs on the `groups` lane.
+   * peerLimits.groupWaitMaxMs on the `groups` class.
    */
   readonly timeoutMs: number
 }
@@ -100,7 +100,7 @@ const BOUNDS = {
   responseBytesMax: limits.peerFrameBytesMax
 }
 
-const LANES = {
+const TRAFFIC_CLASSES = {
   log: { bounds: BOUNDS },
   blocks: { bounds: BOUNDS, silentMs: peerLimits.peerBlockSilentMs },
   puts: { bounds: { ...BOUNDS, responseOrder: "any" } },
@@ -108,7 +108,7 @@ const LANES = {
     bounds: { ...BOUNDS, requestsInFlight: peerLimits.peerGroupRequestsInFlight, responseOrder: "any" },
     requestTimeoutMaxMs: peerLimits.groupWaitMaxMs
   }
-} as const satisfies Record<PeerLane, Partial<ConnectOptions>>
+} as const satisfies Record<TrafficClass, Partial<ConnectOptions>>
 
 /**
  * Connects within peerLimits.peerConnectMs, and verifies the other agent's identity. The connection closes with the
@@ -136,7 +136,7 @@ export const connect = Effect.fn("PeerConnection.connect")(function* (
 const refusal = (peer: string, reason: PeerError["reason"], cause: unknown): PeerError =>
   new PeerError({ reason, outcome: "definite", peer, operation: "connect", cause })
 
-const dial = ({ host, port, self, lane = "log" }: PeerConnectOptions, peer: string, tls?: PeerTls) =>
+const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: string, tls?: PeerTls) =>
   connectClient({
     host,
     port,
@@ -145,7 +145,7 @@ const dial = ({ host, port, self, lane = "log" }: PeerConnectOptions, peer: stri
     // the certificate must match the setting `security.peers.tls.names`.
     security: tls && { protocol: "SSL", tls: { ...tls.identity(), verify: "chain" } },
     requestTimeoutMs: peerLimits.peerConnectMs,
-    ...LANES[lane],
+    ...TRAFFIC_CLASSES[traffic],
     onTimeout: "close-if-stuck"
   }).pipe(Effect.mapError((error) => connectErrorOf(error, peer)))
 

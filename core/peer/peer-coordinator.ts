@@ -1,6 +1,6 @@
 /**
- * Forwards clients' group requests to the coordinator's agent (core/coordinator), and handles the requests that other
- * agents forward.
+ * Proxies clients' group requests to the coordinator's agent (core/coordinator), and handles the requests that other
+ * agents proxy.
  */
 import { Effect, Layer } from "effect"
 import { CoordinatorPeerError, CoordinatorPeers } from "#core/coordinator/coordinator-peers.ts"
@@ -31,9 +31,9 @@ export const coordinatorPeersLayer = ({
       return CoordinatorPeers.of({
         self,
         members: allMembers,
-        forward: (member, forwarded) =>
+        proxy: (member, proxied) =>
           linkTo(member)
-            .request(PeerGroup, { shard, ...forwarded }, { timeoutMs: peerLimits.groupWaitMaxMs })
+            .request(PeerGroup, { shard, ...proxied }, { timeoutMs: peerLimits.groupWaitMaxMs })
             .pipe(
               Effect.map(({ errorCode, answer }) => (errorCode === errorCodes.NONE ? answer : undefined)),
               Effect.mapError(errorOf)
@@ -51,10 +51,10 @@ const errorOf = (error: PeerError): CoordinatorPeerError =>
   new CoordinatorPeerError({ outcome: error.outcome, cause: error })
 
 export const makeGroupHandler =
-  (shard: number, { forwarded }: GroupCoordinator["Service"]): PeerHandlers["group"] =>
+  (shard: number, { proxied }: GroupCoordinator["Service"]): PeerHandlers["group"] =>
   (request, _from, park) => {
     if (request.shard !== shard) return Effect.succeed(refusal(`this agent does not serve shard ${request.shard}`))
-    return Effect.map(forwarded(request, park), (response) =>
+    return Effect.map(proxied(request, park), (response) =>
       response === undefined
         ? refusal("this agent is not the coordinator")
         : { errorCode: errorCodes.NONE, errorMessage: null, answer: response }

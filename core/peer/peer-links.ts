@@ -1,14 +1,14 @@
 /**
  * Manages this agent's connections to other agents. There is one link (peer-link.ts) for each combination of agent
- * process and lane, where a lane is a kind of traffic. There are also dedicated connections, called streams.
+ * process and traffic class. There are also dedicated connections, called streams.
  *
  * A link is created on first use, and closes its connection when it is idle. The link is retired (closed permanently)
  * if two consecutive periodic checks do not find its agent among the members, or when the scope closes. The numbers of
  * links and streams are limited.
  *
- * Responses arrive in request order, so each kind of traffic has its own lane. Small urgent requests (`log`) must not
+ * Responses arrive in request order, so each traffic class has its own link. Small urgent requests (`log`) must not
  * wait behind megabytes from a bucket (`blocks`). Group requests may take minutes, so their responses may arrive in any
- * order (`groups`). Forwarded PUTs carry whole segments, which must not delay anything else (`puts`).
+ * order (`groups`). Relayed PUTs carry whole segments, which must not delay anything else (`puts`).
  *
  * A stream is for requests that depend on each other and must fail together, so it is never reopened. Attempts to open
  * a stream have no backoff, so the caller must pace them.
@@ -19,13 +19,13 @@ import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { peerLimits } from "./limits.ts"
-import { connect, type PeerConnection, type PeerLane } from "./peer-connection.ts"
+import { connect, type PeerConnection, type TrafficClass } from "./peer-connection.ts"
 import { PeerError } from "./peer-error.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { type LinkContext, ManagedLink, type PeerAddress, type PeerLink } from "./peer-link.ts"
 import { type PeerSecurity } from "./peer-security.ts"
 
-export { type PeerLane } from "./peer-connection.ts"
+export { type TrafficClass } from "./peer-connection.ts"
 export { type PeerAddress, type PeerLink } from "./peer-link.ts"
 
 interface PeerLinksOptions {
@@ -39,8 +39,8 @@ interface PeerLinksOptions {
 export class PeerLinks extends Context.Service<
   PeerLinks,
   {
-    /** Returns the link for the given agent process and lane (by default `log`). The link connects on first use. */
-    readonly link: (agent: PeerAddress, lane?: PeerLane) => PeerLink
+    /** Returns the link for the given agent process and traffic class (by default `log`). The link connects on first use. */
+    readonly link: (agent: PeerAddress, traffic?: TrafficClass) => PeerLink
     /** Opens a dedicated connection, which closes with the scope and is never reopened. */
     readonly openStream: (agent: PeerAddress) => Effect.Effect<PeerConnection, PeerError, Scope.Scope>
   }
@@ -60,11 +60,11 @@ export const make = Effect.fnUntraced(function* (
   const logged = new LogLimiter({ pauseMs: peerLimits.peerStableMs, keysMax: peerLimits.peerLinksMax })
   const mayLog: LinkContext["mayLog"] = (event, { session }) =>
     logged.admit(`${session} ${event}`, monotonicMsOf(clock)) !== undefined
-  const contextOf = (lane: PeerLane): LinkContext => ({
+  const contextOf = (traffic: TrafficClass): LinkContext => ({
     clock,
     run,
     mayLog,
-    connect: (agent) => connectTo(options, agent, lane)
+    connect: (agent) => connectTo(options, agent, traffic)
   })
   const links = new Map<string, Entry>()
   yield* Effect.addFinalizer(() => Effect.sync(() => retireAll(links)))
@@ -73,7 +73,7 @@ export const make = Effect.fnUntraced(function* (
   yield* metrics.observe("peerLinks", () => countStates(links))
   const streams = { open: 0 }
   return PeerLinks.of({
-    link: (agent, lane = "log") => linkTo(links, { agent, lane }, contextOf),
+    link: (agent, traffic = "log") => linkTo(links, { agent, traffic }, contextOf),
     openStream: (agent) => Effect.provideService(openStream(options, agent, streams), Connector, connector)
   })
 })
@@ -86,13 +86,13 @@ interface Entry {
 
 const linkTo = (
   links: Map<string, Entry>,
-  { agent, lane }: { readonly agent: PeerAddress; readonly lane: PeerLane },
-  contextOf: (lane: PeerLane) => LinkContext
+  { agent, traffic }: { readonly agent: PeerAddress; readonly traffic: TrafficClass },
+  contextOf: (traffic: TrafficClass) => LinkContext
 ): PeerLink => {
-  const key = `${agent.session}/${lane}`
+  const key = `${agent.session}/${traffic}`
   const known = links.get(key)
   if (known !== undefined) return known.link
-  const link = new ManagedLink(agent, contextOf(lane))
+  const link = new ManagedLink(agent, contextOf(traffic))
   if (links.size >= peerLimits.peerLinksMax) link.retire("Overloaded", `${links.size} links are already open`)
   else links.set(key, { link, sweepsAbsent: 0 })
   return link
@@ -139,5 +139,5 @@ const openStream = Effect.fnUntraced(function* (
 const connectTo = (
   { self, clusterId, security }: PeerLinksOptions,
   { name, session, peerHost, peerPort }: PeerAddress,
-  lane: PeerLane
-) => connect({ host: peerHost, port: peerPort, self, clusterId, security, expected: { name, session }, lane })
+  traffic: TrafficClass
+) => connect({ host: peerHost, port: peerPort, self, clusterId, security, expected: { name, session }, traffic })

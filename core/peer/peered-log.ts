@@ -30,7 +30,7 @@ import { makeAddressesHandler } from "./peer-addresses.ts"
 import { makeWorkCheckHandler } from "./peer-work-check.ts"
 import { makePutHandler } from "./peer-puts.ts"
 import { type SegmentCommits } from "#core/log/segment-commits.ts"
-import { ForwardedPuts } from "#core/ports/relayed-puts.ts"
+import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { makeReportHandler } from "./peer-report.ts"
 import { type RegionPreference } from "#core/log/sequencer/region-preference.ts"
 import { PeerSecurity } from "./peer-security.ts"
@@ -76,7 +76,7 @@ export const layer = (
         group,
         writeCheck,
         addresses,
-        put: makePutHandler(yield* ForwardedPuts),
+        put: makePutHandler(yield* RelayedPuts),
         report,
         denials
       }

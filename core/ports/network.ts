@@ -19,7 +19,7 @@ interface Connected {
   /**
    * Writes the chunks, which must not be modified until `taken` is called. `taken` is called when the operating system
    * has the last byte, or the connection has closed. If the result is `full`, wait for `onDrain` before writing much
-   * more. The transport holds its own references to leased chunks (core/model/memory/buffer-pool.ts).
+   * more. The transport holds its own references to pooled chunks (core/model/memory/buffer-pool.ts).
    */
   readonly write: (chunks: ReadonlyArray<Uint8Array>, taken: () => void) => "more" | "full"
   /** Stops reading until `resume` is called. Bytes that were already read may still be delivered. */
@@ -44,12 +44,12 @@ export interface Transport extends Connected {
 
 /**
  * The receiver's memory, into which the kernel copies the bytes of a connection. The sink is not called after `destroy`
- * or `onClose`. The transport retains a leased buffer while it may write to it, so the receiver can release it then.
+ * or `onClose`. The transport retains a pooled buffer while it may write to it, so the receiver can release it then.
  */
 export interface ByteSink {
   /**
    * Returns a non-empty buffer for the next read. It is called at least once before each `received`. A worker thread may
-   * fill a leased buffer over several reads, so the sink must return the rest of that buffer until it is full.
+   * fill a pooled buffer over several reads, so the sink must return the rest of that buffer until it is full.
    */
   readonly nextBuffer: () => Buffer
   /** Reports that `bytes` bytes were written to the start of the last buffer from `nextBuffer`. */

@@ -109,7 +109,7 @@ export interface ObjectStore {
   readonly interruptFrees?: boolean | undefined
   /**
    * Writes the chunks, in order, as one object. They must not be modified until the effect has completed, even if it is
-   * interrupted. The store retains leased chunks (core/model/memory/buffer-pool.ts) for as long as it may read them.
+   * interrupted. The store retains pooled chunks (core/model/memory/buffer-pool.ts) for as long as it may read them.
    */
   readonly put: (key: string, chunks: ObjectBody) => Effect.Effect<void, ObjectStoreError>
   /** Like `put`, but overwrites. It is only for repairing damaged copies. Its errors have the operation "put". */

@@ -3,9 +3,9 @@
  * replication/relay/put-server.ts.
  */
 import { Context, Effect } from "effect"
-import { type ForwardedPutOutcome, type SegmentAddress } from "./segment-store.ts"
+import { type RelayedPutOutcome, type SegmentAddress } from "./segment-store.ts"
 
-export interface ForwardedPut {
+export interface RelayedPut {
   readonly key: string
   readonly bucket: string
   /** The CRC-32C of `segment`, as its author computed it. */
@@ -19,9 +19,9 @@ export interface PartlyWrittenSegment extends SegmentAddress {
   readonly ackedBuckets: ReadonlyArray<string>
 }
 
-export interface ForwardedPuts {
+export interface RelayedPuts {
   /** Writes the copy. If the caller is interrupted, the PUT continues. */
-  readonly put: (put: ForwardedPut) => Effect.Effect<ForwardedPutOutcome>
+  readonly put: (put: RelayedPut) => Effect.Effect<RelayedPutOutcome>
   /**
    * Returns the segment's `ackedBuckets` together with the bucket to which this agent has written it, if those buckets
    * are a quorum of the current members. Otherwise returns undefined.
@@ -31,10 +31,10 @@ export interface ForwardedPuts {
   readonly onStored: (listener: () => void) => void
 }
 
-/** By default an agent refuses all forwarded PUTs. */
-export const ForwardedPuts = Context.Reference<ForwardedPuts>("meridian/core/ports/ForwardedPuts", {
+/** By default an agent refuses all relayed PUTs. */
+export const RelayedPuts = Context.Reference<RelayedPuts>("meridian/core/ports/RelayedPuts", {
   defaultValue: () => ({
-    put: () => Effect.succeed({ kind: "refused", why: "this agent does not accept forwarded PUTs" }),
+    put: () => Effect.succeed({ kind: "refused", why: "this agent does not accept relayed PUTs" }),
     quorumOf: () => undefined,
     onStored: () => {}
   })

@@ -20,7 +20,7 @@ export interface SegmentAddress {
   readonly bucketSet: string
 }
 
-export type ForwardedPutOutcome =
+export type RelayedPutOutcome =
   | { readonly kind: "stored" }
   /** No PUT was attempted. */
   | { readonly kind: "refused"; readonly why: string }
@@ -28,9 +28,9 @@ export type ForwardedPutOutcome =
   | { readonly kind: "failed"; readonly why: string }
 
 /** A copy whose first attempt is made by another agent. If that attempt fails, the writer writes the copy itself. */
-export interface ForwardedCopy {
+export interface RelayedCopy {
   readonly bucket: string
-  readonly put: Effect.Effect<ForwardedPutOutcome>
+  readonly put: Effect.Effect<RelayedPutOutcome>
   /**
    * Called when the acknowledged copies and this copy together would be a quorum. From then on the segment may be
    * committed, so its missing copies are reported even if the write fails.
@@ -41,7 +41,7 @@ export interface ForwardedCopy {
 export interface WriteOptions {
   /** If true, the write may return before its quorum, as soon as the writer's region has the segment. */
   readonly isAsync?: boolean
-  readonly forwarded?: ForwardedCopy
+  readonly relayed?: RelayedCopy
   /** If true, an earlier write of the same bytes has an unknown outcome, so a bucket may have the segment already. */
   readonly mayExist?: boolean
 }
@@ -93,8 +93,8 @@ export class SegmentStore extends Context.Service<
     /**
      * Writes the segment to all buckets of its set concurrently, and returns once a quorum of them, in distinct failure
      * domains, has it. The other PUTs continue in the background, and a PUT that fails is recorded as a missing copy.
-     * The chunks must never be modified. If they are leased (core/model/memory/buffer-pool.ts), the caller holds its reference
-     * until the effect has completed, and each PUT holds its own.
+     * The chunks must never be modified. If they are pooled (core/model/memory/buffer-pool.ts), the caller holds its
+     * reference until the effect has completed, and each PUT holds its own.
      */
     readonly write: (
       address: SegmentAddress,

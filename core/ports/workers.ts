@@ -4,7 +4,7 @@
  *
  * Contract:
  * - Jobs may complete in any order. The steps of one stateful job run in the order of their calls.
- * - The leased buffers of an input stay retained until the thread has finished with them, even if the caller is
+ * - The pooled buffers of an input stay retained until the thread has finished with them, even if the caller is
  *   interrupted. The caller must hold its own reference when the effect starts.
  * - Sending a job to a thread costs about 0.1 ms of CPU time, so callers do small pieces of work themselves.
  */

@@ -40,7 +40,7 @@ export class InlineLane implements Lane {
   /** The batches that are in no command yet. The budget of their requests limits their number. */
   readonly #queued: Array<Waiting> = []
   readonly #commits: Array<Commit> = []
-  /** The appends that have no outcome yet. Their leases are retained, because a declined batch is written again. */
+  /** The appends that have no outcome yet. Their pooled buffers are retained, because a declined batch is written again. */
   readonly #retained = new Set<ReadonlyArray<SegmentBatch>>()
   readonly #mayCommit = Latch.makeUnsafe()
   readonly #failureLog = new LogLimiter({ pauseMs: limits.segmentFailureLogMs, keysMax: 1 })

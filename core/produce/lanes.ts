@@ -36,7 +36,7 @@ const OVERTAKEN: BatchCommitResult = { ...DECLINED, result: "held" }
 export type OnResolved = (outcomes: ReadonlyArray<BatchOutcome>) => void
 
 export interface Lane {
-  /** Adds the batches, in order and synchronously. It retains leased batches until it has copied them. */
+  /** Adds the batches, in order and synchronously. It retains pooled batches until it has copied them. */
   readonly append: (batches: ReadonlyArray<SegmentBatch>, onResolved: OnResolved) => void
 }
 

@@ -327,7 +327,7 @@ const flush = Effect.fnUntraced(function* (state: LaneState, segment: OpenSegmen
   if (segment.failure !== undefined) return yield* segment.failure
   const segmentId = state.written.segmentIdOf(state.entropy.uuid())
   const createdAtMs = state.log.nowMs()
-  const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.lease(bytes))
+  const sealed = segment.builder.seal({ segmentId, createdAtMs }, (bytes) => bufferPool.allocate(bytes))
   releaseBuffers(segment)
   segment.retained.push(sealed.chunks[0])
   const flushing = writeAndCommit(state, sealed, {

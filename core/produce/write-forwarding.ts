@@ -39,7 +39,8 @@ export interface SharedIds {
 
 /**
  * A source without topic ids has accepted the batch at an offset that the mirror had already passed. Either the batch
- * repeats a direct write, or the topic was recreated. Only the stored records can decide (core/produce/retries/produce-confirmation.ts).
+ * repeats a direct write, or the topic was recreated. Only the stored records can decide
+ * (core/produce/retries/produce-confirmation.ts).
  */
 export interface PassedResult extends BatchCommitResult {
   readonly isPassed: true

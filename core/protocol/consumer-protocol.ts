@@ -5,7 +5,7 @@
  *     assignment   => version int16, [assigned_partitions] user_data
  *       owned_partitions, assigned_partitions => topic [partitions]
  *
- * Members of one group may run different client versions, and the broker forwards these bytes without having to
+ * Members of one group may run different client versions, and the broker passes on these bytes without having to
  * understand them. An unknown newer version is therefore read as the newest known one, and trailing bytes are ignored.
  * Kafka requires every new version to allow that. The encoding is never flexible. Source: kafka-clients'
  * ConsumerProtocol.

@@ -17,10 +17,10 @@ export const xxhash32 = (bytes: Buffer, start: number, end: number): number => {
     let third = 0
     let fourth = -PRIME_1 | 0
     for (; at <= end - STRIPE_BYTES; at += STRIPE_BYTES) {
-      first = lane(first, word(bytes, at))
-      second = lane(second, word(bytes, at + 4))
-      third = lane(third, word(bytes, at + 8))
-      fourth = lane(fourth, word(bytes, at + 12))
+      first = round(first, word(bytes, at))
+      second = round(second, word(bytes, at + 4))
+      third = round(third, word(bytes, at + 8))
+      fourth = round(fourth, word(bytes, at + 12))
     }
     hash = rotate(first, 1) + rotate(second, 7) + rotate(third, 12) + rotate(fourth, 18)
   }
@@ -36,7 +36,7 @@ export const xxhash32 = (bytes: Buffer, start: number, end: number): number => {
   return (hash ^ (hash >>> 16)) >>> 0
 }
 
-const lane = (sum: number, input: number): number =>
+const round = (sum: number, input: number): number =>
   Math.imul(rotate((sum + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1)
 
 const rotate = (value: number, bits: number): number => (value << bits) | (value >>> (32 - bits))

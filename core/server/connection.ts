@@ -173,7 +173,7 @@ export class Connection {
         return frameBytesMax()
       },
       isBeforeLogin: () => login?.isPending === true,
-      isLeased: () => this.#kindRead === "durable",
+      isPooled: () => this.#kindRead === "durable",
       admit: (bytes, head) => {
         this.#kindRead = this.#kindOf(head, bytes)
         return this.#admit(bytes)

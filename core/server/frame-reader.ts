@@ -7,7 +7,7 @@
  *
  * A client that announces 100 MiB and sends ten bytes costs little. `admit` is called only once the first 16 KiB
  * (`serverLimits.requestBytesFirst`) or the whole frame have arrived. If it returns false, the reader stops until
- * `resume`. A leased frame then gets its full size at once, because pages that are never written cost nothing. Any
+ * `resume`. A pooled frame then gets its full size at once, because pages that are never written cost nothing. Any
  * other frame grows with the bytes that arrive, because a large allocation would start a garbage collection.
  *
  * Before authentication, a frame may be a bare SASL token of any length. Such a frame is admitted only when it is
@@ -29,7 +29,7 @@ interface FrameReaderOptions {
    */
   readonly isBeforeLogin?: () => boolean
   /** Returns whether the frame that was just admitted gets its buffer from `bufferPool`. */
-  readonly isLeased: () => boolean
+  readonly isPooled: () => boolean
   /**
    * Requests `bytes` of memory for the next frame. `head` has at least its first FRAME_BYTES_MIN bytes, and is valid
    * only during the call. If this returns false, the reader waits for `resume`.
@@ -216,8 +216,8 @@ export class FrameReader {
 
   #grow(bytes: number): void {
     if (this.#gathered.length >= bytes) return
-    if (this.#options.isLeased()) {
-      this.#gathered = bufferPool.lease(this.#frameBytes)
+    if (this.#options.isPooled()) {
+      this.#gathered = bufferPool.allocate(this.#frameBytes)
       return
     }
     const wanted = Math.max(GROWING_BYTES_MIN, 2 * this.#gathered.length, bytes)

@@ -34,7 +34,8 @@ export interface RequestTraits {
   readonly isUnordered?: boolean
   /**
    * Whether the requests carry records, and hold their budget until the records are durable. Only the frames of such
-   * requests are leased (core/model/memory/buffer-pool.ts), so their handler must retain any view that outlives the request.
+   * requests are pooled (core/model/memory/buffer-pool.ts), so their handler must retain any view that outlives the
+   * request.
    */
   readonly holdsUntilDurable?: boolean
 }

@@ -205,7 +205,7 @@ export const OBSERVED = {
   crossRegionBytes: counter(
     "meridian_cross_region_bytes",
     "By",
-    "Bytes of segments written to and read from buckets in other regions, including forwarded PUTs and writes that finish after the quorum.",
+    "Bytes of segments written to and read from buckets in other regions, including relayed PUTs and writes that finish after the quorum.",
     "operation"
   ),
   indexPageHits: counter(
@@ -332,7 +332,7 @@ export const HISTOGRAMS = {
   quorumWriteMs: histogram(
     "meridian_quorum_write_ms",
     "ms",
-    "Time until a quorum of buckets has acknowledged a segment. The wait for a forwarded PUT is part of `meridian_commit_ms` instead.",
+    "Time until a quorum of buckets has acknowledged a segment. The wait for a relayed PUT is part of `meridian_commit_ms` instead.",
     LATENCY_MS
   ),
   copyLagMs: COPY_LAG,

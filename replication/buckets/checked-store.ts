@@ -1,5 +1,5 @@
 /**
- * An object store that decides for each call whether to forward or refuse it. It guards buckets that are not open yet,
+ * An object store that decides for each call whether to allow or refuse it. It guards buckets that are not open yet,
  * or that have the wrong identity. A refused call has no effect.
  */
 import { Effect } from "effect"

@@ -229,8 +229,8 @@ const copyFrom = Effect.fnUntraced(function* (
       `the object has ${objectBytes} bytes, which exceeds the maximum segment size`
     )
   }
-  const copyThrough = Effect.fnUntraced(function* (lease: Buffer) {
-    const get = store.get(key, undefined, lease)
+  const copyThrough = Effect.fnUntraced(function* (pooled: Buffer) {
+    const get = store.get(key, undefined, pooled)
     const read = yield* Effect.result(within(source, key, "get", readTimeoutMsOf(objectBytes), get))
     if (Result.isFailure(read)) return yield* sourceError(engine, key, source, read.failure)
     const { bytes } = read.success
@@ -239,11 +239,11 @@ const copyFrom = Effect.fnUntraced(function* (
     sourcePauses.ended(name)
     return yield* use(bytes, name)
   })
-  // With a lease, both the GET and the PUT can run on a worker thread.
+  // With a pooled buffer, both the GET and the PUT can run on a worker thread.
   const copy = Effect.acquireUseRelease(
-    Effect.sync(() => bufferPool.lease(objectBytes)),
+    Effect.sync(() => bufferPool.allocate(objectBytes)),
     copyThrough,
-    (lease) => Effect.sync(() => bufferPool.release(lease))
+    (pooled) => Effect.sync(() => bufferPool.release(pooled))
   )
   return yield* withReserved(memory, objectBytes, Effect.andThen(paced(rate, objectBytes), copy))
 })

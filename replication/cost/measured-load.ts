@@ -105,8 +105,8 @@ const bucketLoads = (difference: Difference, agentRegion: string): ReadonlyArray
     difference.sum("meridian_bucket_requests_total", { bucket, operation })
   const bytes = (bucket: string, operation: string): number =>
     difference.sum("meridian_bucket_bytes_total", { bucket, operation })
-  // The bytes of a forwarded PUT are attributed to its author, because they leave the author's region.
-  const forwarded = (bucket: string, direction: string): number =>
+  // The bytes of a relayed PUT are attributed to its author, because they leave the author's region.
+  const relayed = (bucket: string, direction: string): number =>
     difference.sum("meridian_forwarded_put_bytes_total", { bucket, direction })
   return difference.labels("meridian_bucket_requests_total", "bucket").map((bucket) => ({
     bucket,
@@ -114,7 +114,7 @@ const bucketLoads = (difference: Difference, agentRegion: string): ReadonlyArray
     puts: requests(bucket, "put"),
     gets: requests(bucket, "get") + requests(bucket, "head"),
     lists: requests(bucket, "list"),
-    putBytes: Math.max(0, bytes(bucket, "put") + forwarded(bucket, "sent") - forwarded(bucket, "stored")),
+    putBytes: Math.max(0, bytes(bucket, "put") + relayed(bucket, "sent") - relayed(bucket, "stored")),
     getBytes: bytes(bucket, "get")
   }))
 }

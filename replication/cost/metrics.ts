@@ -20,7 +20,7 @@ export const observeCost = Effect.fnUntraced(function* (
   region: string,
   declared: ReadonlyArray<TopologyBucket>,
   opened: ReadonlyArray<Pick<OpenedBucket, "counters">>,
-  forwarded: Readonly<Record<string, Pick<BucketCounters, "forwardedBytesSent">>>
+  relayed: Readonly<Record<string, Pick<BucketCounters, "relayedBytesSent">>>
 ): Effect.fn.Return<void, never, Metrics | Scope.Scope> {
   const { observe } = yield* Metrics
   const priced = declared.map((bucket) => ({ ...bucket, kind: priceKindOf(bucket.location) }))
@@ -28,16 +28,16 @@ export const observeCost = Effect.fnUntraced(function* (
   const series = priced.flatMap((bucket) => {
     const counters = opened.find((candidate) => candidate.counters.bucket === bucket.name)?.counters
     if (counters === undefined) return []
-    // The author of a forwarded PUT pays for the transfer, and the agent that makes the request pays for the rest.
-    const forwardedBytesOf = (kind: CostKind): number =>
-      kind === "transfer" ? (forwarded[bucket.name]?.forwardedBytesSent ?? 0) : 0
+    // The author of a relayed PUT pays for the transfer, and the agent that makes the request pays for the rest.
+    const relayedBytesOf = (kind: CostKind): number =>
+      kind === "transfer" ? (relayed[bucket.name]?.relayedBytesSent ?? 0) : 0
     const dollarsOf = (kind: CostKind): number =>
       requestDollars(
         {
           puts: counters.put.requests,
           gets: counters.get.requests + counters.head.requests,
           lists: counters.list.requests,
-          putBytes: counters.put.bytes + forwardedBytesOf(kind),
+          putBytes: counters.put.bytes + relayedBytesOf(kind),
           getBytes: counters.get.bytes
         },
         { bucket: LIST_PRICES[bucket.kind], agent, isSameRegion: bucket.region === region }

@@ -5,7 +5,8 @@
  * - Agents are spread evenly over the regions, and have equal shares of the load.
  * - Producers never pause, so a segment closes as soon as the flush policy allows it, or when it is full.
  * - Consumers read the tail, so each region with consumers reads each block once from its own bucket
- *   (core/fetch/cache/bucket-reads.ts). This is an upper bound, because an agent serves the blocks that it wrote from memory.
+ *   (core/fetch/cache/bucket-reads.ts). This is an upper bound, because an agent serves the blocks that it wrote from
+ *   memory.
  * - Tiering copies each segment once into each target (replication/tiering). Listing and deleting old segments costs
  *   almost nothing.
  * - planned-merges.ts has the assumptions about merging.

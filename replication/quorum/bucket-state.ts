@@ -21,9 +21,9 @@ export class BucketCounters {
   putRetries = 0
   /** Copies that were acknowledged after their quorum was reached. They are included in `putAcks`. */
   putLateAcks = 0
-  /** The bytes of forwarded PUTs that this agent has sent, and that it has stored for other agents. */
-  forwardedBytesSent = 0
-  forwardedBytesStored = 0
+  /** The bytes of relayed PUTs that this agent has sent, and that it has stored for other agents. */
+  relayedBytesSent = 0
+  relayedBytesStored = 0
   /** Missing copies that were reported for repair. */
   missingCopies = 0
   /** Reads that returned valid bytes. */

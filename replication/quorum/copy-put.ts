@@ -5,7 +5,7 @@
  * Invariant: the call succeeds only if the bucket has acknowledged the whole segment. Either a PUT succeeded, or an
  * earlier PUT of this call had an unknown outcome and the retry found an object of the right size (`AlreadyExists`).
  *
- * - A forwarded PUT is the first attempt of its call. Unless it was refused, its failure is an unknown outcome.
+ * - A relayed PUT is the first attempt of its call. Unless it was refused, its failure is an unknown outcome.
  * - A visible object is not an acknowledgement. A failed PUT may leave an object that is not durable, for example in a
  *   directory that is not synced to disk yet.
  * - If the key exists although no PUT of this call had an unknown outcome, repair has already copied the segment to the
@@ -13,7 +13,7 @@
  * - An object of a different size is an error. Segment ids are unique, so another writer must have created it.
  */
 import { Effect, Random, Result } from "effect"
-import { type ForwardedPutOutcome } from "#core/ports/segment-store.ts"
+import { type RelayedPutOutcome } from "#core/ports/segment-store.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type BucketCounters } from "./bucket-state.ts"
@@ -27,13 +27,13 @@ interface CopyPut {
   readonly counters: BucketCounters
   /** See `WriteOptions.mayExist`. The PUT of the earlier write counts as an attempt of this call. */
   readonly mayExist?: boolean
-  readonly forwardedPut?: Effect.Effect<ForwardedPutOutcome> | undefined
+  readonly relayedPut?: Effect.Effect<RelayedPutOutcome> | undefined
 }
 
 export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Return<void, ObjectStoreError> {
-  const forwarded = copy.forwardedPut === undefined ? undefined : yield* copy.forwardedPut
-  if (forwarded?.kind === "stored") return
-  let mayBeStored = copy.mayExist === true || forwarded?.kind === "failed"
+  const relayed = copy.relayedPut === undefined ? undefined : yield* copy.relayedPut
+  if (relayed?.kind === "stored") return
+  let mayBeStored = copy.mayExist === true || relayed?.kind === "failed"
   for (let attempt = 1; ; attempt++) {
     const put = yield* Effect.result(copy.store.put(copy.key, copy.chunks))
     if (Result.isSuccess(put)) return

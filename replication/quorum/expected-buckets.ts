@@ -12,9 +12,9 @@
 import { limits } from "#core/model/limits.ts"
 import { type BucketSets, type TopologyBucketSet } from "#regions/topology/topology.ts"
 
-type PlacedSet = Pick<TopologyBucketSet, "buckets" | "moves" | "leaving">
+type BucketSet = Pick<TopologyBucketSet, "buckets" | "moves" | "leaving">
 
-interface Placement {
+interface ExpectedBuckets {
   /** The buckets that should have the segment. If one of them lacks it, it must be copied there. */
   readonly should: ReadonlyArray<string>
   /**
@@ -32,10 +32,10 @@ interface Placement {
 export type Stay = "stays" | "leaving" | "left"
 
 /** Returns the buckets that receive the set's segments, either directly or through tiering. */
-export const membersOf = ({ buckets, moves }: PlacedSet): ReadonlyArray<string> => [...buckets, ...(moves?.to ?? [])]
+export const membersOf = ({ buckets, moves }: BucketSet): ReadonlyArray<string> => [...buckets, ...(moves?.to ?? [])]
 
 /** Returns all buckets that may hold a segment of the set, starting with those that it is written to. */
-export const allBucketsOf = (set: PlacedSet): ReadonlyArray<string> => [...membersOf(set), ...(set.leaving ?? [])]
+export const allBucketsOf = (set: BucketSet): ReadonlyArray<string> => [...membersOf(set), ...(set.leaving ?? [])]
 
 /**
  * Returns the buckets whose response a background task may wait for. An evacuated bucket is omitted, because it may be
@@ -50,10 +50,10 @@ export const withoutEvacuated = <B extends { readonly name: string }>(place: {
 }
 
 /** Returns whether the bucket should hold segments of the set, of any age. */
-export const isMemberOf = (set: PlacedSet, bucket: string): boolean => membersOf(set).includes(bucket)
+export const isMemberOf = (set: BucketSet, bucket: string): boolean => membersOf(set).includes(bucket)
 
 /** A caller that writes to or deletes from buckets must pass the log's time as `nowMs`. Readers may use any clock. */
-export const bucketsOf = (set: PlacedSet, createdAtMs: number, nowMs: number): Placement => {
+export const bucketsOf = (set: BucketSet, createdAtMs: number, nowMs: number): ExpectedBuckets => {
   const { buckets, moves, leaving = [] } = set
   if (moves === undefined) return { should: buckets, may: leaving }
   return isOld(moves, createdAtMs, nowMs)
@@ -66,7 +66,7 @@ export const bucketsOf = (set: PlacedSet, createdAtMs: number, nowMs: number): P
  * target, that is only the case once the segment's move is `limits.moveOverdueMs` overdue.
  */
 export const isUnexpectedAbsence = (
-  set: PlacedSet,
+  set: BucketSet,
   bucket: string,
   segment: { readonly createdAtMs: number; readonly nowMs: number }
 ): boolean => {

@@ -35,7 +35,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ReadPlace, distanceOf } from "./bucket-distance.ts"
 import { type BucketSet, type BucketState, type QuorumCounters } from "./bucket-state.ts"
 import { extraGetMs, extraHedgeMs } from "./timeouts.ts"
-import { getLeased } from "./pooled-get.ts"
+import { getPooled } from "./pooled-get.ts"
 import { quorumLimits } from "./limits.ts"
 import { type ReportMissing } from "./missing-copies.ts"
 import { bucketsOf, isUnexpectedAbsence } from "./expected-buckets.ts"
@@ -207,7 +207,7 @@ const startAttempt = Effect.fnUntraced(function* (
   work.attempts.push(attempt)
   noteHealth(state, { kind: "started" }, clock)
   state.hedgePace.noteRead()
-  const get = getLeased(state.bucket, work.key, work.range, reader.getTimeoutMs)
+  const get = getPooled(state.bucket, work.key, work.range, reader.getTimeoutMs)
   attempt.fiber = yield* Effect.forkIn(get, reader.scope, { startImmediately: true })
   // An observer is called even if the scope is already closed and the effect never starts.
   attempt.fiber.addObserver((exit) => {

@@ -104,9 +104,9 @@ interface Write {
   readonly chunks: ObjectBody
   readonly byteLength: number
   readonly needed: number
-  readonly forwarded: WriteOptions["forwarded"]
+  readonly relayed: WriteOptions["relayed"]
   readonly mayExist: boolean
-  /** True once the forwarded copy was the only one that a quorum lacked. The sequencer may know that it exists. */
+  /** True once the relayed copy was the only one that a quorum lacked. The sequencer may know that it exists. */
   mayBeCommitted: boolean
   copies: ReadonlyArray<Copy>
   phase: "open" | "acknowledged" | "failed"
@@ -140,7 +140,7 @@ const write = Effect.fnUntraced(function* (
     key: segmentKey(address),
     byteLength: bytesOf(chunks),
     needed: set.declared.writes,
-    forwarded: options.forwarded,
+    relayed: options.relayed,
     mayExist: options.mayExist === true,
     mayBeCommitted: false,
     copies: [],
@@ -285,7 +285,7 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
       byteLength: work.byteLength,
       counters,
       mayExist: work.mayExist,
-      forwardedPut: work.forwarded?.bucket === bucket.name ? work.forwarded.put : undefined
+      relayedPut: work.relayed?.bucket === bucket.name ? work.relayed.put : undefined
     })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
@@ -347,7 +347,7 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
     return
   }
   if (domainsOf(work, "acknowledged").size < work.needed) {
-    if (work.inRegion === undefined) return noteOnlyForwardedMissing(work)
+    if (work.inRegion === undefined) return noteOnlyRelayedMissing(work)
     if (coversRegion(writer, work, "acknowledged")) work.inRegion.openUnsafe()
     return failIfUnreachable(writer, work)
   }
@@ -362,11 +362,11 @@ const acknowledgeCopy = (writer: Writer, copy: Copy, clock: Clock.Clock): void =
   work.changed.openUnsafe()
 }
 
-const noteOnlyForwardedMissing = (work: Write): void => {
-  const copy = work.copies.find(({ state }) => state.bucket.name === work.forwarded?.bucket)
+const noteOnlyRelayedMissing = (work: Write): void => {
+  const copy = work.copies.find(({ state }) => state.bucket.name === work.relayed?.bucket)
   if (copy?.status !== "running" || domainsOf(work, "acknowledged").add(copy.domain).size < work.needed) return
   work.mayBeCommitted = true
-  work.forwarded?.onOnlyMissing(namesOf(work, "acknowledged"))
+  work.relayed?.onOnlyMissing(namesOf(work, "acknowledged"))
 }
 
 const failCopy = (writer: Writer, copy: Copy, failure: CopyFailure, clock: Clock.Clock): void => {

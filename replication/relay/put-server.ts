@@ -13,8 +13,8 @@ import { Budget } from "#core/model/budget.ts"
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
-import { type ForwardedPut, ForwardedPuts, type PartlyWrittenSegment } from "#core/ports/relayed-puts.ts"
-import { type ForwardedPutOutcome } from "#core/ports/segment-store.ts"
+import { type RelayedPut, RelayedPuts, type PartlyWrittenSegment } from "#core/ports/relayed-puts.ts"
+import { type RelayedPutOutcome } from "#core/ports/segment-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { parseSegmentKey, segmentKey } from "#core/segment/segment-key.ts"
@@ -23,19 +23,19 @@ import { type BucketSets, countFailureDomains } from "#regions/topology/topology
 import { putCopy } from "#replication/quorum/copy-put.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { within } from "#replication/quorum/timeouts.ts"
-import { forwardingLimits } from "./limits.ts"
+import { relayLimits } from "./limits.ts"
 
-export interface ForwardingOptions {
+export interface RelayOptions {
   readonly buckets: ReadonlyArray<Bucket>
   readonly bucketSets: BucketSets
   readonly region: string
-  /** If false, the agent neither forwards PUTs nor accepts them. */
+  /** If false, the agent neither relays PUTs nor accepts them. */
   readonly isEnabled: boolean
 }
 
-export const layer = (options: ForwardingOptions) => Layer.effect(ForwardedPuts, make(options))
+export const layer = (options: RelayOptions) => Layer.effect(RelayedPuts, make(options))
 
-interface Server extends ForwardingOptions {
+interface Server extends RelayOptions {
   readonly status: QuorumStatus["Service"]
   readonly scope: Scope.Scope
   readonly clock: Clock.Clock
@@ -47,16 +47,16 @@ interface Server extends ForwardingOptions {
 }
 
 export const make = Effect.fnUntraced(function* (
-  options: ForwardingOptions
-): Effect.fn.Return<ForwardedPuts, never, QuorumStatus | Scope.Scope> {
+  options: RelayOptions
+): Effect.fn.Return<RelayedPuts, never, QuorumStatus | Scope.Scope> {
   const server: Server = {
     ...options,
     status: yield* QuorumStatus,
     scope: yield* Effect.scope,
     clock: yield* Clock.Clock,
-    budget: new Budget(forwardingLimits.forwardedBytesInFlight),
-    rate: new TokenBucket(forwardingLimits.forwardedBytesPerSecond),
-    stored: new BoundedMap(forwardingLimits.forwardedCopiesRemembered),
+    budget: new Budget(relayLimits.relayedBytesInFlight),
+    rate: new TokenBucket(relayLimits.relayedBytesPerSecond),
+    stored: new BoundedMap(relayLimits.relayedCopiesRemembered),
     listeners: []
   }
   return {
@@ -69,16 +69,16 @@ export const make = Effect.fnUntraced(function* (
 /** Starts the PUT unless it is refused, and returns an effect that waits for the outcome. */
 const start = Effect.fnUntraced(function* (
   server: Server,
-  put: ForwardedPut
-): Effect.fn.Return<Effect.Effect<ForwardedPutOutcome>> {
+  put: RelayedPut
+): Effect.fn.Return<Effect.Effect<RelayedPutOutcome>> {
   const { budget, rate } = server
-  const refuse = (why: string) => Effect.succeed<ForwardedPutOutcome>({ kind: "refused", why })
+  const refuse = (why: string) => Effect.succeed<RelayedPutOutcome>({ kind: "refused", why })
   const bucket = targetOf(server, put)
   if (typeof bucket === "string") return refuse(bucket)
   const nowMs = monotonicMsOf(server.clock)
-  const bytes = Math.max(put.segment.length, forwardingLimits.forwardedBytesCharged)
-  if (!budget.hasRoomFor(bytes)) return refuse(`forwarded PUTs of ${budget.held} bytes are already running`)
-  if (rate.waitMs(bytes, nowMs) > 0) return refuse("the rate limit for forwarded PUTs is reached")
+  const bytes = Math.max(put.segment.length, relayLimits.relayedBytesCharged)
+  if (!budget.hasRoomFor(bytes)) return refuse(`relayed PUTs of ${budget.held} bytes are already running`)
+  if (rate.waitMs(bytes, nowMs) > 0) return refuse("the rate limit for relayed PUTs is reached")
   rate.take(bytes, nowMs)
   if (crc32c(put.segment) !== put.crc) return refuse("the segment does not match its CRC")
   budget.tryReserve(bytes)
@@ -87,10 +87,9 @@ const start = Effect.fnUntraced(function* (
   return Fiber.join(fiber)
 })
 
-const targetOf = (server: Server, { key, bucket: name, segment }: ForwardedPut): OrProblem<Bucket> => {
-  if (!server.isEnabled) return "this agent does not accept forwarded PUTs"
-  if (segment.length > forwardingLimits.forwardedSegmentBytesMax)
-    return `a segment of ${segment.length} bytes is too large`
+const targetOf = (server: Server, { key, bucket: name, segment }: RelayedPut): OrProblem<Bucket> => {
+  if (!server.isEnabled) return "this agent does not accept relayed PUTs"
+  if (segment.length > relayLimits.relayedSegmentBytesMax) return `a segment of ${segment.length} bytes is too large`
   const address = parseSegmentKey(key)
   if (address === undefined) return "the key is not the key of a segment"
   const bucket = server.buckets.find((each) => each.name === name && each.region === server.region)
@@ -100,13 +99,13 @@ const targetOf = (server: Server, { key, bucket: name, segment }: ForwardedPut):
   return server.status.mayPut(name) ? bucket : `bucket ${name} is suspended`
 }
 
-const writeCopy = (server: Server, bucket: Bucket, { key, segment }: ForwardedPut) => {
+const writeCopy = (server: Server, bucket: Bucket, { key, segment }: RelayedPut) => {
   const counters = server.status.counters.buckets[bucket.name]!
   const put = putCopy({ store: bucket.store, key, chunks: [segment], byteLength: segment.length, counters })
   return Effect.match(within(bucket, key, "put", limits.putStuckMs, put), {
-    onFailure: ({ message }): ForwardedPutOutcome => ({ kind: "failed", why: message }),
-    onSuccess: (): ForwardedPutOutcome => {
-      counters.forwardedBytesStored += segment.length
+    onFailure: ({ message }): RelayedPutOutcome => ({ kind: "failed", why: message }),
+    onSuccess: (): RelayedPutOutcome => {
+      counters.relayedBytesStored += segment.length
       server.stored.set(key, { bucket: bucket.name, segmentBytes: segment.length })
       for (const listener of server.listeners) listener()
       return { kind: "stored" }

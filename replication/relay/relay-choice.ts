@@ -1,7 +1,7 @@
-/** Decides from the measured PUT latencies whether a forwarded PUT saves time [pure]. */
+/** Decides from the measured PUT latencies whether a relayed PUT saves time [pure]. */
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type BucketStatus } from "#replication/quorum/quorum.ts"
-import { forwardingLimits } from "./limits.ts"
+import { relayLimits } from "./limits.ts"
 
 type KnownBucket = Pick<BucketStatus, "name" | "region" | "writes" | "putMs">
 
@@ -11,7 +11,7 @@ export type MeasuredBucket = KnownBucket & { readonly putMs: number }
  * Returns the set's bucket in the sequencer's region, if the command could be sent before that bucket's acknowledgement
  * arrives. That is the case if the rest of a quorum usually acknowledges earlier.
  */
-export const bucketToForward = (
+export const bucketToRelay = (
   set: Pick<TopologyBucketSet, "buckets" | "writes" | "failureDomain">,
   buckets: ReadonlyArray<KnownBucket>,
   sequencerRegion: string
@@ -24,7 +24,7 @@ export const bucketToForward = (
   const target = usable.find(({ region }) => region === sequencerRegion)
   if (target === undefined) return undefined
   const faster = usable.filter(
-    ({ region, putMs }) => region !== sequencerRegion && putMs + forwardingLimits.forwardingSavingMinMs <= target.putMs
+    ({ region, putMs }) => region !== sequencerRegion && putMs + relayLimits.relaySavingMinMs <= target.putMs
   )
   return new Set(faster.map(({ region }) => region)).size >= set.writes - 1 ? target : undefined
 }

@@ -31,13 +31,13 @@ import { inlineWorkers, Workers } from "#core/ports/workers.ts"
 import { paced, withReserved } from "#core/runtime/limiting.ts"
 import { makeYielder } from "#core/runtime/yielder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { getLeased } from "../quorum/pooled-get.ts"
+import { getPooled } from "../quorum/pooled-get.ts"
 import { bucketsOf } from "../quorum/expected-buckets.ts"
 import { type SummarizedBatches, SUMMARY_FIELDS, summarizeBatches } from "./batch-summary.ts"
 import { copyRunsJob, describeRuns, type PlacedRun } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { failureOfLoss, leaseTarget, makeTurns } from "./rewrite-jobs.ts"
+import { failureOfLoss, allocateTarget, makeTurns } from "./rewrite-jobs.ts"
 import { RewriteFailed, unfit } from "./rewrite-kind.ts"
 
 export interface InputSource extends Pick<
@@ -72,7 +72,7 @@ export const readInputs = Effect.fnUntraced(function* (
   const copies = new Map<RunRef, SummarizedBatches>()
   const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   for (const runs of groups) {
-    const target = yield* leaseTarget(runs.reduce((sum, run) => sum + run.byteLength, 0))
+    const target = yield* allocateTarget(runs.reduce((sum, run) => sum + run.byteLength, 0))
     let targetAt = 0
     for (const run of runs) {
       const { segmentId } = run.segment
@@ -157,12 +157,12 @@ const readRange = Effect.fnUntraced(function* (reading: Reading, range: InputRan
   const { source } = reading
   const { segment, offset, length, runs } = range
   const copyFrom = <E>(read: Effect.Effect<Buffer, E>): Effect.Effect<boolean, E | RewriteFailed> =>
-    useLeased(read, (bytes) => copyRuns(reading, range, bytes))
+    usePooled(read, (bytes) => copyRuns(reading, range, bytes))
   yield* paced(source.rate, length)
   const bucket = ownBucketOf(source, segment)
   if (bucket !== undefined) {
     yield* waitForProducers(source, bucket.name)
-    const own = copyFrom(getLeased(bucket, segmentKey(segment), { offset, length }, source.getTimeoutMs))
+    const own = copyFrom(getPooled(bucket, segmentKey(segment), { offset, length }, source.getTimeoutMs))
     if (yield* Effect.catchTag(own, "ObjectStoreError", () => Effect.succeed(false))) {
       source.counters.readBytes.own += length
       return
@@ -177,7 +177,7 @@ const readRange = Effect.fnUntraced(function* (reading: Reading, range: InputRan
 })
 
 /** Releases the bytes after their use. The read itself stays interruptible. */
-const useLeased = <A, E, UseError>(
+const usePooled = <A, E, UseError>(
   read: Effect.Effect<Buffer, E>,
   use: (bytes: Buffer) => Effect.Effect<A, UseError>
 ): Effect.Effect<A, E | UseError> =>

@@ -1,20 +1,20 @@
 /** What merging and compaction need to give work to worker threads (core/ports/workers.ts). */
 import { Effect, type Scope, Semaphore } from "effect"
-import { bufferPool, LEASED_BYTES_MIN } from "#core/model/memory/buffer-pool.ts"
+import { bufferPool, POOLED_BYTES_MIN } from "#core/model/memory/buffer-pool.ts"
 import { type WorkerLost } from "#core/ports/workers.ts"
 import { RewriteFailed } from "./rewrite-kind.ts"
 
 /**
- * Leases a buffer for jobs to write to, until the scope closes. Even a tiny target is leased, because a job with one
- * ordinary target runs on the main thread.
+ * Allocates a pooled buffer for jobs to write to, until the scope closes. Even a tiny target is pooled, because a job
+ * with one ordinary target runs on the main thread.
  */
-export const leaseTarget = (bytes: number): Effect.Effect<Buffer, never, Scope.Scope> =>
+export const allocateTarget = (bytes: number): Effect.Effect<Buffer, never, Scope.Scope> =>
   Effect.acquireRelease(
-    Effect.sync(() => bufferPool.lease(Math.max(bytes, LEASED_BYTES_MIN)).subarray(0, bytes)),
+    Effect.sync(() => bufferPool.allocate(Math.max(bytes, POOLED_BYTES_MIN)).subarray(0, bytes)),
     (target) => Effect.sync(() => bufferPool.release(target))
   )
 
-/** The loss of a thread is not the plan's fault, so the plan is retried. The retry leases new targets. */
+/** The loss of a thread is not the plan's fault, so the plan is retried. The retry allocates new targets. */
 export const failureOfLoss = ({ message }: WorkerLost): RewriteFailed =>
   new RewriteFailed({ reason: "unavailable", message })
 

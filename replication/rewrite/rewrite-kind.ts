@@ -79,7 +79,7 @@ export interface RewriteTools {
   ) => Effect.Effect<ReadonlyArray<ReadonlyArray<StoredRun>>, RewriteFailed>
   /**
    * Reads the accepted batches of each run, validated and stamped with their offsets. It reads from this region's
-   * bucket, within the byte budget, and bypasses the cache. The runs of a group follow each other in one leased buffer,
+   * bucket, within the byte budget, and bypasses the cache. The runs of a group follow each other in one pooled buffer,
    * which is released when the scope closes. Only a move may read the local bucket set of another region.
    */
   readonly readGroups: (

@@ -38,7 +38,7 @@ import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
 import { type PlanInputs, slicesOf } from "./plan-slices.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { leaseTarget, makeTurns } from "./rewrite-jobs.ts"
+import { allocateTarget, makeTurns } from "./rewrite-jobs.ts"
 import { type Cleaner, isStalled, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { workerAmong, workersOf } from "./work-division.ts"
@@ -189,7 +189,7 @@ const openSlice = Effect.fnUntraced(function* (
 ): Effect.fn.Return<BatchSource, RewriteFailed, Scope.Scope> {
   if (clean !== undefined) {
     return Effect.fnUntraced(function* (piece) {
-      const target = yield* leaseTarget(piece.inputBytes)
+      const target = yield* allocateTarget(piece.inputBytes)
       return yield* Effect.scoped(
         Effect.flatMap(tools.read(inputs.get(piece)!), (chunks) => clean(piece, chunks, target))
       )

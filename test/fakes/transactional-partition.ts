@@ -28,7 +28,7 @@ import { type Compaction, makeCompaction } from "#replication/compaction/compact
 import { Collector, collectOnce } from "#replication/garbage-collection/collector.ts"
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { makeLeader } from "#replication/rewrite/rewrite-leader.ts"
-import { leaseTarget } from "#replication/rewrite/rewrite-jobs.ts"
+import { allocateTarget } from "#replication/rewrite/rewrite-jobs.ts"
 import { makeTools } from "#replication/rewrite/rewrite-tools.ts"
 import { makePlanner } from "#replication/rewrite/rewrite-planning.ts"
 import { loadCheckedInputs } from "#replication/rewrite/stored-runs.ts"
@@ -277,7 +277,7 @@ export class TransactionalPartition {
       const builder = new OutputBuilder(plan, output)
       for (const piece of output.pieces) {
         const runs = (yield* loadCheckedInputs(tools, [piece])).get(piece)!
-        const kept = yield* clean(piece, yield* tools.read(runs), yield* leaseTarget(piece.inputBytes))
+        const kept = yield* clean(piece, yield* tools.read(runs), yield* allocateTarget(piece.inputBytes))
         for (const { batches, summary } of kept) builder.add(batches, summary)
         builder.endPiece()
       }

@@ -3,8 +3,8 @@
  * same meaning in PostgreSQL and CockroachDB. Every statement must be listed in backends/metadata/postgres/catalog.ts.
  *
  * The catalog separates the statements of each dialect, and the rules apply only to the shared ones. A rule is a
- * pattern that is matched against the statement with its strings blanked out. test/system/database/sql-grammar.ts also checks
- * the statements with CockroachDB's own parser, but that needs Go and cannot detect differences in meaning.
+ * pattern that is matched against the statement with its strings blanked out. test/system/database/sql-grammar.ts also
+ * checks the statements with CockroachDB's own parser, but that needs Go and cannot detect differences in meaning.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { fileURLToPath } from "node:url"
@@ -74,7 +74,7 @@ const withoutParentheses = (sql: string): string => {
   return rest
 }
 
-const OPTIONS = { database: "meridian", placement: { regions: ["east", "west", "north"], home: "east" } }
+const OPTIONS = { database: "meridian", regionConfig: { regions: ["east", "west", "north"], home: "east" } }
 
 const statementsFor = (dialect: DialectName) => everyStatement({ dialect, ...OPTIONS })
 

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import pg from "pg"
-import { LANE_CONNECTIONS } from "#backends/metadata/call-classes.ts"
+import { POOL_SIZES } from "#backends/metadata/call-classes.ts"
 import { historyStatements } from "#backends/metadata/postgres/statements.ts"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { writePages } from "#core/log/tail/bulk-pages.ts"
@@ -56,7 +56,7 @@ describe("bulk calls on index pages", () => {
       yield* store.writeIndexPages([pageOf(0, 0)])
       yield* inSession("BEGIN; SELECT page FROM index_pages FOR UPDATE")
       const deletions = yield* startMany(store.deleteIndexPages(topicId))
-      yield* untilWaiting(LANE_CONNECTIONS["bulk-delete"])
+      yield* untilWaiting(POOL_SIZES["bulk-delete"])
       yield* store.writeIndexPages([pageOf(1, 0)])
       const range = { topicId, partition: 1, fromOffset: 0, toOffset: 0, pagesMax: 1 }
       assert.lengthOf((yield* store.readIndexPages([range], "request")).flat(), 1)
@@ -76,7 +76,7 @@ describe("bulk calls on index pages", () => {
       const reads = yield* startMany(store.readIndexPages([range]))
       const writes = yield* startMany(store.writeIndexPages([pageOf(0, 0)]))
       const fetch = yield* Effect.forkChild(store.readIndexPages([range], "request"))
-      yield* untilWaiting(LANE_CONNECTIONS["bulk-read"] + LANE_CONNECTIONS["bulk-write"] + 1)
+      yield* untilWaiting(POOL_SIZES["bulk-read"] + POOL_SIZES["bulk-write"] + 1)
       assert.equal((yield* store.tail(0)).seq, 0)
       yield* inSession("ROLLBACK")
       yield* Effect.all([Fiber.join(reads), Fiber.join(writes), Fiber.join(fetch)])

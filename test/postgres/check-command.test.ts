@@ -73,9 +73,9 @@ it.live("a CockroachDB that does not report its goal is usable, but does not pas
     assert.strictEqual(exitCode, 1)
     assert.include(stdout, "can be used, but its survival goal is unknown")
 
-    const { prepare, watchPlacement, store } = yield* postgres.open(options)
+    const { prepare, watchRegions, store } = yield* postgres.open(options)
     yield* prepare({ migrate: "auto" })
-    const survival = yield* watchPlacement("auto")
+    const survival = yield* watchRegions("auto")
     yield* untilEffect("the first read has failed", () => survival()?.why?.includes("42601"))
     assert.strictEqual((yield* store.tail(0)).seq, 0)
   })

@@ -134,7 +134,7 @@ describe("a server that cannot be used says so in one line:", () => {
       assertMessage(error, "Unavailable", /has reached its connection limit \(metadata\.url\): raise max_connections/)
       yield* query(database, `ALTER ROLE ${name} CONNECTION LIMIT 1`)
       yield* Effect.retry(prepare({ migrate: "auto" }), Schedule.spaced("50 millis"))
-      // All calls of all lanes share the one that there is.
+      // All calls of all pools share the one that there is.
       const calls = Array.from({ length: 20 }, () => store.tail(0))
       assert.lengthOf(yield* Effect.all(calls, { concurrency: "unbounded" }), 20)
       for (const seq of [1, 2, 3]) assert.equal(yield* store.append(rowOf(seq)), "appended")

@@ -12,7 +12,7 @@ import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { isPgBouncerInstalled, startPgBouncer } from "../peers/postgres/pgbouncer.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { optionsOf, serverOf, PLACEMENT } from "./postgres-store.ts"
+import { optionsOf, serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const pooled = Effect.gen(function* () {
   const directory = yield* temporaryDirectory
@@ -48,7 +48,7 @@ describe.skipIf(!isPgBouncerInstalled())("a server behind PgBouncer in transacti
             return store
           })
         const [store] = yield* Effect.all([agent(0), agent(1), agent(2)], { concurrency: "unbounded" })
-        assert.isTrue((yield* inspect(serverOf(url), PLACEMENT)).isPooled)
+        assert.isTrue((yield* inspect(serverOf(url), REGION_CONFIG)).isPooled)
         const timeout = "SELECT current_setting('statement_timeout') AS timeout, pg_sleep(0.1)"
         const sessions = yield* Effect.promise(() => Promise.all(Array.from({ length: 3 }, () => sql(url, timeout))))
         for (const [row] of sessions) assert.equal(row!["timeout"], "0")

@@ -22,12 +22,12 @@ export const serverOf = (url: string, change: Partial<PostgresServer> = {}): Pos
   return { ...location, tls, field: "metadata.url", applicationName: "meridian-test", ...change }
 }
 
-export const PLACEMENT = { regions: ["east", "west", "north"], home: "east" }
+export const REGION_CONFIG = { regions: ["east", "west", "north"], home: "east" }
 
 export const optionsOf = (...servers: ReadonlyArray<PostgresServer>): postgres.PostgresOptions => ({
   servers,
   cluster: "test",
-  placement: PLACEMENT
+  regionConfig: REGION_CONFIG
 })
 
 /** A new database on the server; `statements` are run on it first, with DATABASE_NAME for its name. */

@@ -1,4 +1,5 @@
-// Goal and method as of test/integration/upgrade/released-data.slow.test.ts, for a database on PostgreSQL: its dump is loaded into a new one.
+// Goal and method as of test/integration/upgrade/released-data.slow.test.ts, for a database on PostgreSQL: its dump is
+// loaded into a new one.
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { it } from "@effect/vitest"

@@ -12,7 +12,7 @@ import { TEST_AUTHORITY } from "../samples/certificates.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { isInstalled } from "../peers/child-process.ts"
 import { POSTGRES_PASSWORD, sql, startPostgres } from "../peers/postgres/postgres.ts"
-import { serverOf, PLACEMENT } from "./postgres-store.ts"
+import { serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const hasOpenssl = isInstalled("openssl", ["version"])
 
@@ -29,7 +29,7 @@ describe("a server with TLS", () => {
     Effect.gen(function* () {
       const started = yield* encryptedServer
       const localhost = serverOf(started.url(), { host: "localhost" })
-      const look = (change: Partial<PostgresServer>) => inspect({ ...localhost, ...change }, PLACEMENT)
+      const look = (change: Partial<PostgresServer>) => inspect({ ...localhost, ...change }, REGION_CONFIG)
       const trusted = { tls: "verify-full", caFile: started.certificateFile } as const
       const asText = { ...trusted, caFile: Redacted.make(readFileSync(started.certificateFile, "utf8")) }
       for (const change of [{ tls: "require" }, { tls: "prefer" }, trusted, asText] as const) {
@@ -72,7 +72,7 @@ describe("a server with TLS", () => {
         yield* Effect.promise(() => sql(started.url(), ...statements, "SELECT pg_reload_conf()"))
         const look = ({ cert, key }: { readonly cert: string; readonly key: string }) => {
           const files = { certificateFile: write("agent.crt", cert), keyFile: write("agent.key", key) }
-          return inspect(serverOf(started.url(), { user: "agent", tls: "require", ...files }), PLACEMENT)
+          return inspect(serverOf(started.url(), { user: "agent", tls: "require", ...files }), REGION_CONFIG)
         }
         const [own, other] = [TEST_AUTHORITY.sign("agent"), TEST_AUTHORITY.sign("shop")]
         // The server reloads in the background.
@@ -101,7 +101,7 @@ describe("a server with TLS", () => {
       const users = ["picky", "plain"].map((name) => `CREATE ROLE ${name} LOGIN PASSWORD '${POSTGRES_PASSWORD}'`)
       yield* Effect.promise(() => sql(started.url(), ...users, "SELECT pg_reload_conf()"))
       const look = (user: string, tls: PostgresServer["tls"]) =>
-        inspect(serverOf(started.url(), { user, tls }), PLACEMENT)
+        inspect(serverOf(started.url(), { user, tls }), REGION_CONFIG)
       for (const [user, tls, isEncrypted] of [
         ["picky", "allow", true],
         ["picky", "prefer", true],

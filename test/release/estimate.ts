@@ -1,6 +1,6 @@
 /** Estimates how long steps will take, from the passes of any commit in this checkout [pure]. */
 import { type Result } from "./journal.ts"
-import { type Kind, lanesOf, type Step } from "./step.ts"
+import { type Kind, concurrencyOf, type Step } from "./step.ts"
 
 /** Rough durations on two cores, for one step or one seed. */
 const GUESSES_MS: Readonly<Record<Kind, number>> = {
@@ -23,7 +23,7 @@ export function estimateMs(steps: readonly Step[], results: readonly Result[], c
     const similar = passes.filter((pass) => pass.kind === kind)
     return (GUESSES_MS[kind] + sum(similar.map(({ durationMs }) => durationMs))) / (1 + sum(similar.map(sizeOf)))
   }
-  return sum(steps.map((step) => (unitMs(step) * sizeOf(step)) / lanesOf(step.kind, cores)))
+  return sum(steps.map((step) => (unitMs(step) * sizeOf(step)) / concurrencyOf(step.kind, cores)))
 }
 
 export function formatDuration(ms: number): string {

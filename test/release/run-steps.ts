@@ -3,12 +3,12 @@
  *
  * A result is recorded only if the checkout still has the planned commit and a clean tree when the step ends.
  */
-import { runInLanes } from "../simulation/runner/concurrently.ts"
+import { runConcurrently } from "../simulation/runner/concurrently.ts"
 import { estimateMs, formatDuration } from "./estimate.ts"
 import { type Result } from "./journal.ts"
 import { releaseLimits } from "./limits.ts"
 import { type Plan, remainingSteps } from "./plan.ts"
-import { type Execution, judge, lanesOf, type Step, titleOf } from "./step.ts"
+import { type Execution, judge, concurrencyOf, type Step, titleOf } from "./step.ts"
 
 export interface Checkout {
   readonly cores: number
@@ -54,6 +54,6 @@ export async function runSteps(plan: Plan, checkout: Checkout, print: (line: str
     failedNames.add(name)
   }
   for (const [kind, ofKind] of Map.groupBy(steps, (step) => step.kind)) {
-    await runInLanes(ofKind, lanesOf(kind, checkout.cores), runStep)
+    await runConcurrently(ofKind, concurrencyOf(kind, checkout.cores), runStep)
   }
 }

@@ -98,7 +98,7 @@ export const seedStep = (name: string, scenario: string, seeds: SeedRange): Step
 })
 
 /** Returns how many steps run at once. A mutation uses one core. Other steps use all cores, or depend on real time. */
-export const lanesOf = (kind: Kind, cores: number): number => (kind === "mutation" ? cores : 1)
+export const concurrencyOf = (kind: Kind, cores: number): number => (kind === "mutation" ? cores : 1)
 
 export const titleOf = ({ name, seeds }: Pick<Step, "name" | "seeds">): string =>
   seeds === undefined ? name : `${name}, ${seeds.count} from ${seeds.from}`

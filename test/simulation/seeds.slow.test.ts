@@ -23,7 +23,7 @@ const PLACEMENT_PATHS = [
   "inline commits",
   "segments at risk",
   "segments in a local set",
-  "forwarded PUTs",
+  "relayed PUTs",
   "rewrites to another bucket set",
   "rewrites within a local set",
   "transfers of pinned records within their region",

@@ -21,7 +21,7 @@ import { Freed } from "./checkers/freed.ts"
 import { Healing } from "./checkers/healed.ts"
 import { isOfSource } from "./checkers/copied.ts"
 import { isDirect, KeptOffsets } from "./checkers/kept-offsets.ts"
-import { Leases } from "./checkers/pooled-buffers.ts"
+import { PooledBuffers } from "./checkers/pooled-buffers.ts"
 import { Listed } from "./checkers/listed.ts"
 import { Reads } from "./checkers/reads.ts"
 import { type PartitionTruth, Truth } from "./checkers/truth.ts"
@@ -140,7 +140,7 @@ export const run = (options: RunOptions): RunResult => {
   const turnBack = changeLimits(plan.knobs)
   try {
     const simulation = new Simulation(options, plan)
-    simulation.leases.watch(() => simulation.run())
+    simulation.buffers.watch(() => simulation.run())
     return simulation.result(options)
   } finally {
     turnBack()
@@ -170,7 +170,7 @@ class Simulation {
   readonly ages: Ages
   readonly healing: Healing
   readonly scrubbing: Scrubbing
-  readonly leases: Leases
+  readonly buffers: PooledBuffers
   readonly listed: Listed
   readonly evacuated: Evacuated
   readonly available: Available
@@ -188,7 +188,7 @@ class Simulation {
     const { seed } = options
     this.plan = plan
     this.world = new World(options)
-    this.leases = new Leases(this.world)
+    this.buffers = new PooledBuffers(this.world)
     this.#random = streamOf(seed, "clients")
     this.cluster = new Cluster(this.world, {
       agentsPerRegion: plan.agentsPerRegion,

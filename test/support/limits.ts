@@ -25,7 +25,7 @@ import { statusLimits } from "#regions/status/limits.ts"
 import { topologyLimits } from "#regions/topology/limits.ts"
 import { bucketLimits } from "#replication/buckets/limits.ts"
 import { copyLimits } from "#replication/copies/limits.ts"
-import { forwardingLimits } from "#replication/relay/limits.ts"
+import { relayLimits } from "#replication/relay/limits.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
 import { forwardLimits } from "#replication/mirror/forward/limits.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
@@ -64,7 +64,7 @@ const ALL = [
   topologyLimits,
   statusLimits,
   copyLimits,
-  forwardingLimits,
+  relayLimits,
   gcLimits,
   forwardLimits,
   mirrorLimits,

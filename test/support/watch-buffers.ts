@@ -1,19 +1,19 @@
-/** Measures the leases of one test. The pool's own counters also include what other test files of the process leak. */
+/** Measures the buffers of one test. The pool's own counters also include what other test files of the process leak. */
 import { onTestFinished, vi } from "vitest"
 import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
 
-/** Returns a function that sums the memory of the leases that were taken since this call and have not ended. */
-export const watchLeases = (): (() => number) => {
-  const spy = vi.spyOn(bufferPool, "lease")
+/** Returns a function that sums the memory of the buffers that were allocated since this call and have not been released. */
+export const watchBuffers = (): (() => number) => {
+  const spy = vi.spyOn(bufferPool, "allocate")
   onTestFinished(() => spy.mockRestore())
-  return () => spy.mock.results.reduce((bytes, { value }) => bytes + leasedBytesOf(value as Buffer), 0)
+  return () => spy.mock.results.reduce((bytes, { value }) => bytes + allocatedBytesOf(value as Buffer), 0)
 }
 
-const leasedBytesOf = (lease: Buffer): number => {
+const allocatedBytesOf = (pooled: Buffer): number => {
   try {
-    return isShared(lease) ? bufferPool.pinnedBytesOf(lease) : 0
+    return isShared(pooled) ? bufferPool.pinnedBytesOf(pooled) : 0
   } catch {
-    // The pool rejects a lease that has ended.
+    // The pool rejects a buffer that has been released.
     return 0
   }
 }

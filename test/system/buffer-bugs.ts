@@ -1,5 +1,6 @@
 /**
- * Searches the logs of a system test for signs that an agent has misused a leased buffer (core/model/memory/buffer-pool.ts).
+ * Searches the logs of a system test for signs that an agent has misused a pooled buffer
+ * (core/model/memory/buffer-pool.ts).
  *
  * Clients retry and playgrounds restart their agents, so a test can pass in spite of such a bug. No system test damages
  * records on purpose, so any damage that an agent reports comes from an agent.
@@ -12,7 +13,7 @@ const DAMAGE = /\b(peer\.block_corrupt|segment\.source_damaged|scrub\.copies_dam
 const LEAK = /\bagent\.buffer_leaked\b.*?(leasedBy.*)/
 const LINES_SHOWN = 8
 
-/** Throws after a use after release or damage. Returns a line for each place that has leaked leases. */
+/** Throws after a use after release or damage. Returns a line for each place that has leaked pooled buffers. */
 export function checkBufferUse(dir: string): string[] {
   const leaks: string[] = []
   for (const file of logFilesIn(dir)) {

@@ -15,8 +15,8 @@ import {
 import {
   globalTableStatements,
   NO_REGIONS,
-  type Placement,
-  placementQueries,
+  type RegionConfig,
+  regionQueries,
   regionStatements,
   shortenLogTtl
 } from "./region-config.ts"
@@ -36,11 +36,11 @@ import {
 interface CatalogOptions {
   readonly dialect: DialectName
   readonly database: string
-  readonly placement: Placement
+  readonly regionConfig: RegionConfig
 }
 
 /** Returns the statements, starting with the migrations in order. */
-export const everyStatement = ({ dialect, database, placement }: CatalogOptions): ReadonlyArray<Statement> => {
+export const everyStatement = ({ dialect, database, regionConfig }: CatalogOptions): ReadonlyArray<Statement> => {
   const { setUp, role, timeline } = DIALECTS[dialect]
   const migrations = MIGRATIONS.flatMap(statementsOf)
   return [
@@ -48,7 +48,7 @@ export const everyStatement = ({ dialect, database, placement }: CatalogOptions)
     ...migrations,
     ...Object.values(migrationStatements),
     ...(dialect === "cockroachdb"
-      ? cockroachDbStatements(database, placement, migrations)
+      ? cockroachDbStatements(database, regionConfig, migrations)
       : [readConnections, readReplication, readStandbyNames, ...Object.values(confirmStatements)]),
     ...Object.values(sessionStatements),
     ...setUp,
@@ -63,7 +63,7 @@ export const everyStatement = ({ dialect, database, placement }: CatalogOptions)
 
 const cockroachDbStatements = (
   database: string,
-  placement: Placement,
+  regionConfig: RegionConfig,
   migrations: ReadonlyArray<Statement>
 ): ReadonlyArray<Statement> => {
   const tableChanges = [...globalTableStatements, shortenLogTtl]
@@ -72,12 +72,12 @@ const cockroachDbStatements = (
   )
   // Some statements are needed only when the secondary region becomes the home region. This made-up state produces
   // them.
-  const elsewhere = { ...NO_REGIONS, primaryRegion: "another", secondaryRegion: placement.home }
+  const elsewhere = { ...NO_REGIONS, primaryRegion: "another", secondaryRegion: regionConfig.home }
   return [
-    ...Object.values(placementQueries),
-    ...regionStatements(database, placement, NO_REGIONS),
+    ...Object.values(regionQueries),
+    ...regionStatements(database, regionConfig, NO_REGIONS),
     ...tableChanges,
-    ...regionStatements(database, placement, elsewhere),
+    ...regionStatements(database, regionConfig, elsewhere),
     createTablesUnlocked,
     ...Array.from(changedTables, unlockTable)
   ]

@@ -1,8 +1,8 @@
 /**
- * Reads the regions of a CockroachDB database, and applies the topology's placement (region-config.ts).
+ * Reads the regions of a CockroachDB database, and applies the topology's region configuration (region-config.ts).
  *
- * If a placement fails with any error, it is reported as unfinished. The next attempt continues where the failed one
- * stopped.
+ * If the configuration fails with any error, it is reported as unfinished. The next attempt continues where the failed
+ * one stopped.
  */
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { type Run } from "./database.ts"
@@ -11,11 +11,11 @@ import { type Change, type SchemaSession, withGuard } from "./migration-guard.ts
 import { migrationStatements } from "./migrations.ts"
 import {
   globalTableStatements,
-  isPlacementDue,
+  isRegionConfigDue,
   missingRegionsText,
-  type Placement,
-  placementQueries,
-  placementText,
+  type RegionConfig,
+  regionQueries,
+  regionConfigText,
   regionStatements,
   shortenLogTtl
 } from "./region-config.ts"
@@ -26,14 +26,14 @@ export type StepResult =
   /** `refused`: the next attempt will fail too, unless an operator changes something. */
   | { readonly kind: "failed" | "refused"; readonly why: string }
 
-export interface Placed {
-  readonly placement: StepResult
+export interface Configured {
+  readonly regionConfig: StepResult
   /** The result of shortening the garbage collection TTL of the commit log. The TTL only affects speed. */
   readonly logTtl: StepResult
 }
 
 export const readDatabaseRegions = async (run: Run): Promise<DatabaseRegions> => {
-  const [row] = (await run(placementQueries.databaseRegions)).rows
+  const [row] = (await run(regionQueries.databaseRegions)).rows
   if (row === undefined) throw refusal("Misconfigured", "SHOW DATABASES does not list the database", "statement")
   const textOf = (column: string): string | undefined => {
     const value = row[column]
@@ -49,17 +49,17 @@ export const readDatabaseRegions = async (run: Run): Promise<DatabaseRegions> =>
 }
 
 /**
- * Fails if the CockroachDB cluster lacks a region of the placement. The check comes before any change, because a
- * placement that stopped after setting the primary region would make the database less safe than before.
+ * Fails if the CockroachDB cluster lacks a region of the configuration. The check comes before any change, because a
+ * configuration that stopped after setting the primary region would make the database less safe than before.
  */
-export const requireClusterRegions = async (run: Run, wanted: Placement): Promise<void> => {
-  const known = (await run(placementQueries.clusterRegions)).rows.map((row) => String(row["region"]))
+export const requireClusterRegions = async (run: Run, wanted: RegionConfig): Promise<void> => {
+  const known = (await run(regionQueries.clusterRegions)).rows.map((row) => String(row["region"]))
   const why = missingRegionsText(wanted, known)
   if (why !== undefined) throw refusal("Misconfigured", why, "statement")
 }
 
 /** Sets the regions and the survival goal. The caller must hold the migration guard. */
-export const placeRegions = (session: SchemaSession, wanted: Placement, change: Change): Promise<StepResult> =>
+export const setRegions = (session: SchemaSession, wanted: RegionConfig, change: Change): Promise<StepResult> =>
   attempt(async () => {
     const actual = await readDatabaseRegions(session.run)
     const statements = regionStatements(session.database, wanted, actual)
@@ -72,27 +72,31 @@ export const placeRegions = (session: SchemaSession, wanted: Placement, change: 
   })
 
 /**
- * Applies the missing parts of the placement to a database that already has its tables. With `always`, it also undoes a
- * manual change of the primary region (see `isPlacementDue`).
+ * Applies the missing parts of the configuration to a database that already has its tables. With `always`, it also
+ * undoes a manual change of the primary region (see `isRegionConfigDue`).
  */
-export const place = async (session: SchemaSession, wanted: Placement, when: "if-due" | "always"): Promise<Placed> => ({
-  placement: await placeAndRecord(session, wanted, when),
+export const configure = async (
+  session: SchemaSession,
+  wanted: RegionConfig,
+  when: "if-due" | "always"
+): Promise<Configured> => ({
+  regionConfig: await setAndRecord(session, wanted, when),
   logTtl: await setLogTtl(session)
 })
 
-const placeAndRecord = (session: SchemaSession, wanted: Placement, when: "if-due" | "always"): Promise<StepResult> =>
+const setAndRecord = (session: SchemaSession, wanted: RegionConfig, when: "if-due" | "always"): Promise<StepResult> =>
   attempt(async () => {
     const { run } = session
     const recorded = async (): Promise<string> => String((await run(sessionStatements.identity)).rows[0]?.["placement"])
-    if (when === "if-due" && !isPlacementDue(wanted, await readDatabaseRegions(run), await recorded())) {
+    if (when === "if-due" && !isRegionConfigDue(wanted, await readDatabaseRegions(run), await recorded())) {
       return "unchanged"
     }
     return await withGuard(session, async (change) => {
-      const regions = await placeRegions(session, wanted, change)
-      const text = placementText(wanted)
+      const regions = await setRegions(session, wanted, change)
+      const text = regionConfigText(wanted)
       if ("why" in regions || (regions.kind === "unchanged" && (await recorded()) === text)) return regions
       for (const statement of globalTableStatements) await change(statement)
-      await run(migrationStatements.recordPlacement, text)
+      await run(migrationStatements.recordRegionConfig, text)
       return "applied"
     })
   })
@@ -103,7 +107,7 @@ const placeAndRecord = (session: SchemaSession, wanted: Placement, when: "if-due
  */
 const setLogTtl = (session: SchemaSession): Promise<StepResult> =>
   attempt(async () => {
-    const [zone] = (await session.run(placementQueries.logZone)).rows
+    const [zone] = (await session.run(regionQueries.logZone)).rows
     if (String(zone?.["target"]).startsWith("TABLE ")) return "unchanged"
     await withGuard(session, (change) => change(shortenLogTtl))
     return "applied"

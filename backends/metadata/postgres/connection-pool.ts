@@ -1,10 +1,10 @@
 /**
- * A lane is a pool with a limited number of connections to one server. Connections are opened on demand, and each is
+ * A pool with a limited number of connections to one server. Connections are opened on demand, and each is
  * used by one caller at a time.
  *
- * Each kind of call has its own lane (backends/metadata/call-classes.ts), so that it never waits behind others. A waiting call
- * gets the next connection that is released or opened. If a connection cannot be opened and the lane has no open
- * connections, all waiting calls fail immediately with the connection error. If the lane has open connections, each
+ * Each class of call has its own pool (../call-classes.ts), so that it never waits behind others. A waiting call
+ * gets the next connection that is released or opened. If a connection cannot be opened and the pool has no open
+ * connections, all waiting calls fail immediately with the connection error. If the pool has open connections, each
  * call waits for one of them until its deadline.
  */
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
@@ -18,7 +18,7 @@ interface Waiter {
 
 const closed = (): PostgresFailure => refusal("Unavailable", "the database is closed", "statement")
 
-export class Lane {
+export class ConnectionPool {
   private readonly openOne: () => Promise<PostgresConnection>
   private readonly max: number
   private readonly all = new Set<PostgresConnection>()
@@ -30,7 +30,7 @@ export class Lane {
   private readonly waiters = new Set<Waiter>()
   private opening = 0
   /**
-   * The earliest time of the next connection attempt after a failed attempt. It applies only while the lane still has
+   * The earliest time of the next connection attempt after a failed attempt. It applies only while the pool still has
    * open connections.
    */
   private openAgainAtMs = 0
@@ -85,7 +85,7 @@ export class Lane {
     this.grow()
   }
 
-  /** Adds a connection that was opened elsewhere, or closes it if the lane is full. */
+  /** Adds a connection that was opened elsewhere, or closes it if the pool is full. */
   adopt(connection: PostgresConnection): void {
     this.prune()
     if (this.isClosed || this.all.size + this.opening >= this.max) return void connection.close()

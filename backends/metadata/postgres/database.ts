@@ -18,7 +18,7 @@ import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type StatementResult } from "./connection.ts"
 import { type DialectName } from "./dialect.ts"
 import { PostgresFailure, refusal } from "./failure.ts"
-import { type LaneName } from "#backends/metadata/call-classes.ts"
+import { type CallClass } from "#backends/metadata/call-classes.ts"
 import { type PostgresServers } from "./servers.ts"
 import { type Statement } from "./statements.ts"
 
@@ -39,7 +39,7 @@ export type AfterStatement = (
 interface CallOptions {
   readonly operation: string
   readonly kind: "read" | "write"
-  readonly lane?: LaneName
+  readonly callClass?: CallClass
   readonly timeoutMs?: number
   readonly afterStatement?: AfterStatement
 }
@@ -65,7 +65,7 @@ export class PostgresDatabase {
     signal: AbortSignal
   ): Promise<{ readonly value: A } | { readonly error: MetadataError }> {
     const call: Call = {
-      lane: options.lane ?? "request",
+      callClass: options.callClass ?? "request",
       deadlineMs: performance.now() + (options.timeoutMs ?? limits.metadataTimeoutMs),
       signal,
       afterStatement: options.afterStatement,
@@ -113,7 +113,7 @@ export class PostgresDatabase {
 
   private async runOnce(call: Call, statement: Statement, values: ReadonlyArray<unknown>): Promise<StatementResult> {
     if (call.signal.aborted) throw refusal("TimedOut", "the caller cancelled the call", "statement")
-    const { connection, release } = await this.servers.acquire(call.lane, call.deadlineMs, call.signal)
+    const { connection, release } = await this.servers.acquire(call.callClass, call.deadlineMs, call.signal)
     const run: Run = async (sent, ...parameters) => {
       const timeoutMs = Math.min(limits.metadataTimeoutMs, Math.ceil(call.deadlineMs - performance.now()))
       if (timeoutMs <= 0)
@@ -136,7 +136,7 @@ export class PostgresDatabase {
 export const rowsOf = <Row>({ rows }: StatementResult): ReadonlyArray<Row> => rows as unknown as ReadonlyArray<Row>
 
 interface Call {
-  readonly lane: LaneName
+  readonly callClass: CallClass
   readonly deadlineMs: number
   readonly signal: AbortSignal
   readonly afterStatement: AfterStatement | undefined

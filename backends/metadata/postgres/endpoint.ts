@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
-import { isBulkLane, LANE_CONNECTIONS, type LaneName } from "#backends/metadata/call-classes.ts"
+import { isBulk, POOL_SIZES, type CallClass } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { type DatabaseServerState } from "#core/ports/database-servers.ts"
@@ -20,20 +20,20 @@ import {
   standbyMessage,
   TOO_MANY_CONNECTIONS
 } from "./failure.ts"
-import { Lane } from "./connection-pool.ts"
+import { ConnectionPool } from "./connection-pool.ts"
 import { type PostgresServer } from "./login.ts"
 import { sessionStatements } from "./statements.ts"
 
 /**
- * The lanes from which a call borrows a connection if the server accepts no more, in order of preference. The
+ * The pools from which a call borrows a connection if the server accepts no more, in order of preference. The
  * connections for appends and memberships come last, because a delay there costs the most.
  */
-const LENDERS: Readonly<Record<"bulk" | "other", ReadonlyArray<LaneName>>> = {
+const LENDERS: Readonly<Record<"bulk" | "other", ReadonlyArray<CallClass>>> = {
   bulk: ["bulk-read", "bulk-write", "bulk-delete", "request", "append", "member"],
   other: ["request", "append", "bulk-read", "bulk-write", "bulk-delete", "member"]
 }
 
-export interface Lease {
+export interface AcquiredConnection {
   readonly connection: PostgresConnection
   readonly release: () => void
 }
@@ -57,7 +57,7 @@ interface Spare {
 
 export class Endpoint {
   readonly server: PostgresServer
-  readonly lanes: Readonly<Record<LaneName, Lane>>
+  readonly pools: Readonly<Record<CallClass, ConnectionPool>>
   state: DatabaseServerState = "unknown"
   /** The reason why calls cannot use the server. */
   failure: PostgresFailure | undefined
@@ -76,35 +76,35 @@ export class Endpoint {
   constructor(server: PostgresServer, group: EndpointGroup) {
     this.server = server
     this.group = group
-    // Every connection attempt listens, and the lanes limit their number.
+    // Every connection attempt listens, and the pools limit their number.
     setMaxListeners(0, this.closing.signal)
     const open = (): Promise<PostgresConnection> => this.connectToPrimary({})
-    const lanes = Object.entries(LANE_CONNECTIONS).map(([name, max]) => [name, new Lane({ max, open })])
-    this.lanes = Object.fromEntries(lanes) as Endpoint["lanes"]
+    const pools = Object.entries(POOL_SIZES).map(([name, max]) => [name, new ConnectionPool({ max, open })])
+    this.pools = Object.fromEntries(pools) as Endpoint["pools"]
   }
 
   get hasOverdueStatements(): boolean {
     const sinceMs = performance.now() - metadataStoreLimits.postgresSuspectMs
-    return Object.values(this.lanes).some(({ oldestSentAtMs = sinceMs }) => oldestSentAtMs < sinceMs)
+    return Object.values(this.pools).some(({ oldestSentAtMs = sinceMs }) => oldestSentAtMs < sinceMs)
   }
 
   /**
-   * Acquires a connection from the lane. A server that has reached its connection limit is still working, so in that
-   * case the call borrows a connection from another lane.
+   * Acquires a connection from the pool of the class. A server that has reached its connection limit is still working,
+   * so in that case the call borrows a connection from another pool.
    */
-  async acquire(lane: LaneName, deadlineMs: number, signal: AbortSignal): Promise<Lease> {
-    const from = async (used: Lane): Promise<Lease> => {
+  async acquire(callClass: CallClass, deadlineMs: number, signal: AbortSignal): Promise<AcquiredConnection> {
+    const from = async (used: ConnectionPool): Promise<AcquiredConnection> => {
       const connection = await used.acquire(deadlineMs, signal)
       if (this.state === "unreachable" && connection.isUsable) this.enter("primary", undefined)
       return { connection, release: () => used.release(connection) }
     }
-    const own = this.lanes[lane]
+    const own = this.pools[callClass]
     const spare = this.state === "primary" ? this.takeSpare(metadataStoreLimits.postgresIdleMs) : undefined
     if (spare !== undefined) own.adopt(spare.connection)
     try {
       return await from(own)
     } catch (error) {
-      const lenders = LENDERS[isBulkLane(lane) ? "bulk" : "other"].map((name) => this.lanes[name])
+      const lenders = LENDERS[isBulk(callClass) ? "bulk" : "other"].map((name) => this.pools[name])
       const lender = lenders.find((candidate) => candidate !== own && candidate.openCount > 0)
       if (lender === undefined || (error as PostgresFailure).code !== TOO_MANY_CONNECTIONS) throw error
       return await from(lender)
@@ -127,7 +127,7 @@ export class Endpoint {
 
   /** Takes the server out of use. Its pending statements fail, and waiting calls move to another server. */
   abandon(state: DatabaseServerState, failure: PostgresFailure): PostgresFailure {
-    for (const lane of Object.values(this.lanes)) lane.failAll(failure)
+    for (const pool of Object.values(this.pools)) pool.failAll(failure)
     this.enter(state, failure)
     return failure
   }
@@ -142,7 +142,7 @@ export class Endpoint {
       else this.abandon("replaced", failure)
     }
     // A load balancer or a DNS name may already lead to the new primary, while open connections lead to the old one.
-    for (const lane of Object.values(this.lanes)) lane.cutWhere(({ facts }) => isOlder(facts), failure)
+    for (const pool of Object.values(this.pools)) pool.cutWhere(({ facts }) => isOlder(facts), failure)
     if (this.spare !== undefined && isOlder(this.spare.connection.facts)) void this.spare.connection.close()
   }
 
@@ -160,7 +160,7 @@ export class Endpoint {
 
   async close(): Promise<void> {
     this.closing.abort()
-    await Promise.all([this.spare?.connection.close(), ...Object.values(this.lanes).map((lane) => lane.close())])
+    await Promise.all([this.spare?.connection.close(), ...Object.values(this.pools).map((pool) => pool.close())])
   }
 
   private connect(options: Partial<OpenOptions>): Promise<PostgresConnection> {

@@ -11,7 +11,7 @@ import { PostgresDatabase, rowsOf, type Run } from "./database.ts"
 import { PostgresFailure, refusal } from "./failure.ts"
 import { TABLES } from "./migrations.ts"
 import { type SchemaState, readSchemaState } from "./migrator.ts"
-import { expectsRegionGoal, type Placement } from "./region-config.ts"
+import { expectsRegionGoal, type RegionConfig } from "./region-config.ts"
 import { readDatabaseRegions, requireClusterRegions } from "./configure-regions.ts"
 import { PostgresServers } from "./servers.ts"
 import { logStatements, readReplication, sessionStatements } from "./statements.ts"
@@ -65,7 +65,7 @@ export const survey = (all: ReadonlyArray<PostgresServer>): Effect.Effect<Readon
   )
 
 /** Inspects the server without changing anything. */
-export const inspect = (server: PostgresServer, wanted: Placement): Effect.Effect<Inspection, MetadataError> =>
+export const inspect = (server: PostgresServer, wanted: RegionConfig): Effect.Effect<Inspection, MetadataError> =>
   Effect.acquireUseRelease(
     Effect.sync(() => new PostgresServers([server])),
     (servers) =>
@@ -91,7 +91,7 @@ export const inspect = (server: PostgresServer, wanted: Placement): Effect.Effec
     (servers) => Effect.promise(() => servers.close())
   )
 
-export const inspectSurvival = async (run: Run, wanted: Placement): Promise<InspectedSurvival> => {
+export const inspectSurvival = async (run: Run, wanted: RegionConfig): Promise<InspectedSurvival> => {
   const isRegionGoalExpected = expectsRegionGoal(wanted)
   let actual: DatabaseRegions | undefined
   try {

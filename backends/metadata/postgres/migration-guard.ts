@@ -15,7 +15,7 @@ import { migrationStatements } from "./migrations.ts"
 import { type SchemaChanger } from "./schema-changer.ts"
 import { type Statement } from "./statements.ts"
 
-/** The context that a migration or a placement needs. */
+/** The context that a migration or a region configuration needs. */
 export interface SchemaSession {
   readonly dialect: DialectName
   readonly database: string

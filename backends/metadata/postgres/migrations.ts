@@ -273,5 +273,5 @@ export const migrationStatements = {
     `INSERT INTO database_identity (id, database_id, cluster) VALUES (1, $1::UUID, $2::TEXT)
      ON CONFLICT (id) DO NOTHING`
   ),
-  recordPlacement: write("record-placement", "UPDATE database_identity SET placement = $1::TEXT WHERE id = 1")
+  recordRegionConfig: write("record-placement", "UPDATE database_identity SET placement = $1::TEXT WHERE id = 1")
 }

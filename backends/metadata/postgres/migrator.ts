@@ -10,8 +10,8 @@ import { type Run } from "./database.ts"
 import { PostgresFailure, refusal, UNDEFINED_TABLE } from "./failure.ts"
 import { type SchemaSession, withGuard } from "./migration-guard.ts"
 import { bootstrapStatements, MIGRATIONS, migrationStatements, SCHEMA_VERSION, statementsOf } from "./migrations.ts"
-import { type Placement } from "./region-config.ts"
-import { placeRegions } from "./configure-regions.ts"
+import { type RegionConfig } from "./region-config.ts"
+import { setRegions } from "./configure-regions.ts"
 import { historyStatements, sessionStatements, type Statement } from "./statements.ts"
 import { versionAt } from "#backends/metadata/schema-level.ts"
 
@@ -26,7 +26,7 @@ export interface SchemaState {
 
 interface MigrateOptions {
   readonly cluster: string
-  readonly placement: Placement
+  readonly regionConfig: RegionConfig
 }
 
 export interface Migrated {
@@ -60,14 +60,14 @@ const newerMessage = (version: number): string =>
 /**
  * Applies the missing migrations. Fails with a `PostgresFailure`. A new CockroachDB database gets its regions before
  * its tables, so that the survival goal already applies to the first commit. If setting the regions fails, the
- * migration continues, and `place` later retries that step and reports any failure.
+ * migration continues, and `configure` later retries that step and reports any failure.
  */
 export const migrate = async (session: SchemaSession, options: MigrateOptions): Promise<Migrated> => {
   const { run } = session
   for (const statement of bootstrapStatements) await session.changer.change(statement)
   return await withGuard(session, async (change) => {
     const { version, versionKnown } = await readSchemaState(run)
-    if (version === 0 && session.dialect === "cockroachdb") await placeRegions(session, options.placement, change)
+    if (version === 0 && session.dialect === "cockroachdb") await setRegions(session, options.regionConfig, change)
     const applied: Array<string> = []
     for (const migration of MIGRATIONS.slice(version, versionKnown)) {
       for (const statement of statementsOf(migration)) await change(statement)

@@ -23,7 +23,7 @@ import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { historyOperations } from "./history.ts"
 import { makeBulkPageOperations } from "./bulk-pages.ts"
 import { copyStatements, logStatements, memberStatements } from "./statements.ts"
-import { laneOf } from "#backends/metadata/call-classes.ts"
+import { callClassOf } from "#backends/metadata/call-classes.ts"
 import { READ_OPERATIONS, makeStoreFromCalls } from "#backends/metadata/store-calls.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
@@ -43,7 +43,7 @@ export const makeStore = (database: PostgresDatabase, use: "action" | "report"):
     checkingArguments(
       makeStoreFromCalls((operation, args) => {
         const kind = READ_OPERATIONS.has(operation) ? "read" : "write"
-        return database.call({ operation, kind, lane: laneOf(operation, args), ...confirming }, (run) =>
+        return database.call({ operation, kind, callClass: callClassOf(operation, args), ...confirming }, (run) =>
           operations[operation](run, ...args)
         )
       })

@@ -1,5 +1,5 @@
 /**
- * Placement of the database in CockroachDB's regions, derived from the topology [pure].
+ * The region configuration of a CockroachDB database, derived from the topology [pure].
  *
  * The home region is the primary region. By default, the leaseholders of all tables are in that region, next to the
  * sequencer, so an append costs one round trip to the nearest other region. The two tables that every connection reads,
@@ -7,14 +7,14 @@
  * then have to wait for the clock uncertainty interval to pass.
  *
  * The statements apply only the difference between the topology and what the database reports, so an interrupted
- * placement continues where it stopped. Regions are never removed.
+ * configuration continues where it stopped. Regions are never removed.
  */
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { quoteName } from "./failure.ts"
 import { change } from "./migrations.ts"
 import { session, type Statement } from "./statements.ts"
 
-export interface Placement {
+export interface RegionConfig {
   readonly regions: ReadonlyArray<string>
   /** The primary region, which is one of `regions`. */
   readonly home: string
@@ -31,9 +31,9 @@ export const NO_REGIONS: DatabaseRegions = {
 
 const REGIONS_THAT_SURVIVE_ONE = 3
 
-export const expectsRegionGoal = ({ regions }: Placement): boolean => regions.length >= REGIONS_THAT_SURVIVE_ONE
+export const expectsRegionGoal = ({ regions }: RegionConfig): boolean => regions.length >= REGIONS_THAT_SURVIVE_ONE
 
-export const placementQueries = {
+export const regionQueries = {
   /** Lists the regions that the servers were started with (`--locality=region=…`). */
   clusterRegions: session("cluster-regions", "SHOW REGIONS FROM CLUSTER"),
   /** Unlike SHOW REGIONS, SHOW DATABASES needs no admin role and does not query other nodes for their zones. */
@@ -53,7 +53,7 @@ export const placementQueries = {
  */
 export const regionStatements = (
   database: string,
-  wanted: Placement,
+  wanted: RegionConfig,
   actual: DatabaseRegions
 ): ReadonlyArray<Statement> => {
   const { regions, home, secondary } = wanted
@@ -91,28 +91,30 @@ export const shortenLogTtl: Statement = change(
 )
 
 /**
- * Returns the text that is stored in `database_identity` when a placement is complete. Agents of older versions repeat
- * their placement unless they find exactly the text that they expect. Their text has no secondary region, so this text
- * omits it too.
+ * Returns the text that is stored in `database_identity` when the configuration is complete. Agents of older versions
+ * repeat the configuration unless they find exactly the text that they expect. Their text has no secondary region, so
+ * this text omits it too.
  */
-export const placementText = ({ regions, home }: Placement): string => `home ${home}; regions ${regions.join(", ")}`
+export const regionConfigText = ({ regions, home }: RegionConfig): string =>
+  `home ${home}; regions ${regions.join(", ")}`
 
 /**
- * Returns whether an agent must apply the placement. After a complete placement, an operator may move the primary
- * region by hand, for example in an outage. That change does not make the placement due, so a restarted agent does not
- * move the primary region back.
+ * Returns whether an agent must apply the region configuration. Once it is complete, an operator may move the primary
+ * region by hand, for example in an outage. That change does not make the configuration due, so a restarted agent does
+ * not move the primary region back.
  */
-export const isPlacementDue = (wanted: Placement, actual: DatabaseRegions, recorded: string): boolean =>
-  recorded !== placementText(wanted) ||
+export const isRegionConfigDue = (wanted: RegionConfig, actual: DatabaseRegions, recorded: string): boolean =>
+  recorded !== regionConfigText(wanted) ||
   (expectsRegionGoal(wanted) && actual.goal !== "region") ||
   (wanted.secondary !== undefined &&
     actual.primaryRegion === wanted.home &&
     actual.secondaryRegion !== wanted.secondary)
 
 /**
- * Returns a message that lists the regions that the cluster lacks for this placement, or undefined if it has them all.
+ * Returns a message that lists the regions that the cluster lacks for this configuration, or undefined if it has them
+ * all.
  */
-export const missingRegionsText = (wanted: Placement, known: ReadonlyArray<string>): string | undefined => {
+export const missingRegionsText = (wanted: RegionConfig, known: ReadonlyArray<string>): string | undefined => {
   const missing = wanted.regions.filter((region) => !known.includes(region))
   if (missing.length === 0) return undefined
   // CockroachDB Cloud prefixes a region's name with the cloud provider, so look for such names to suggest.

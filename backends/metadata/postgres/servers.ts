@@ -10,12 +10,12 @@
  * - A failover must not lead to a different database, so each new connection checks the database's id.
  * - This class never sends a statement twice.
  */
-import { type LaneName } from "#backends/metadata/call-classes.ts"
+import { type CallClass } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type DatabaseServer, type DatabaseServerState } from "#core/ports/database-servers.ts"
 import { type EventName } from "#core/telemetry/log-events.ts"
 import { type PostgresConnection, type ServerFacts, type Timeline } from "./connection.ts"
-import { Endpoint, type EndpointGroup, type Lease } from "./endpoint.ts"
+import { Endpoint, type EndpointGroup, type AcquiredConnection } from "./endpoint.ts"
 import { addressOf, type PostgresFailure, refusal } from "./failure.ts"
 import { type PostgresServer } from "./login.ts"
 import { sessionStatements } from "./statements.ts"
@@ -62,8 +62,8 @@ export class PostgresServers {
   }
 
   /** Returns a connection to the primary. If there is none, it rejects with a definite failure that gives the reasons. */
-  acquire(lane: LaneName, deadlineMs: number, signal: AbortSignal): Promise<Lease> {
-    return this.withPrimary(lane, deadlineMs, (endpoint) => endpoint.acquire(lane, deadlineMs, signal))
+  acquire(callClass: CallClass, deadlineMs: number, signal: AbortSignal): Promise<AcquiredConnection> {
+    return this.withPrimary(callClass, deadlineMs, (endpoint) => endpoint.acquire(callClass, deadlineMs, signal))
   }
 
   /** Opens a dedicated connection with a long statement timeout, for migrations. The caller must close it. */
@@ -90,7 +90,7 @@ export class PostgresServers {
     const primary = this.endpoints.find(isPrimary)
     const isWorking = primary !== undefined && !primary.hasOverdueStatements
     for (const endpoint of this.endpoints) {
-      for (const lane of Object.values(endpoint.lanes)) lane.closeIdleSince(nowMs - postgresIdleMs)
+      for (const pool of Object.values(endpoint.pools)) pool.closeIdleSince(nowMs - postgresIdleMs)
       if (endpoint.state === "unknown" || (endpoint === primary && isWorking)) continue
       const mayBePromoted = !isWorking && endpoint.state === "standby"
       if (mayBePromoted || nowMs - endpoint.probedAtMs >= postgresProbeMs) void endpoint.probe()
@@ -163,10 +163,14 @@ export class PostgresServers {
   }
 
   /** Tries each primary once. While there is none, it waits for the probes that may find one. */
-  private async withPrimary<A>(lane: LaneName, deadlineMs: number, use: (found: Endpoint) => Promise<A>): Promise<A> {
+  private async withPrimary<A>(
+    callClass: CallClass,
+    deadlineMs: number,
+    use: (found: Endpoint) => Promise<A>
+  ): Promise<A> {
     let untried = this.endpoints
     for (;;) {
-      const endpoint = choose(untried, lane) ?? (await this.search(untried, lane, deadlineMs))
+      const endpoint = choose(untried, callClass) ?? (await this.search(untried, callClass, deadlineMs))
       try {
         const result = await use(endpoint)
         if (endpoint !== (this.lastUsed ?? endpoint) && !this.events.has(endpoint)) {
@@ -183,13 +187,17 @@ export class PostgresServers {
   }
 
   /** Returns a server as soon as any probe finds one. Rejects when the probes that it started or joined have ended. */
-  private async search(candidates: ReadonlyArray<Endpoint>, lane: LaneName, deadlineMs: number): Promise<Endpoint> {
+  private async search(
+    candidates: ReadonlyArray<Endpoint>,
+    callClass: CallClass,
+    deadlineMs: number
+  ): Promise<Endpoint> {
     const probes = candidates
       .filter((each) => !isPrimary(each) && (each.probing !== undefined || each.retryAtMs <= performance.now()))
       .map((endpoint) => ({ endpoint, probe: endpoint.probe() }))
     while (performance.now() < deadlineMs && probes.some(({ endpoint, probe }) => endpoint.probing === probe)) {
       await this.nextChange(deadlineMs)
-      const found = choose(candidates, lane)
+      const found = choose(candidates, callClass)
       if (found !== undefined) return found
     }
     throw this.noServerFailure()
@@ -246,10 +254,10 @@ const isPrimary = ({ state }: Endpoint): boolean => state === "primary"
 
 const isFault = (state: DatabaseServerState): boolean => state === "unreachable" || state === "replaced"
 
-const choose = (endpoints: ReadonlyArray<Endpoint>, lane: LaneName): Endpoint | undefined => {
+const choose = (endpoints: ReadonlyArray<Endpoint>, callClass: CallClass): Endpoint | undefined => {
   const primary = endpoints.find(isPrimary)
   // A server that refuses new connections, for example after a change of the password, still serves the open ones.
-  if (primary === undefined) return endpoints.find(({ lanes }) => lanes[lane].openCount > 0)
+  if (primary === undefined) return endpoints.find(({ pools }) => pools[callClass].openCount > 0)
   // A server that has not been probed yet may be preferred, or may have a higher timeline.
   const unknown = endpoints.findIndex(({ state }) => state === "unknown")
   const isSettled = unknown < 0 || (primary.facts?.timeline === undefined && unknown > endpoints.indexOf(primary))

@@ -1,6 +1,6 @@
 /**
- * All statements that the PostgreSQL adapter sends, except for those that create tables (migrations.ts) or place them
- * in regions (region-config.ts) [pure]. PostgreSQL 15+ and CockroachDB use the same statements.
+ * All statements that the PostgreSQL adapter sends, except for those that create tables (migrations.ts) or configure
+ * their regions (region-config.ts) [pure]. PostgreSQL 15+ and CockroachDB use the same statements.
  *
  * A lint (test/lint/sql-subset.ts) checks these rules:
  * - Only SQL that both databases support is used.

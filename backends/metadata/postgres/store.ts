@@ -25,9 +25,9 @@ import { refusal } from "./failure.ts"
 import { type SchemaSession } from "./migration-guard.ts"
 import { migrate, type Migrated, type SchemaState, readSchemaState } from "./migrator.ts"
 import { makeStore } from "./operations.ts"
-import { type Placement } from "./region-config.ts"
-import { PlacementWatch } from "./region-config-watch.ts"
-import { place, type Placed, readDatabaseRegions } from "./configure-regions.ts"
+import { type RegionConfig } from "./region-config.ts"
+import { RegionConfigWatch } from "./region-config-watch.ts"
+import { configure, type Configured, readDatabaseRegions } from "./configure-regions.ts"
 import { SchemaChanger } from "./schema-changer.ts"
 import { PostgresServers } from "./servers.ts"
 
@@ -35,7 +35,7 @@ export interface PostgresOptions {
   /** At least one server, in order of preference. */
   readonly servers: ReadonlyArray<PostgresServer>
   readonly cluster: string
-  readonly placement: Placement
+  readonly regionConfig: RegionConfig
 }
 
 export interface PrepareOptions {
@@ -56,16 +56,16 @@ export interface Postgres {
   readonly prepare: (options: PrepareOptions) => Effect.Effect<Migrated, MetadataError>
   readonly schema: Effect.Effect<SchemaState, MetadataError>
   /**
-   * Applies the topology's placement once. Call it after `prepare`. Returns undefined if the database is not
+   * Applies the topology's region configuration once. Call it after `prepare`. Returns undefined if the database is not
    * CockroachDB.
    */
-  readonly place: Effect.Effect<Placed | undefined, MetadataError>
+  readonly configure: Effect.Effect<Configured | undefined, MetadataError>
   /**
-   * Watches CockroachDB's survival goal until the scope closes. With `auto`, it also finishes the placement. Call it
-   * after `prepare`. The returned function reports the survival goal without doing I/O, and returns undefined for
-   * PostgreSQL.
+   * Watches CockroachDB's survival goal until the scope closes. With `auto`, it also finishes the region configuration.
+   * Call it after `prepare`. The returned function reports the survival goal without doing I/O, and returns undefined
+   * for PostgreSQL.
    */
-  readonly watchPlacement: (
+  readonly watchRegions: (
     migrate: PrepareOptions["migrate"]
   ) => Effect.Effect<() => DatabaseSurvival | undefined, never, Scope.Scope>
   /** Watches the usage of the server's connections until the scope closes. See connection-usage.ts. */
@@ -96,10 +96,10 @@ export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, S
       reportStore: makeStore(database, "report"),
       schema,
       prepare: (how) => prepare(database, schema, options, how),
-      place: Effect.suspend(() =>
-        isCockroachDb(database) ? placeNow(database, options, "always") : Effect.succeed(undefined)
+      configure: Effect.suspend(() =>
+        isCockroachDb(database) ? configureNow(database, options, "always") : Effect.succeed(undefined)
       ),
-      watchPlacement: (how) => watchPlacement(database, options, how),
+      watchRegions: (how) => watchRegions(database, options, how),
       watchConnections: watchConnections(database),
       watchStandby: watchStandby(database),
       outOfUse: () => servers.problems(),
@@ -180,23 +180,23 @@ const changeSchema = <A>(
     }
   )
 
-const placeNow = (
+const configureNow = (
   database: PostgresDatabase,
   options: PostgresOptions,
   when: "if-due" | "always"
-): Effect.Effect<Placed, MetadataError> =>
-  changeSchema(database, options, (session) => place(session, options.placement, when))
+): Effect.Effect<Configured, MetadataError> =>
+  changeSchema(database, options, (session) => configure(session, options.regionConfig, when))
 
-const watchPlacement = Effect.fnUntraced(function* (
+const watchRegions = Effect.fnUntraced(function* (
   database: PostgresDatabase,
   options: PostgresOptions,
   how: PrepareOptions["migrate"]
 ): Effect.fn.Return<() => DatabaseSurvival | undefined, never, Scope.Scope> {
   if (!isCockroachDb(database)) return () => undefined
-  const { run, survival } = new PlacementWatch({
-    wanted: options.placement,
+  const { run, survival } = new RegionConfigWatch({
+    wanted: options.regionConfig,
     read: database.call({ operation: "survival", kind: "read" }, readDatabaseRegions),
-    place: how === "auto" ? placeNow(database, options, "if-due") : undefined
+    configure: how === "auto" ? configureNow(database, options, "if-due") : undefined
   })
   yield* Effect.forkScoped(run)
   return survival

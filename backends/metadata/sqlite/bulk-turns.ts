@@ -6,7 +6,7 @@
  * by a pause, in which other processes can take the database's write lock.
  */
 import { Effect, Semaphore } from "effect"
-import { isBulkLane, type LaneName } from "#backends/metadata/call-classes.ts"
+import { isBulk, type CallClass } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 
 export class BulkTurns {
@@ -14,10 +14,10 @@ export class BulkTurns {
   private readonly deletions = Semaphore.makeUnsafe(1)
 
   /** Runs the call when it is its turn. */
-  run<A, E>(lane: LaneName, call: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    if (!isBulkLane(lane)) return call
+  run<A, E>(callClass: CallClass, call: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    if (!isBulk(callClass)) return call
     const inTurn = this.thread.withPermits(1)(call)
-    return lane === "bulk-delete" ? this.deletions.withPermits(1)(Effect.tap(inTurn, () => pause)) : inTurn
+    return callClass === "bulk-delete" ? this.deletions.withPermits(1)(Effect.tap(inTurn, () => pause)) : inTurn
   }
 }
 

@@ -32,7 +32,7 @@ import {
   makeStoreFromCalls
 } from "#backends/metadata/store-calls.ts"
 import { watchThread } from "#backends/running-threads.ts"
-import { laneOf } from "#backends/metadata/call-classes.ts"
+import { callClassOf } from "#backends/metadata/call-classes.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
@@ -111,7 +111,7 @@ class SqliteConnection {
       this.send({ id, operation, args })
       return Effect.sync(() => void this.pending.delete(id))
     })
-    return Effect.timeoutOrElse(this.bulkTurns.run(laneOf(operation, args), call), {
+    return Effect.timeoutOrElse(this.bulkTurns.run(callClassOf(operation, args), call), {
       duration: limits.metadataTimeoutMs,
       orElse: () => Effect.fail(timedOut(operation, outcomeOf(operation)))
     }).pipe(Effect.tapError(() => this.logLoss))

@@ -7,8 +7,8 @@
  * its calls and their bodies, even after the callers have timed out. If all put threads hang, new puts are therefore
  * rejected, so that their bodies do not accumulate.
  *
- * Invariant: the leased buffers of a call are retained until its thread has responded or exited, even if the caller
- * gives up earlier. A slow system call therefore never reads or writes memory that has been leased again.
+ * Invariant: the pooled buffers of a call are retained until its thread has responded or exited, even if the caller
+ * gives up earlier. A slow system call therefore never reads or writes memory that has been reused.
  */
 import { Worker } from "node:worker_threads"
 import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
@@ -290,13 +290,13 @@ const HEAP_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 4 }
 
 /**
  * Returns the body in a form that can be passed to a thread, with one reference to each chunk. Chunks in shared memory
- * are not copied. Adjacent ordinary chunks are joined in a lease, which is an ordinary buffer if they are small.
+ * are not copied. Adjacent ordinary chunks are joined in one buffer, which is pooled unless they are small.
  */
 const lendChunks = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> => {
   const lent: Array<Uint8Array> = []
   const ordinary: Array<Uint8Array> = []
   const joinOrdinary = (): void => {
-    if (ordinary.length > 0) lent.push(copyChunks(ordinary.splice(0), (bytes) => bufferPool.lease(bytes)))
+    if (ordinary.length > 0) lent.push(copyChunks(ordinary.splice(0), (bytes) => bufferPool.allocate(bytes)))
   }
   for (const chunk of chunks) {
     if (isShared(chunk)) {

@@ -44,11 +44,11 @@ export const runCall = <A>(
     })
   )
 
-/** Returns whether the leased buffers are large enough for a worker thread, and are the bulk of the given buffers. */
+/** Returns whether the pooled buffers are large enough for a worker thread, and are the bulk of the given buffers. */
 export const isWorthAThread = (buffers: ReadonlyArray<Uint8Array>): boolean => {
-  const leasedBytes = bytesOf(buffers.filter(isShared))
+  const pooledBytes = bytesOf(buffers.filter(isShared))
   return (
-    leasedBytes >= objectStoreLimits.threadBytesMin &&
-    bytesOf(buffers) - leasedBytes < objectStoreLimits.threadCopyBytesMax
+    pooledBytes >= objectStoreLimits.threadBytesMin &&
+    bytesOf(buffers) - pooledBytes < objectStoreLimits.threadCopyBytesMax
   )
 }

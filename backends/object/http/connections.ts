@@ -7,7 +7,7 @@
  *   objectStoreLimits.cloudCallsPerBucket are running or waiting.
  * - Every request has a timeout. The main thread enforces it, so it also applies if a worker thread hangs.
  * - An abandoned request closes its socket immediately. An incomplete proxy tunnel has its own timeout (proxy-tunnels.ts).
- * - Leased buffers stay retained for as long as a socket may use them.
+ * - Pooled buffers stay retained for as long as a socket may use them.
  */
 import type { IncomingHttpHeaders } from "node:http"
 import { Budget } from "#core/model/budget.ts"

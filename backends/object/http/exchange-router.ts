@@ -7,7 +7,7 @@
  * - A large transfer goes to the thread of the previous one. It goes to the least loaded thread only if that thread
  *   already has `exchangesPerThread` exchanges.
  *
- * Only leased buffers count towards the size of a transfer, because any other buffer would be copied to the thread.
+ * Only pooled buffers count towards the size of a transfer, because any other buffer would be copied to the thread.
  */
 import type { WorkPriority } from "#core/ports/workers.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
@@ -60,7 +60,7 @@ export class ExchangeRouter {
   }
 }
 
-/** The thread's channel retains the leased buffers until the thread has ended the exchange or has exited. */
+/** The thread's channel retains the pooled buffers until the thread has ended the exchange or has exited. */
 const startOnThread = (
   thread: WorkerThread,
   order: ExchangeOrder,

@@ -17,7 +17,7 @@ export const deleteEach = async (
   let next = 0
   let changing = false
   let failure: unknown
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     while (next < keys.length && failure === undefined) {
       try {
         await deleteOne(keys[next++]!)
@@ -29,7 +29,7 @@ export const deleteEach = async (
       }
     }
   }
-  await Promise.all(Array.from({ length: Math.min(limits.cloudDeletesRunning, keys.length) }, lane))
+  await Promise.all(Array.from({ length: Math.min(limits.cloudDeletesRunning, keys.length) }, worker))
   if (failure === undefined) return
   if (!changing || !(failure instanceof CloudFault)) throw failure
   throw new CloudFault({ ...failure.failure, outcome: "indefinite" }, failure.key)

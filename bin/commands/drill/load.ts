@@ -90,8 +90,8 @@ export const startLoad = Effect.fnUntraced(function* (
       deliveryTimeoutMs: drillLimits.drillForMsMax + drillLimits.drillHealMs,
       onRetry: (error) => noteFailure(screen, client, `write failed: ${failureText(error)}`)
     })
-    const lanes = PARTITIONS.map((partition) => writeTo({ ...options, cluster, client, producer, work }, partition))
-    producers.push({ client, fiber: yield* Effect.forkScoped(Effect.all(lanes, { concurrency: "unbounded" })) })
+    const writers = PARTITIONS.map((partition) => writeTo({ ...options, cluster, client, producer, work }, partition))
+    producers.push({ client, fiber: yield* Effect.forkScoped(Effect.all(writers, { concurrency: "unbounded" })) })
   }
   const finish = Effect.gen(function* () {
     work.isOver = true

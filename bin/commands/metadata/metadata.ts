@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs"
 import { Effect, type Scope } from "effect"
 import { type DialectName } from "#backends/metadata/postgres/dialect.ts"
-import { type Placement, placementText, shortenLogTtl } from "#backends/metadata/postgres/region-config.ts"
+import { type RegionConfig, regionConfigText, shortenLogTtl } from "#backends/metadata/postgres/region-config.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -34,15 +34,16 @@ export const migrate = Effect.fnUntraced(function* (
   }
   const postgres = yield* openPostgres(topology, topology.home)
   const { applied } = yield* Effect.mapError(postgres.prepare({ migrate: "auto" }), explainServer)
-  const { placement, logTtl } = (yield* Effect.mapError(postgres.place, explainServer)) ?? {}
+  const { regionConfig, logTtl } = (yield* Effect.mapError(postgres.configure, explainServer)) ?? {}
   const lines = applied.map((name) => `applied migration ${name}`)
-  if (placement?.kind === "applied") lines.push(`placed the tables: ${placementText(databaseRegions(topology))}`)
+  if (regionConfig?.kind === "applied") lines.push(`placed the tables: ${regionConfigText(databaseRegions(topology))}`)
   if (logTtl?.kind === "applied") lines.push("shortened gc.ttlseconds of commit_log")
   if (logTtl && "why" in logTtl) lines.push(`could not apply the optional \`${shortenLogTtl.sql}\`: ${logTtl.why}`)
   const { version } = yield* Effect.mapError(postgres.schema, explainServer)
   lines.push(lines.length === 0 ? `nothing to do: schema version ${version}` : `schema version ${version}`)
   yield* print(`${lines.join("\n")}\n`)
-  if (placement && "why" in placement) return yield* failed(`the tables were not placed in regions: ${placement.why}`)
+  if (regionConfig && "why" in regionConfig)
+    return yield* failed(`the tables were not placed in regions: ${regionConfig.why}`)
 }, quietly)
 
 export const status = Effect.fnUntraced(function* (
@@ -59,21 +60,22 @@ export const sql = Effect.fnUntraced(function* (
   topologyFile: string | undefined
 ): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
   const { everyStatement } = yield* Effect.promise(() => import("#backends/metadata/postgres/catalog.ts"))
-  const { database, placement } = topologyFile === undefined ? EXAMPLE : placeOf(yield* readTopology(topologyFile))
-  const statements = everyStatement({ dialect, database, placement })
+  const { database, regionConfig } =
+    topologyFile === undefined ? EXAMPLE : databaseOf(yield* readTopology(topologyFile))
+  const statements = everyStatement({ dialect, database, regionConfig })
   const different = [...new Set(statements.map((statement) => statement.sql))]
   yield* print(different.map((text) => `${text};\n`).join(""))
 }, quietly)
 
-const EXAMPLE: { readonly database: string; readonly placement: Placement } = {
+const EXAMPLE: { readonly database: string; readonly regionConfig: RegionConfig } = {
   database: "meridian",
-  placement: { regions: PLAYGROUND_REGIONS, home: PLAYGROUND_REGIONS[0], secondary: PLAYGROUND_REGIONS[1] }
+  regionConfig: { regions: PLAYGROUND_REGIONS, home: PLAYGROUND_REGIONS[0], secondary: PLAYGROUND_REGIONS[1] }
 }
 
-const placeOf = (topology: Topology): typeof EXAMPLE => {
+const databaseOf = (topology: Topology): typeof EXAMPLE => {
   const { metadata } = topology
   const database = metadata.kind === "postgres" ? metadata.endpoints[0]?.database : undefined
-  return { database: database ?? EXAMPLE.database, placement: databaseRegions(topology) }
+  return { database: database ?? EXAMPLE.database, regionConfig: databaseRegions(topology) }
 }
 
 /** These commands treat an unreachable server as a problem for the operator to fix, so they exit with code 2. */

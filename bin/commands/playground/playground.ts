@@ -135,7 +135,7 @@ const start = (
     pidFile: join(options.dir, "agents", `${agent.name}.pid`),
     restart: options.restart,
     isKeptDown: options.isKeptDown,
-    onLine: (line) => forward(options, agent.name, line),
+    onLine: (line) => printLine(options, agent.name, line),
     onEvent: (text) => logNotice(options, text)
   })
 
@@ -183,7 +183,7 @@ const agentArgs = (
   ].flat()
 
 /** An agent's JSON log lines already contain its name. */
-const forward = ({ logFormat }: PlaygroundOptions, name: string, line: string): void => {
+const printLine = ({ logFormat }: PlaygroundOptions, name: string, line: string): void => {
   process.stderr.write(logFormat === "json" && line.startsWith("{") ? `${line}\n` : `${name} | ${line}\n`)
 }
 

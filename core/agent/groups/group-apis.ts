@@ -1,4 +1,4 @@
-/** The APIs that the group coordinator serves, in order of their keys. Other agents forward these requests to it. */
+/** The APIs that the group coordinator serves, in order of their keys. Other agents proxy these requests to it. */
 import { type GroupApi } from "#core/coordinator/group-api.ts"
 import { offsetCommitApi } from "../handlers/08-offset-commit.ts"
 import { joinGroupApi } from "../handlers/11-join-group.ts"

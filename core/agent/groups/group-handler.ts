@@ -1,6 +1,6 @@
 /**
  * Builds handlers for the APIs that the group coordinator serves. A handler runs the request locally if this agent is
- * the coordinator, and forwards it otherwise. The agent that the client is connected to checks permissions first.
+ * the coordinator, and proxies it otherwise. The agent that the client is connected to checks permissions first.
  */
 import { Effect } from "effect"
 import { type GroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
@@ -61,7 +61,7 @@ interface Description<A extends Api, Group> {
 }
 
 /**
- * Builds a handler that describes many groups. If the response is too large to forward between agents, the handler
+ * Builds a handler that describes many groups. If the response is too large to proxy between agents, the handler
  * requests it in parts.
  */
 export const describingHandler = <const A extends Api, Group extends DescribedGroup>(
@@ -119,7 +119,7 @@ export const clientOf = ({ apiVersion, clientId, peer, principal, seenSeq }: Req
 
 /**
  * Returns the broker that FindCoordinator reports to a listener's clients. This is the coordinator if the clients can
- * reach it. Otherwise one reachable agent is chosen for all clients of the listener, and it forwards their requests to
+ * reach it. Otherwise one reachable agent is chosen for all clients of the listener, and it proxies their requests to
  * the coordinator.
  */
 export const groupBrokerOf = ({ coordinator, cluster }: AgentServices, listener: string): Broker => {

@@ -79,8 +79,8 @@ export const offsetCommit = defineHandler(
 )
 
 /**
- * Forwards the commit only for the topics that the client may read. If this agent does not know a topic id, it cannot
- * check the permission. That topic is not forwarded, because the coordinator might know the id and commit the offset
+ * Proxies the commit only for the topics that the client may read. If this agent does not know a topic id, it cannot
+ * check the permission. That topic is not proxied, because the coordinator might know the id and commit the offset
  * unchecked.
  */
 const commitAllowed = Effect.fnUntraced(function* (

@@ -2,7 +2,7 @@
  * FindCoordinator (key 10), v0-6.
  *
  * The sequencer coordinates all groups. If this listener's clients cannot reach the sequencer, the response returns
- * another agent instead, the same one for all groups. Every agent forwards group requests to the coordinator.
+ * another agent instead, the same one for all groups. Every agent proxies group requests to the coordinator.
  *
  * The first request for a group creates `__consumer_offsets`, because tools look for that topic. It holds no records,
  * since committed offsets are in the log.

@@ -3,7 +3,7 @@
  *
  * v3+ has static members. While the coordinator is loading its groups, heartbeats succeed, as in Kafka, because a
  * member's session restarts when its group is loaded. An agent that is redirecting its clients rejects heartbeats, so
- * that the members look up the coordinator again. That agent still forwards joins and commits, because clients would
+ * that the members look up the coordinator again. That agent still proxies joins and commits, because clients would
  * report a failed join or commit as an error.
  */
 import { Effect } from "effect"

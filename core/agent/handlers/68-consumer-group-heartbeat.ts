@@ -62,7 +62,7 @@ export const consumerGroupHeartbeat = defineHandler(
       ({ denied }) => {
         if (denied.length > 0)
           return Effect.succeed(bodyOf({ ...NOTHING, errorCode: errorCodes.TOPIC_AUTHORIZATION_FAILED }))
-        // A member that is leaving does not retry, so its request is always forwarded.
+        // A member that is leaving does not retry, so its request is always proxied.
         const isElsewhere = request.memberEpoch >= 0 && isGroupElsewhere(services, context.listener)
         return isElsewhere
           ? Effect.succeed(bodyOf({ ...NOTHING, errorCode: errorCodes.NOT_COORDINATOR }))

@@ -1,7 +1,7 @@
 /**
  * Lets an agent use the other agents of its region as a block cache. It is implemented in core/peer.
  *
- * An agent that receives a block request never forwards it to a third agent, so requests cannot form a cycle. A failed
+ * An agent that receives a block request never proxies it to a third agent, so requests cannot form a cycle. A failed
  * request costs one extra bucket read.
  */
 import { Context, type Effect, Schema } from "effect"

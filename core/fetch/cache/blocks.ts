@@ -78,7 +78,7 @@ export const detach = (bytes: Buffer): Buffer => {
     bufferPool.retain(bytes)
     return bytes
   }
-  const copy = bufferPool.lease(bytes.length)
+  const copy = bufferPool.allocate(bytes.length)
   copyInto(copy, 0, bytes)
   return copy
 }

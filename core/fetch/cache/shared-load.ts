@@ -1,4 +1,4 @@
-/** Keeps the leased buffers of a load alive until its readers have finished with them (see README.md). */
+/** Keeps the pooled buffers of a load alive until its readers have finished with them (see README.md). */
 import { Deferred, Effect, type Exit, type Scope } from "effect"
 import { type Hold } from "#core/server/request.ts"
 

@@ -49,9 +49,9 @@ export class WrittenSegments extends Context.Service<
   )
 }
 
-/** Copies a byte range out of consecutive chunks, into a lease. */
+/** Copies a byte range out of consecutive chunks, into a pooled buffer. */
 const copyRange = (chunks: ReadonlyArray<Buffer>, range: ByteRange): Buffer => {
-  const bytes = bufferPool.lease(range.byteLength)
+  const bytes = bufferPool.allocate(range.byteLength)
   let chunkOffset = 0
   for (const chunk of chunks) {
     if (chunkOffset >= endOf(range)) break

@@ -47,8 +47,8 @@ export const FEATURE_LEVELS = {
   /** Segments at risk, and the abandonment of a region's data. */
   risks: 5,
   snapshots: 5,
-  /** All agents understand forwarded PUTs and early commands. */
-  forwardedPuts: 5,
+  /** All agents understand relayed PUTs and early commands. */
+  relayedPuts: 5,
   /** Topics have placements, and their records can be moved to another bucket set. */
   placements: 5,
   /** All agents understand mirrors that write to their source. */

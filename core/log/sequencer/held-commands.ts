@@ -15,7 +15,7 @@
 import { type CommitSegment, type SentCommand } from "../format/command.ts"
 import { logLimits } from "../limits.ts"
 import { type IncomingStream, type QuorumReport } from "../log-peers.ts"
-import { type ForwardedPuts } from "#core/ports/relayed-puts.ts"
+import { type RelayedPuts } from "#core/ports/relayed-puts.ts"
 
 export type Arrival = {
   readonly atMs: number
@@ -34,11 +34,11 @@ interface Line {
 }
 
 export class HeldCommands {
-  readonly #quorumOf: ForwardedPuts["quorumOf"]
+  readonly #quorumOf: RelayedPuts["quorumOf"]
   readonly #lines = new Map<IncomingStream, Line>()
   #count = 0
 
-  constructor({ quorumOf, onStored }: Pick<ForwardedPuts, "quorumOf" | "onStored">) {
+  constructor({ quorumOf, onStored }: Pick<RelayedPuts, "quorumOf" | "onStored">) {
     this.#quorumOf = quorumOf
     onStored(() => this.#lines.forEach((_line, stream) => this.#advance(stream)))
   }

@@ -1,22 +1,22 @@
 /**
- * Leases reusable buffers for records, in memory that worker threads can read and write (decision 38) [pure].
+ * Allocates reusable buffers for records, in memory that worker threads can read and write (decision 38) [pure].
  *
- *     const frame = bufferPool.lease(bytes)      // one reference
+ *     const frame = bufferPool.allocate(bytes)   // one reference
  *     const batch = frame.subarray(start, end)
- *     bufferPool.retain(batch)                   // two references: any view identifies its lease
+ *     bufferPool.retain(batch)                   // two references: any view identifies its allocation
  *     bufferPool.release(frame)
- *     bufferPool.release(batch)                  // the memory may now be leased again
+ *     bufferPool.release(batch)                  // the memory may now be reused
  *
  * Fresh memory costs ten times as much as a copy into reused memory, because the kernel must map and clear each page.
  *
- * Each lease has its own `SharedArrayBuffer` object for the memory of its slab, so `view.buffer` identifies the lease.
+ * Each allocation has its own `SharedArrayBuffer` object for its slab, so `view.buffer` identifies the allocation.
  * Interfaces can therefore pass plain buffers. `retain` and `release` ignore ordinary buffers, so their callers need
  * not know where a buffer came from.
  *
  * Invariants:
  * - Code that reads or writes a buffer after the function that received it has returned holds a reference. That
  *   includes sockets, buckets and threads. `retain` throws after the last release, so released bytes are never sent.
- * - A missing `release` is a bug, but loses no memory: the lease ends when the garbage collector finds no view of it.
+ * - A missing `release` is a bug, but loses no memory: the garbage collector reclaims a buffer that has no view left.
  * - The pool never shrinks, because V8 neither counts shared memory nor frees it while any thread has a reference.
  */
 import { AssertionFailed } from "../assert.ts"
@@ -26,22 +26,22 @@ import { FreeExtents } from "./extents.ts"
 /** The operating system provides a page of a slab only when the page is first written. */
 const SLAB_BYTES = 128 * MiB
 const PAGE_BYTES = 4 * KiB
-/** Smaller buffers are cheaper to allocate than to lease. */
-export const LEASED_BYTES_MIN = 16 * KiB
+/** Smaller buffers are cheaper to get from Node than from the pool. */
+export const POOLED_BYTES_MIN = 16 * KiB
 const POISON = 0xdb
 
 interface Slab {
   readonly memory: Buffer<SharedArrayBuffer>
   readonly free: FreeExtents
-  /** The end of the highest range that was ever leased. */
+  /** The end of the highest range that was ever allocated. */
   touchedBytes: number
 }
 
-interface Lease {
+interface Allocation {
   readonly slab: Slab
   readonly start: number
   readonly size: number
-  /** The stack of the call of `lease`, if a watcher reports leaks. */
+  /** The stack of the call of `allocate`, if a watcher reports leaks. */
   readonly origin: string | undefined
   references: number
 }
@@ -53,27 +53,27 @@ export interface PoolWatcher {
 }
 
 export class BufferPool {
-  /** At this size, the pool stops growing and `lease` returns ordinary buffers. The size is rounded up to whole slabs. */
+  /** At this size, the pool stops growing and `allocate` returns ordinary buffers. The size is rounded up to whole slabs. */
   bytesMax = SLAB_BYTES
   /**
-   * In this test mode, even the smallest buffers are leased, and released memory is overwritten. A read after the last
+   * In this test mode, even the smallest buffers are pooled, and released memory is overwritten. A read after the last
    * release then fails a checksum or a parser.
    */
   isPoisoning = false
   watcher: PoolWatcher | undefined
   readonly counters = {
-    leasedBytes: 0,
+    allocatedBytes: 0,
     /** The number of ordinary buffers that were returned because the pool was full. */
     overflows: 0,
-    /** The number of leases that the garbage collector ended. */
+    /** The number of allocations that the garbage collector ended. */
     leaks: 0
   }
   readonly #slabs: Array<Slab> = []
-  readonly #leases = new WeakMap<ArrayBufferLike, Lease>()
-  readonly #leaks = new FinalizationRegistry<Lease>((lease) => {
+  readonly #allocations = new WeakMap<ArrayBufferLike, Allocation>()
+  readonly #leaks = new FinalizationRegistry<Allocation>((allocation) => {
     this.counters.leaks++
-    this.watcher?.onLeak?.(lease.origin)
-    this.#end(lease)
+    this.watcher?.onLeak?.(allocation.origin)
+    this.#end(allocation)
   })
 
   /** The memory that the pool has used so far, which stays resident. */
@@ -82,35 +82,35 @@ export class BufferPool {
   }
 
   /** Returns an uninitialized buffer of this size, with one reference. It never is part of Node's own buffer pool. */
-  lease(bytes: number): Buffer {
-    if (bytes < (this.isPoisoning ? 1 : LEASED_BYTES_MIN) || bytes > SLAB_BYTES) return Buffer.allocUnsafeSlow(bytes)
-    const lease = this.#allocate(Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES)
-    if (lease === undefined) {
+  allocate(bytes: number): Buffer {
+    if (bytes < (this.isPoisoning ? 1 : POOLED_BYTES_MIN) || bytes > SLAB_BYTES) return Buffer.allocUnsafeSlow(bytes)
+    const allocation = this.#reserve(Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES)
+    if (allocation === undefined) {
       this.counters.overflows++
       return Buffer.allocUnsafeSlow(bytes)
     }
-    const handle = structuredClone(lease.slab.memory.buffer)
-    this.#leases.set(handle, lease)
-    this.#leaks.register(handle, lease, lease)
-    this.counters.leasedBytes += lease.size
-    return Buffer.from(handle, lease.start, bytes)
+    const handle = structuredClone(allocation.slab.memory.buffer)
+    this.#allocations.set(handle, allocation)
+    this.#leaks.register(handle, allocation, allocation)
+    this.counters.allocatedBytes += allocation.size
+    return Buffer.from(handle, allocation.start, bytes)
   }
 
   retain(view: Uint8Array): void {
-    const lease = this.#leaseOf(view)
-    if (lease !== undefined) lease.references++
+    const allocation = this.#allocationOf(view)
+    if (allocation !== undefined) allocation.references++
   }
 
   release(view: Uint8Array): void {
-    const lease = this.#leaseOf(view)
-    if (lease === undefined || --lease.references > 0) return
-    this.#leaks.unregister(lease)
-    this.#end(lease)
+    const allocation = this.#allocationOf(view)
+    if (allocation === undefined || --allocation.references > 0) return
+    this.#leaks.unregister(allocation)
+    this.#end(allocation)
   }
 
   /** Retains the views, and returns a function that releases them. Only the first call of that function has an effect. */
   hold(views: ReadonlyArray<Uint8Array>): () => void {
-    let held = views.filter((view) => this.#leaseOf(view) !== undefined)
+    let held = views.filter((view) => this.#allocationOf(view) !== undefined)
     for (const view of held) this.retain(view)
     return () => {
       for (const view of held) this.release(view)
@@ -120,23 +120,23 @@ export class BufferPool {
 
   /** Returns the memory that a reference to the view keeps in use. Use it instead of `view.buffer.byteLength`. */
   pinnedBytesOf(view: Uint8Array): number {
-    return this.#leaseOf(view)?.size ?? view.buffer.byteLength
+    return this.#allocationOf(view)?.size ?? view.buffer.byteLength
   }
 
   /** Throws in the test mode if the view has been released. Checksums and copies call this, because all records pass them. */
   checkNotReleased(view: Uint8Array): void {
-    if (this.isPoisoning) this.#leaseOf(view)
+    if (this.isPoisoning) this.#allocationOf(view)
   }
 
-  #leaseOf({ buffer }: Uint8Array): Lease | undefined {
-    const lease = this.#leases.get(buffer)
-    if (lease?.references !== 0) return lease
-    const error = new AssertionFailed("a leased buffer was used after its last release")
+  #allocationOf({ buffer }: Uint8Array): Allocation | undefined {
+    const allocation = this.#allocations.get(buffer)
+    if (allocation?.references !== 0) return allocation
+    const error = new AssertionFailed("a pooled buffer was used after its last release")
     this.watcher?.onUseAfterRelease(error)
     throw error
   }
 
-  #allocate(size: number): Lease | undefined {
+  #reserve(size: number): Allocation | undefined {
     for (let index = 0; index * SLAB_BYTES < this.bytesMax; index++) {
       const slab = (this.#slabs[index] ??= makeSlab())
       const start = slab.free.take(size)
@@ -147,10 +147,10 @@ export class BufferPool {
     return undefined
   }
 
-  #end({ slab, start, size }: Lease): void {
+  #end({ slab, start, size }: Allocation): void {
     if (this.isPoisoning) slab.memory.fill(POISON, start, start + size)
     slab.free.put(start, size)
-    this.counters.leasedBytes -= size
+    this.counters.allocatedBytes -= size
   }
 }
 

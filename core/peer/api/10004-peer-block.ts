@@ -11,7 +11,7 @@
  * because the version is negotiated when it connects.
  *
  * Byte offsets are relative to the segment. Both the block's owner and the sender verify the runs' CRCs. The owner reads
- * from its cache or from a bucket, and never forwards the request to a third agent. A response with
+ * from its cache or from a bucket, and never proxies the request to a third agent. A response with
  * THROTTLING_QUOTA_EXCEEDED, REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR (no bucket has the block) or INVALID_REQUEST
  * contains no bytes.
  */

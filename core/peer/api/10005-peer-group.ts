@@ -1,5 +1,5 @@
 /**
- * 10005 PeerGroup, version 0, flexible: forwards a client's group request to the coordinator.
+ * 10005 PeerGroup, version 0, flexible: proxies a client's group request to the coordinator.
  *
  *     request  => shard epoch client_host request principal(tag 0) seen_seq(tag 1) origin(tag 2)
  *       origin => connection_id request_number sent_after_seq

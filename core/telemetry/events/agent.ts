@@ -17,7 +17,7 @@ export const AGENT_EVENTS = {
   "agent.program_changed": warning(
     "the program's files were replaced while the agent was running, so it starts no more worker threads: restart the agent"
   ),
-  "agent.buffer_leaked": info("a leased buffer was never released (only MERIDIAN_POISON_BUFFERS=1 reports this bug)"),
+  "agent.buffer_leaked": info("a pooled buffer was never released (only MERIDIAN_POISON_BUFFERS=1 reports this bug)"),
   "agent.heap_limit_low": warning("V8's heap limit is too low for the log state that this agent's memory allows"),
   "agent.advertised_address_unspecified": warning(
     "the advertised address is a wildcard address: clients and agents on other machines cannot connect to it"

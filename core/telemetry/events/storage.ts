@@ -32,7 +32,7 @@ export const STORAGE_EVENTS = {
     "could not write a segment: an object that this agent did not write already exists under the segment's key"
   ),
   "segment.forwarding_paused": info(
-    "the sequencer's agent did not write a forwarded copy: this agent writes all copies itself for a while"
+    "the sequencer's agent did not write a relayed copy: this agent writes all copies itself for a while"
   ),
   "segment.bad_copies_read": warning(
     "the agent could not read valid copies of some segments from a bucket: it reads them from other buckets instead"

@@ -9,16 +9,16 @@ export const BUCKET_METRICS = {
     "bucket",
     "outcome"
   ),
-  forwardedPuts: counter(
+  relayedPuts: counter(
     "meridian_forwarded_puts",
     "{write}",
     "Copies that this agent asked the sequencer's agent to write, by outcome: `stored`, `refused`, `failed`. The agent writes a copy itself if it was not stored.",
     "outcome"
   ),
-  forwardedPutBytes: counter(
+  relayedPutBytes: counter(
     "meridian_forwarded_put_bytes",
     "By",
-    "Bytes of forwarded PUTs that this agent has `sent` to another region, or has `stored` for other agents.",
+    "Bytes of relayed PUTs that this agent has `sent` to another region, or has `stored` for other agents.",
     "bucket",
     "direction"
   ),

@@ -63,7 +63,7 @@ export const soak: Benchmark = {
     const { leaks } = await takeSample(agent)
     console.log(`  ${records} records were verified`)
     const figures = judgeMemory(agent, samples, memoryBytesOf(options))
-    if (leaks > 0) throw new Error(`the agent has leaked ${leaks} leases`)
+    if (leaks > 0) throw new Error(`the agent has leaked ${leaks} buffers`)
     return { records, ...figures }
   }
 }
@@ -100,7 +100,7 @@ async function takeSample(agent: ProductionAgent) {
     mergedBytes: sum("meridian_rewrite_read_bytes_total"),
     rss: sum("meridian_process_memory_bytes", '"resident"'),
     heap: sum("meridian_process_memory_bytes", '"heap"'),
-    leased: sum("meridian_buffer_pool_bytes", '"leased"'),
+    pooled: sum("meridian_buffer_pool_bytes", '"leased"'),
     resident: sum("meridian_buffer_pool_bytes", '"resident"'),
     overflows: sum("meridian_buffer_pool_overflows_total"),
     leaks: sum("meridian_buffer_pool_leaks_total"),
@@ -148,7 +148,7 @@ const COLUMNS = {
   merged: rateOf("mergedBytes"),
   RSS: mebibytesOf("rss"),
   heap: mebibytesOf("heap"),
-  leased: mebibytesOf("leased"),
+  pooled: mebibytesOf("pooled"),
   pool: mebibytesOf("resident"),
   buckets: mebibytesOf("storedBytes"),
   overflows: latestOf("overflows"),

@@ -8,7 +8,7 @@
  */
 import assert from "node:assert/strict"
 import { Effect, Semaphore } from "effect"
-import { LANE_CONNECTIONS, laneOf } from "#backends/metadata/call-classes.ts"
+import { POOL_SIZES, callClassOf } from "#backends/metadata/call-classes.ts"
 import { type Operation } from "#backends/metadata/store-calls.ts"
 import { SETTINGS } from "#core/config/settings.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
@@ -152,7 +152,9 @@ class Cluster {
   }
 
   private storeOf(agent: Process): CollectorParts["store"] {
-    const lanes = new Map(Object.entries(LANE_CONNECTIONS).map(([lane, size]) => [lane, Semaphore.makeUnsafe(size)]))
+    const pools = new Map(
+      Object.entries(POOL_SIZES).map(([callClass, size]) => [callClass, Semaphore.makeUnsafe(size)])
+    )
     const call = (operation: Operation, run: (argument: never) => unknown, argument: never) =>
       Effect.callback<unknown>((resume) => {
         this.statements += 1
@@ -163,7 +165,7 @@ class Cluster {
           for (const page of pages) this.world.charge(agent, driverMsOf(page))
           this.world.task(agent, () => resume(Effect.succeed(result)))
         })
-      }).pipe(lanes.get(laneOf(operation, [argument]))!.withPermits(1))
+      }).pipe(pools.get(callClassOf(operation, [argument]))!.withPermits(1))
     const calls = Object.entries(this.tables.calls) as Array<[Operation, (argument: never) => unknown]>
     return Object.fromEntries(
       calls.map(([name, run]) => [name, (argument: never) => call(name, run, argument)])

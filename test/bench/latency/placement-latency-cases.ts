@@ -40,8 +40,8 @@ const INLINE = {
 }
 
 export const CASES: ReadonlyArray<LatencyCase> = [
-  { name: "quorum-direct", doc: "`quorum` without forwarded PUTs", setup: DIRECT, ...QUORUM },
-  { name: "quorum-forwarded", doc: "`quorum`", setup: IDLE, ...QUORUM, targetMs: { home: 145, west: 155, eu: 175 } },
+  { name: "quorum-direct", doc: "`quorum` without relayed PUTs", setup: DIRECT, ...QUORUM },
+  { name: "quorum-relayed", doc: "`quorum`", setup: IDLE, ...QUORUM, targetMs: { home: 145, west: 155, eu: 175 } },
   {
     name: "async",
     doc: "`async`, and the lag of its copies",

@@ -61,7 +61,7 @@ async function readPathCounters({ agents }: DistantRegions, region: RegionName) 
   const metrics = await agents[region].metrics()
   if (metrics === undefined) throw new Error(`the agent of ${region} does not respond`)
   return {
-    forwarded: metrics.sum("meridian_forwarded_puts_total", 'outcome="stored"'),
+    relayed: metrics.sum("meridian_forwarded_puts_total", 'outcome="stored"'),
     inlineBytes: metrics.sum("meridian_inline_bytes_total")
   }
 }
@@ -91,7 +91,7 @@ async function measure(regions: DistantRegions, each: LatencyCase, region: Regio
     p50Ms: rounded(quantile(timesMs, 0.5), 0),
     p99Ms: rounded(quantile(timesMs, 0.99), 0),
     maxMs: rounded(Math.max(...timesMs), 0),
-    forwardedPuts: after.forwarded - before.forwarded,
+    relayedPuts: after.relayed - before.relayed,
     inlineBatches: rounded((after.inlineBytes - before.inlineBytes) / batch.length, 0)
   }
 }
@@ -148,7 +148,7 @@ async function startCluster(cases: ReadonlyArray<LatencyCase>, options: ProgramO
   const regions = await startDistantRegions({ ...options, dir, settings, putMs: setup.putMs })
   const create = (each: LatencyCase) =>
     DISTANT_REGIONS.map((region) => regions.createTopic(topicOf(each, region), 1, each.configsIn(region)))
-  // A new cluster refuses placements, and forwards no PUTs, until it has raised its format level.
+  // A new cluster refuses placements, and relays no PUTs, until it has raised its format level.
   await until("the cluster accepts placements", 30_000, () =>
     regions.createTopic("probe", 1, { "meridian.placement": "async" }).then(
       () => true,
@@ -164,7 +164,7 @@ async function startCluster(cases: ReadonlyArray<LatencyCase>, options: ProgramO
 
 async function main(options: ProgramOptions): Promise<Figures> {
   const samples = options.quick ? SAMPLES.quick : options.cases === undefined ? SAMPLES.all : SAMPLES.selected
-  const rows = [["case", "region", "p50 ms", "p99 ms", "max ms", "target", "p50 met", "p99 met", "forwarded", "inline"]]
+  const rows = [["case", "region", "p50 ms", "p99 ms", "max ms", "target", "p50 met", "p99 met", "relayed", "inline"]]
   const figures: Record<string, Figures> = {}
   for (const cases of Map.groupBy(selectCases(options.cases), ({ setup }) => setup).values()) {
     const regions = await startCluster(cases, options)
@@ -172,12 +172,12 @@ async function main(options: ProgramOptions): Promise<Figures> {
       const countEntries = await startEntryCount(regions)
       for (const [index, measured] of (await measureRegions(regions, each, samples)).entries()) {
         const region = DISTANT_REGIONS[index]!
-        const { p50Ms, p99Ms, maxMs, forwardedPuts, inlineBatches } = measured
+        const { p50Ms, p99Ms, maxMs, relayedPuts, inlineBatches } = measured
         const targetMs = each.targetMs?.[region]
         const met = (ms: number, ratio: number | undefined): string =>
           targetMs === undefined || ratio === undefined ? "" : isMet(ms, targetMs * ratio)
         const verdicts = [targetMs ?? "", met(p50Ms, 1), met(p99Ms, each.p99OverTarget)]
-        rows.push([each.name, region, p50Ms, p99Ms, maxMs, ...verdicts, forwardedPuts, inlineBatches].map(String))
+        rows.push([each.name, region, p50Ms, p99Ms, maxMs, ...verdicts, relayedPuts, inlineBatches].map(String))
         figures[topicOf(each, region)] = measured
       }
       console.log(`  entries of ${each.name}: ${await countEntries()}`)

@@ -7,7 +7,7 @@
  * - Delivery: a consumer in another region waits for a producer's records. The time runs from the produce call to the
  *   fetch response with the record.
  *
- * PUTs are not forwarded, as with large segments. placement-latency.bench.ts measures forwarding.
+ * PUTs are not relayed, as with large segments. placement-latency.bench.ts measures relayed PUTs.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"

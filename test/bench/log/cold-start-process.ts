@@ -38,7 +38,7 @@ const openStore = (database: string): Effect.Effect<Store, MetadataError, Scope.
   return postgres.make({
     servers: servers.map((server) => ({ ...server, field: "MERIDIAN_BENCH_POSTGRES_URL" })),
     cluster: "bench",
-    placement: { regions: ["east"], home: "east" }
+    regionConfig: { regions: ["east"], home: "east" }
   })
 }
 

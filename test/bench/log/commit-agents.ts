@@ -112,7 +112,7 @@ const storeLayer = ({ database, agents, homeRegion }: AgentsOptions): Layer.Laye
   const servers = locations.map((location) => ({ field: "metadata.url", ...location }))
   return Layer.effect(
     MetadataStore,
-    postgres.make({ servers, cluster: "bench", placement: { regions, home: homeRegion } })
+    postgres.make({ servers, cluster: "bench", regionConfig: { regions, home: homeRegion } })
   )
 }
 

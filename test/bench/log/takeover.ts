@@ -124,11 +124,11 @@ function follow(dir: string, metadata: string | undefined): ManagedRuntime.Manag
 function server(url: string): ReturnType<typeof postgres.make> {
   const locations = parsePostgresUrl(url, process.cwd())
   if (typeof locations === "string") throw new Error(locations)
-  const placement = { regions: PLAYGROUND_REGIONS, home: PLAYGROUND_REGIONS[0] }
+  const regionConfig = { regions: PLAYGROUND_REGIONS, home: PLAYGROUND_REGIONS[0] }
   const options = {
     servers: locations.map((location) => ({ field: "metadata.url", ...location })),
     cluster: "playground",
-    placement
+    regionConfig
   }
   return postgres.make(options, { migrate: "manual" })
 }

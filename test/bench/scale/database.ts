@@ -1,12 +1,12 @@
 /**
  * The metadata database in virtual time. The in-memory store holds the real rows, and this model adds the time.
  *
- * A statement waits for a connection of its lane, travels to the database's region, takes the server's time for its
+ * A statement waits for a connection of its pool, travels to the database's region, takes the server's time for its
  * rows and bytes, and travels back. A write also waits for the nearest other region. The server runs any number of
  * statements at once, so its total time is reported as the number of cores that it would need.
  */
 import { Clock, Context, Effect, Exit } from "effect"
-import { LANE_CONNECTIONS, type LaneName, laneOf } from "#backends/metadata/call-classes.ts"
+import { POOL_SIZES, type CallClass, callClassOf } from "#backends/metadata/call-classes.ts"
 import { makeDatabase } from "#backends/metadata/memory.ts"
 import { makeStoreFromCalls, type Operation, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
 import { limits } from "#core/model/limits.ts"
@@ -28,7 +28,7 @@ export interface Client {
   readonly thread: Thread
 }
 
-interface Lane {
+interface Pool {
   inUse: number
   readonly waiting: Array<() => void>
 }
@@ -54,7 +54,7 @@ export class Database {
   readonly totals = { statements: 0, serverMs: 0 }
   private readonly world: World
   private readonly memory = Effect.runSync(makeDatabase)
-  private readonly lanes = new Map<Client, Map<LaneName, Lane>>()
+  private readonly pools = new Map<Client, Map<CallClass, Pool>>()
   private readonly runNow: <A>(effect: Effect.Effect<A, MetadataError>) => Exit.Exit<A, MetadataError>
 
   constructor(world: World) {
@@ -90,19 +90,19 @@ export class Database {
   call(client: Client, activity: Activity, statement: Statement, done: (outcome: Outcome) => void): void {
     const { world } = this
     const { operation } = statement
-    const name = laneOf(operation, statement.args)
-    const lane = this.laneOf(client, name)
+    const name = callClassOf(operation, statement.args)
+    const pool = this.poolOf(client, name)
     const deadlineMs = world.nowMs + limits.metadataTimeoutMs
     const respond = (outcome: Outcome, { rows, bytes }: Size): void =>
       client.thread.work(activity, costOf(DRIVER_COST, bytes, 1, rows), () => {
         done(outcome)
-        lane.inUse--
-        lane.waiting.shift()?.()
+        pool.inUse--
+        pool.waiting.shift()?.()
       })
     const fail = (reason: "TimedOut" | "Unavailable"): void =>
       respond(Exit.fail(new MetadataError({ reason, outcome: "definite", operation, cause: "simulated" })), NOTHING)
     const start = (): void => {
-      lane.inUse++
+      pool.inUse++
       if (world.nowMs > deadlineMs) return fail("TimedOut")
       if (!this.isAvailable) return void world.after(REFUSED_AFTER_MS, undefined, () => fail("Unavailable"))
       const oneWayMs = roundTripMs(client.region, this.regions[0]!) / 2
@@ -112,7 +112,7 @@ export class Database {
         world.after(serverMs + oneWayMs, undefined, () => respond(outcome, size))
       })
     }
-    client.thread.send(() => (lane.inUse < LANE_CONNECTIONS[name] ? start() : void lane.waiting.push(start)))
+    client.thread.send(() => (pool.inUse < POOL_SIZES[name] ? start() : void pool.waiting.push(start)))
   }
 
   private serve({ operation, execute }: Statement) {
@@ -136,11 +136,11 @@ export class Database {
     return { outcome, size: { ...size, rows: Math.max(size.rows, deletedRowsOf(operation, result)) } }
   }
 
-  private laneOf(client: Client, name: LaneName): Lane {
-    const lanes = this.lanes.get(client) ?? new Map<LaneName, Lane>()
-    const lane = lanes.get(name) ?? { inUse: 0, waiting: [] }
-    this.lanes.set(client, lanes.set(name, lane))
-    return lane
+  private poolOf(client: Client, name: CallClass): Pool {
+    const pools = this.pools.get(client) ?? new Map<CallClass, Pool>()
+    const pool = pools.get(name) ?? { inUse: 0, waiting: [] }
+    this.pools.set(client, pools.set(name, pool))
+    return pool
   }
 }
 

@@ -24,7 +24,7 @@ export interface ReplayOptions {
   /** Selects written sequences by their names. */
   readonly only?: RegExp | undefined
   /** The number of generated sequences that run at the same time. */
-  readonly lanes: number
+  readonly concurrency: number
   readonly say: (line: string) => void
 }
 
@@ -57,7 +57,7 @@ const otherDeadlineMs = 2_000
 const graceMs = 2
 const progressEvery = 1_000
 /** Each written sequence starts by creating its topics, and Kafka creates one partition after the other. */
-const writtenLanes = 6
+const writtenConcurrency = 6
 
 export async function replay(options: ReplayOptions): Promise<Replayed> {
   const nowMs = Date.now()
@@ -67,14 +67,14 @@ export async function replay(options: ReplayOptions): Promise<Replayed> {
     Cluster.open({ ...common, name: "Meridian", port: options.meridianPort })
   ])
   const [kafka, meridian] = clusters
-  const count = options.input === "written" ? writtenLanes : options.lanes
-  const lanes = Array.from({ length: count }, (): Lane => [new Player(kafka), new Player(meridian)])
+  const count = options.input === "written" ? writtenConcurrency : options.concurrency
+  const pairs = Array.from({ length: count }, (): PlayerPair => [new Player(kafka), new Player(meridian)])
   try {
     await Promise.all(clusters.map(prepare))
     const { apiKeys } = await meridian.request(ApiVersions, 0, {})
-    return await new Run(options, apiKeys).all(lanes, nowMs)
+    return await new Run(options, apiKeys).all(pairs, nowMs)
   } finally {
-    for (const each of [...lanes.flat(), ...clusters]) each.close()
+    for (const each of [...pairs.flat(), ...clusters]) each.close()
   }
 }
 
@@ -84,7 +84,7 @@ interface Served {
   readonly maxVersion: number
 }
 
-type Lane = readonly [kafka: Player, meridian: Player]
+type PlayerPair = readonly [kafka: Player, meridian: Player]
 
 function* generated(first: number, count: number): Generator<Sequence> {
   for (let number = first; number < first + count; number++) yield { name: String(number), steps: sequenceOf(number) }
@@ -109,21 +109,21 @@ class Run {
     this.#served = served
   }
 
-  async all(lanes: ReadonlyArray<Lane>, nowMs: number): Promise<Replayed> {
+  async all(pairs: ReadonlyArray<PlayerPair>, nowMs: number): Promise<Replayed> {
     const { input, only, say } = this.#options
     const selected = (all: ReadonlyArray<Sequence>) => all.filter(({ name }) => only?.test(name) !== false).values()
     const sequences = input === "written" ? selected(writtenConcurrent(nowMs)) : generated(input.first, input.count)
     const startedAtMs = performance.now()
     let done = 0
-    const work = async (lane: Lane, sequences: Iterator<Sequence>): Promise<void> => {
-      // The lanes share the iterator, so each sequence is played by one lane.
+    const work = async (players: PlayerPair, sequences: Iterator<Sequence>): Promise<void> => {
+      // The pairs share the iterator, so each sequence is played by one pair.
       for (let next = sequences.next(); next.done !== true; next = sequences.next()) {
-        await this.#decide(lane, next.value)
+        await this.#decide(players, next.value)
         if (++done % progressEvery === 0) say(`${done} sequences, ${this.#failures.size} kinds of failures`)
       }
     }
-    if (input === "written") await work(lanes[0]!, selected(written(nowMs)))
-    await Promise.all(lanes.map((lane) => work(lane, sequences)))
+    if (input === "written") await work(pairs[0]!, selected(written(nowMs)))
+    await Promise.all(pairs.map((players) => work(players, sequences)))
     return {
       sequences: done,
       requests: this.#requests,
@@ -135,11 +135,11 @@ class Run {
     }
   }
 
-  async #decide(lane: Lane, { name, steps: all }: Sequence): Promise<void> {
+  async #decide(players: PlayerPair, { name, steps: all }: Sequence): Promise<void> {
     const steps = all.filter((step) => this.#isServed(step))
     let found: ReadonlyArray<Found> = []
     for (let tries = 0; tries < (this.#isWritten ? 1 : triesMax); tries++) {
-      found = await this.#play(lane, steps)
+      found = await this.#play(players, steps)
       if (found.length === 0) {
         if (tries > 0) this.#byChance++
         return
@@ -158,10 +158,10 @@ class Run {
       }
       return
     }
-    // Register the failure before shrinking it, because other lanes may find the same failure in the meantime.
+    // Register the failure before shrinking it, because other pairs may find the same failure in the meantime.
     const failure = { where: found[0]!.where, sequences: [name], text: textOf(steps, found[0]!) }
     this.#failures.set(failure.where, failure)
-    if (this.#failures.size <= shrunkMax) failure.text = await this.#shrink(lane, steps, found[0]!)
+    if (this.#failures.size <= shrunkMax) failure.text = await this.#shrink(players, steps, found[0]!)
     this.#options.say(`sequence ${name} differs in ${failure.where}\n${failure.text}`)
   }
 
@@ -173,25 +173,25 @@ class Run {
   }
 
   /** Removes one step at a time, and keeps each removal after which the same field still differs on every try. */
-  async #shrink(lane: Lane, steps: Steps, found: Found): Promise<string> {
+  async #shrink(players: PlayerPair, steps: Steps, found: Found): Promise<string> {
     let best = { steps, found }
     for (let index = steps.length - 1; index >= 0; index--) {
       const fewer = best.steps.filter((_, each) => each !== index)
       let still: Found | undefined = best.found
       for (let tries = 0; tries < triesToShrink && still?.where === found.where; tries++)
-        still = (await this.#play(lane, fewer))[0]
+        still = (await this.#play(players, fewer))[0]
       if (still?.where === found.where) best = { steps: fewer, found: still }
     }
     return textOf(best.steps, best.found)
   }
 
   /** Plays the steps against both clusters, and returns the differences that are not allowed. */
-  async #play(lane: Lane, steps: Steps): Promise<ReadonlyArray<Found>> {
+  async #play(players: PlayerPair, steps: Steps): Promise<ReadonlyArray<Found>> {
     const name = `${++this.#plays}`
-    for (const player of lane) player.begin(name)
+    for (const player of players) player.begin(name)
     const waiting = new Map<unknown, Asked>()
-    for (const step of steps) await this.#take(lane, step, waiting)
-    const [theirs, ours] = await Promise.all([lane[0].end(), lane[1].end()])
+    for (const step of steps) await this.#take(players, step, waiting)
+    const [theirs, ours] = await Promise.all([players[0].end(), players[1].end()])
     return steps.flatMap((step, index) => {
       const differences = differencesOf(theirs[index], ours[index])
       if (theirs[index] === UNANSWERED && step.mayWait !== true && differences.length === 0)
@@ -206,7 +206,7 @@ class Run {
     })
   }
 
-  async #take([kafka, meridian]: Lane, step: Step, waiting: Map<unknown, Asked>): Promise<void> {
+  async #take([kafka, meridian]: PlayerPair, step: Step, waiting: Map<unknown, Asked>): Promise<void> {
     const { slot } = step.body
     // If a member sends a second request while its first is pending, Kafka drops the first. Real clients do not do
     // this, so the step is skipped.

@@ -5,7 +5,7 @@
  *   --only REGEX  with --written, play only the sequences whose names match
  *   --count N     the number of generated sequences (20000)
  *   --first N     the number of the first sequence; `--first N --count 1` repeats sequence N
- *   --lanes N     the number of sequences that run at the same time (64)
+ *   --jobs N      the number of sequences that run at the same time (64)
  *   --kafka PORT, --meridian PORT   use brokers that already run on this machine, instead of starting them
  *
  * Prints each kind of difference once, shrunk to the fewest steps, and the number of sequences played per minute. The
@@ -20,7 +20,7 @@ import { replayPair } from "./pair.ts"
 import { type Replayed, replay } from "./replay.ts"
 
 const countDefault = 20_000
-const lanesDefault = 64
+const jobsDefault = 64
 /** The maximum number of sequences that the report lists for one difference. */
 const namedMax = 20
 
@@ -33,12 +33,12 @@ async function main(): Promise<number> {
       only: { type: "string" },
       count: { type: "string", default: String(countDefault) },
       first: { type: "string", default: "1" },
-      lanes: { type: "string", default: String(lanesDefault) },
+      jobs: { type: "string", default: String(jobsDefault) },
       kafka: { type: "string" },
       meridian: { type: "string" }
     }
   })
-  const [count, first, lanes] = (["count", "first", "lanes"] as const).map((name) => {
+  const [count, first, jobs] = (["count", "first", "jobs"] as const).map((name) => {
     const value = Number(values[name])
     if (!Number.isSafeInteger(value) || value < 1) throw new UsageError(`--${name} is a whole number from 1 on`)
     return value
@@ -48,7 +48,7 @@ async function main(): Promise<number> {
   try {
     const input = values.written ? "written" : { first, count }
     const only = values.only === undefined ? undefined : new RegExp(values.only)
-    const replayed = await replay({ ...pair, input, only, lanes, say: (line) => console.log(line) })
+    const replayed = await replay({ ...pair, input, only, concurrency: jobs, say: (line) => console.log(line) })
     const isWhole = values.written ? only === undefined : count >= countDefault
     const unused = isWhole ? replayed.unused : []
     for (const line of reportOf({ ...replayed, unused })) console.log(line)

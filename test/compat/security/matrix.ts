@@ -40,7 +40,7 @@ interface Cell {
 }
 
 const PREFIX = "matrix-"
-const lanes = 32
+const concurrency = 32
 const aclsPerRequest = 1_000
 
 /** The cluster must be new. */
@@ -53,7 +53,7 @@ export async function playMatrix(broker: SecuredBroker): Promise<Answers> {
     prefix: PREFIX,
     nowMs: Date.now()
   })
-  const players = Array.from({ length: lanes }, () => new Player(cluster))
+  const players = Array.from({ length: concurrency }, () => new Player(cluster))
   const cells = rows
     .flatMap((row) => callersOf(row).map((caller) => ({ row, caller })))
     .map((cell, index) => ({ ...cell, name: `cell${index}` }))

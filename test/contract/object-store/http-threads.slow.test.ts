@@ -1,7 +1,7 @@
 /**
  * The S3, Google and Azure adapters keep their contract when worker threads do the transfers, survive the loss of a
- * thread, and release every lease. The tests use real threads and the in-process fakes, and call the pool's periodic
- * check themselves.
+ * thread, and release every pooled buffer. The tests use real threads and the in-process fakes, and call the pool's
+ * periodic check themselves.
  */
 import { randomBytes } from "node:crypto"
 import { afterAll, assert, describe, it, onTestFinished, vi } from "@effect/vitest"
@@ -25,7 +25,7 @@ import { useManualTimers } from "../../support/manual-timers.ts"
 import { startHttpProxy } from "../../peers/object-stores/http-proxy.ts"
 import * as s3 from "../../unit/object/s3/fake-store.ts"
 import { untilEffect } from "../../support/until.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 import { asked, CLOUDS, gcsFake } from "./clouds.ts"
 import { assertReason } from "./expectations.ts"
 import { objectTransferContract } from "./object-store.contract.ts"
@@ -78,14 +78,14 @@ const withPool =
   <A, E, R>(effect: Effect.Effect<A, E, R>) =>
     effect.pipe(Effect.provideService(Threads, pool), Effect.provideService(WorkPriority, priority))
 
-const withLease = <A, E>(bytes: number, use: (lease: Buffer) => Effect.Effect<A, E>) =>
+const withPooled = <A, E>(bytes: number, use: (pooled: Buffer) => Effect.Effect<A, E>) =>
   Effect.acquireUseRelease(
-    Effect.sync(() => bufferPool.lease(bytes)),
+    Effect.sync(() => bufferPool.allocate(bytes)),
     use,
-    (lease) => Effect.sync(() => bufferPool.release(lease))
+    (pooled) => Effect.sync(() => bufferPool.release(pooled))
   )
 
-/** Passes every body and every target to the store as a lease, and releases the lease as soon as the call has ended. */
+/** Passes every body and every target to the store as a pooled buffer, and releases the buffer as soon as the call has ended. */
 const leasing = (
   store: ObjectStore,
   provide: <A, E>(call: Effect.Effect<A, E>) => Effect.Effect<A, E>
@@ -94,16 +94,16 @@ const leasing = (
     (send: ObjectStore["put"]): ObjectStore["put"] =>
     (key, chunks) =>
       Effect.acquireUseRelease(
-        Effect.sync(() => chunks.map((chunk) => copyChunks([chunk], (bytes) => bufferPool.lease(bytes)))),
-        (leases) => provide(send(key, leases)),
-        (leases) => Effect.sync(() => leases.forEach((lease) => bufferPool.release(lease)))
+        Effect.sync(() => chunks.map((chunk) => copyChunks([chunk], (bytes) => bufferPool.allocate(bytes)))),
+        (buffers) => provide(send(key, buffers)),
+        (buffers) => Effect.sync(() => buffers.forEach((pooled) => bufferPool.release(pooled)))
       )
   return {
     ...store,
     put: write(store.put),
     replace: write(store.replace),
     get: (key, range) =>
-      withLease(BYTES.length, (into) =>
+      withPooled(BYTES.length, (into) =>
         Effect.map(provide(store.get(key, range, into)), (result) => ({ ...result, bytes: copyChunks([result.bytes]) }))
       )
   }
@@ -112,7 +112,7 @@ const leasing = (
 const contractPool = makePool(2)
 afterAll(() => contractPool.close())
 
-/** Sends even the smallest leased transfers to a thread, until the end of the test. */
+/** Sends even the smallest pooled transfers to a thread, until the end of the test. */
 const moveEverythingToThreads = (): void => {
   const { threadBytesMin } = objectStoreLimits
   Object.assign(objectStoreLimits, { threadBytesMin: 1 })
@@ -128,7 +128,7 @@ const setUp = Effect.fnUntraced(function* (open: (typeof ADAPTERS)[string], thre
   })
   const opened = yield* open
   const store = leasing(opened.store, withPool(pool, priority))
-  const heldBytes = watchLeases()
+  const heldBytes = watchBuffers()
   return {
     ...opened,
     plainStore: opened.store,
@@ -138,7 +138,7 @@ const setUp = Effect.fnUntraced(function* (open: (typeof ADAPTERS)[string], thre
     threadsUsedFor: (service: string) =>
       opens.mock.contexts.filter((_, at) => opens.mock.calls[at]![0].service === service),
     heldBytes,
-    allReleased: untilEffect("all leases are released", () => heldBytes() === 0),
+    allReleased: untilEffect("all pooled buffers are released", () => heldBytes() === 0),
     /** Starts a call to which the server does not respond. */
     startHung: Effect.fnUntraced(function* (operation: Operation) {
       const before = opened.requestCount(operation)
@@ -164,14 +164,14 @@ for (const [name, open] of Object.entries(ADAPTERS)) {
     })
   })
 
-  describe(`${name} with leased buffers`, () => {
+  describe(`${name} with pooled buffers`, () => {
     for (const threads of [0, 1]) {
-      it.effect(`reads into the caller's lease if the object fits, with ${threads} threads`, () =>
+      it.effect(`reads into the caller's buffer if the object fits, with ${threads} threads`, () =>
         Effect.gen(function* () {
           const { store, plainStore, pool, threadsUsedFor, heldBytes } = yield* setUp(open, threads)
           yield* store.put("k", [BYTES.subarray(0, 300_000), BYTES.subarray(300_000)])
           for (const spareBytes of [7, -1]) {
-            yield* withLease(BYTES.length + spareBytes, (into) =>
+            yield* withPooled(BYTES.length + spareBytes, (into) =>
               Effect.map(withPool(pool)(plainStore.get("k", undefined, into)), ({ bytes }) => {
                 assert.isTrue(bytes.equals(BYTES))
                 assert.equal(bytes.buffer === into.buffer, spareBytes > 0)
@@ -183,7 +183,7 @@ for (const [name, open] of Object.entries(ADAPTERS)) {
         })
       )
 
-      it.effect(`closes the socket and releases the lease of an interrupted call, with ${threads} threads`, () =>
+      it.effect(`closes the socket and releases the buffer of an interrupted call, with ${threads} threads`, () =>
         Effect.gen(function* () {
           const { startHung, socketCount, allReleased } = yield* setUp(open, threads)
           for (const operation of ["put", "get"] as const) {
@@ -216,7 +216,7 @@ for (const [name, open] of Object.entries(ADAPTERS)) {
       )
 
       it.effect(
-        `fails a ${operation} whose thread stalls as ${outcome}, and retains its lease until the thread exits`,
+        `fails a ${operation} whose thread stalls as ${outcome}, and retains its buffer until the thread exits`,
         () =>
           Effect.gen(function* () {
             const { pool, startHung, heldBytes, allReleased } = yield* setUp(open)
@@ -244,9 +244,9 @@ describe("the choice of a thread", () => {
         yield* store.put(`small-${key}`, [BYTES.subarray(0, objectStoreLimits.threadBytesMin - 1)])
         yield* put(`ordinary-${key}`, BYTES)
       }
-      yield* withLease(BYTES.length, (lease) => put("isolated", lease))
+      yield* withPooled(BYTES.length, (pooled) => put("isolated", pooled))
       assert.isEmpty(pool.threads)
-      yield* withLease(BYTES.length, (lease) => put("second", lease))
+      yield* withPooled(BYTES.length, (pooled) => put("second", pooled))
       assert.lengthOf(pool.threads, 1)
     })
   )
@@ -307,7 +307,7 @@ describe("the connections of a bucket", () => {
       })
       const { pool, threadsUsedFor } = yield* setUp(ADAPTERS["gcs"]!)
       const call = { signal: new AbortController().signal, threads: pool, priority: "background" } as const
-      yield* withLease(MiB, (into) =>
+      yield* withPooled(MiB, (into) =>
         Effect.promise(() =>
           connections.send({ method: "GET", path: "/", headers: {}, into, responseBytesMax: MiB }, call)
         )
@@ -321,8 +321,8 @@ describe("the checksum of a large body", () => {
   it.effect("is computed once for a quorum, on a thread", () =>
     Effect.gen(function* () {
       const { plainStore, pool, threadsUsedFor } = yield* setUp(ADAPTERS["azure"]!)
-      yield* withLease(BYTES.length, (lease) => {
-        const chunks = [lease]
+      yield* withPooled(BYTES.length, (pooled) => {
+        const chunks = [pooled]
         return withPool(pool)(Effect.forEach(["a", "b", "c"], (key) => plainStore.put(key, chunks), { concurrency: 3 }))
       })
       assert.lengthOf(threadsUsedFor(JOB_SERVICE), 1)

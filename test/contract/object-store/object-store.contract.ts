@@ -231,17 +231,17 @@ const reading = (make: Make): void => {
     [{ last: 10 }, "0123456789"],
     [{ last: 65_536 }, "0123456789"]
   ]
-  it.effect("returns the same bytes when it is offered a lease, whether or not they fit into it", () =>
+  it.effect("returns the same bytes when it is offered a pooled buffer, whether or not they fit into it", () =>
     Effect.gen(function* () {
       const store = yield* make
       const body = Buffer.alloc(200_000, "0123456")
       yield* store.put("k", [body])
-      for (const [offset, leaseBytes] of [
+      for (const [offset, bufferBytes] of [
         [0, 200_000],
         [5, 300_000],
         [5, 100_000]
       ] as const) {
-        const into = bufferPool.lease(leaseBytes)
+        const into = bufferPool.allocate(bufferBytes)
         const { bytes, objectBytes } = yield* store.get(
           "k",
           offset === 0 ? undefined : { offset, length: 200_000 },

@@ -77,7 +77,7 @@ export const checkAtEnd = (simulation: Simulation): void => {
   if (world.failure === undefined) readWithoutEvacuated(simulation)
   if (world.failure === undefined) checkListedAtEnd(simulation, world.seed % LEFT_ALONE_EVERY === 0)
   if (world.failure === undefined) checkIdle(simulation)
-  if (world.failure === undefined) simulation.leases.checkAtEnd(cluster)
+  if (world.failure === undefined) simulation.buffers.checkAtEnd(cluster)
 }
 
 /** Makes the evacuated buckets permanently unavailable, and reads everything again. */

@@ -27,7 +27,7 @@ interface Copy {
 }
 
 export class Healing {
-  /** The process that first started a PUT of each key. A forwarded PUT starts later, but may take effect first. */
+  /** The process that first started a PUT of each key. A relayed PUT starts later, but may take effect first. */
   readonly #authors = new Map<string, Process>()
   /** The copies that were ever recorded as missing. */
   readonly #recorded = new Set<string>()

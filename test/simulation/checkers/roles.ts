@@ -45,7 +45,7 @@ export class Roles {
     const author = this.#authors.get(key) ?? writer
     this.#authors.set(key, author)
     if (isOutputId(key.slice(-32))) this.#checkBackground(writer, "merges or compacts")
-    // A forwarded PUT also has a writer that is not the author, but it is not background work.
+    // A relayed PUT also has a writer that is not the author, but it is not background work.
     else if (author !== writer && isBackground) this.#checkBackground(writer, "repairs")
   }
 

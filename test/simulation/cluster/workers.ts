@@ -2,8 +2,8 @@
  * Simulates the worker threads of one agent (core/ports/workers.ts).
  *
  * A job runs after a random delay, so jobs complete in any order. As on a real thread, it gets a copy of its input in
- * which only leased buffers are shared, and it cannot lease buffers itself. A lost job may never run, or may run after
- * its caller has seen `WorkerLost`.
+ * which only pooled buffers are shared, and it cannot allocate pooled buffers itself. A lost job may never run, or may
+ * run after its caller has seen `WorkerLost`.
  */
 import { Effect, Exit } from "effect"
 import { mapBuffers } from "#backends/threads/messages.ts"
@@ -74,7 +74,7 @@ export const workersOf = (process: Process, faults: RandomFaults<WorkerFault>): 
   }
 }
 
-/** Copies the ordinary buffers in a message, and retains the leased ones. */
+/** Copies the ordinary buffers in a message, and retains the pooled ones. */
 const send = <Value>(value: Value): { readonly copy: Value; readonly release: () => void } => {
   const shared: Array<Uint8Array> = []
   const copy = mapBuffers(value, (view) => {
@@ -91,7 +91,7 @@ const runOnThread = <Output>(compute: () => Output): Exit.Exit<Output> => {
   try {
     return Exit.succeed(
       mapBuffers(compute(), (view) => {
-        if (isShared(view)) throw new Error("the output of a job must not contain a leased buffer")
+        if (isShared(view)) throw new Error("the output of a job must not contain a pooled buffer")
         return copyChunks([view])
       })
     )

@@ -37,7 +37,7 @@ export const CHECKS = {
   fenced: "an idempotent producer that keeps the protocol never gets a fatal error",
   healthy: "no agent logs an error or ends by itself, unless the scenario allows for it",
   bounded: "queues and buffers stay within their bounds, and are empty at the end (invariant 11)",
-  leases: "no leased buffer is used after its last release, and agents that stop have released all of theirs",
+  buffers: "no pooled buffer is used after its last release, and agents that stop have released all of theirs",
   "lost-rows":
     "after the database has lost acknowledged rows nothing is acknowledged, and all agents end, until the loss is accepted",
   available: "while the database fails one agent, the others go on without it: pauses are short, and ever more seldom",

@@ -151,8 +151,8 @@ export const SCENARIOS = {
     activeMs: SHORT,
     clocks: "slightly-wrong"
   },
-  forwarding: {
-    doc: "agents forward PUTs to the sequencer's agent, while buckets fail, links are cut and the sequencer changes",
+  relay: {
+    doc: "agents relay PUTs to the sequencer's agent, while buckets fail, links are cut and the sequencer changes",
     mix: {
       "bucket-fault": 8,
       "bucket-away": 1,
@@ -171,10 +171,10 @@ export const SCENARIOS = {
     awaitsAllAgents: true,
     pace: 0.5,
     settings: { flushIntervalMs: 5, putBudgetPerSecond: 0, putTimeoutMs: 1_000 },
-    // Forwarding starts at once, and resumes soon after each failure.
+    // Relaying starts at once, and resumes soon after each failure.
     knobs: {
       formatUpgradeDelayMs: 0,
-      forwardingAvoidMs: 50,
+      relayAvoidMs: 50,
       commandHeldMs: 700,
       commandHeldCheckMs: 100
     }

@@ -1,10 +1,10 @@
-/** Mutations of the code that leases buffers or runs jobs on worker threads. */
+/** Mutations of the code that allocates pooled buffers or runs jobs on worker threads. */
 import { type Mutation } from "./mutation.ts"
 
 export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "memory-used-again-too-early",
-    doc: "a request's memory is leased again before the open segment has copied its batches",
+    doc: "a request's memory is reused before the open segment has copied its batches",
     edits: [
       {
         file: "core/produce/segment-lane.ts",
@@ -13,7 +13,7 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "buckets",
-    caughtBy: ["leases"]
+    caughtBy: ["buffers"]
   },
   {
     name: "appended-in-validation-order",
@@ -35,7 +35,7 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/fetch/fetch-read.ts", find: "  hold(bufferPool.hold(allRecords.flat()))\n", replace: "" }],
     scenario: "calm",
     firstSeed: 3,
-    caughtBy: ["leases"]
+    caughtBy: ["buffers"]
   },
   {
     name: "block-never-released",
@@ -44,6 +44,6 @@ export const BUFFER_MUTATIONS: ReadonlyArray<Mutation> = [
       { file: "core/fetch/cache/block-cache.ts", find: "    bufferPool.release(held.block.bytes)\n", replace: "" }
     ],
     scenario: "calm",
-    caughtBy: ["leases"]
+    caughtBy: ["buffers"]
   }
 ]

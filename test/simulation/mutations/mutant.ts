@@ -40,7 +40,7 @@ const findFailure = async ({ scenario, features, firstSeed = 1 }: Mutation, seed
     if (features !== undefined) seed = findSeedWith(features, seed)
     const { failure } = run({ seed, scenario, trace: "none" })
     if (failure !== undefined) return { failure, seed, attempt }
-    // The buffer pool now reclaims the leases of killed agents.
+    // The buffer pool now reclaims the buffers of killed agents.
     await setImmediate()
   }
   return undefined

@@ -4,7 +4,7 @@ import { CLOCK_MUTATIONS } from "./clock-mutations.ts"
 import { REWRITE_MUTATIONS } from "./rewrite-mutations.ts"
 import { GARBAGE_COLLECTION_MUTATIONS } from "./garbage-collection-mutations.ts"
 import { COMPACTION_MUTATIONS } from "./compaction-mutations.ts"
-import { FORWARDING_MUTATIONS } from "./forwarding-mutations.ts"
+import { RELAY_MUTATIONS } from "./relay-mutations.ts"
 import { GROUP_MUTATIONS } from "./group-mutations.ts"
 import { FLUSH_MUTATIONS } from "./flush-mutations.ts"
 import { LANE_MUTATIONS } from "./lane-mutations.ts"
@@ -462,7 +462,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
   ...OPERATOR_MUTATIONS,
   ...FAILOVER_MUTATIONS,
   ...FLUSH_MUTATIONS,
-  ...FORWARDING_MUTATIONS,
+  ...RELAY_MUTATIONS,
   ...ROLE_MUTATIONS,
   ...LIST_MUTATIONS,
   ...LOG_START_MUTATIONS,

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { join } from "node:path"
 import { text as readText } from "node:stream/consumers"
-import { runInLanes } from "../runner/concurrently.ts"
+import { runConcurrently } from "../runner/concurrently.ts"
 import { NODE_FLAGS } from "../runner/node-flags.ts"
 import { SEEDS_MAX } from "./mutation.ts"
 import { MUTATIONS } from "./mutations.ts"
@@ -21,7 +21,7 @@ export const runMutations = async (
     return 2
   }
   let failed = 0
-  await runInLanes(names.length === 0 ? all : names, jobs, async (name) => {
+  await runConcurrently(names.length === 0 ? all : names, jobs, async (name) => {
     const { isCaught, text } = await tryMutation(name, seeds)
     if (!isCaught) failed++
     process.stdout.write(text)

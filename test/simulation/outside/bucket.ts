@@ -3,7 +3,7 @@
  * through a client with latency and faults.
  *
  * A PUT reads its chunks only when the upload completes, so a caller that modifies them too early corrupts the object.
- * A request that was sent continues even if its caller dies. An interrupted PUT may read its leased chunks later, and a
+ * A request that was sent continues even if its caller dies. An interrupted PUT may read its pooled chunks later, and a
  * failed or interrupted GET may write to its target later. Faults may corrupt a response, but never the stored object.
  * The bucket may be replaced by another one with the same name, temporarily or permanently.
  */

@@ -33,8 +33,8 @@ export class Placed {
    * or later.
    */
   readonly #startSeqs = new Map<string, number>()
-  /** The number of each process's forwarded PUTs that have been counted. */
-  readonly #forwardedPuts = new Map<Process, number>()
+  /** The number of each process's relayed PUTs that have been counted. */
+  readonly #relayedPuts = new Map<Process, number>()
 
   constructor(simulation: Simulation) {
     this.#simulation = simulation
@@ -60,10 +60,10 @@ export class Placed {
       placements.appliedEverywhere(Math.min(...seqs), EPOCH_MS + world.nowMs)
     }
     for (const { process, running } of cluster.agents) {
-      const puts = running?.gauges.value("forwardedPuts") ?? 0
+      const puts = running?.gauges.value("relayedPuts") ?? 0
       if (puts === 0) continue
-      this.count("forwarded PUTs", puts - (this.#forwardedPuts.get(process!) ?? 0))
-      this.#forwardedPuts.set(process!, puts)
+      this.count("relayed PUTs", puts - (this.#relayedPuts.get(process!) ?? 0))
+      this.#relayedPuts.set(process!, puts)
     }
     world.after(LOOK_MS, undefined, () => this.#watchAgents())
   }

@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { limits } from "#core/model/limits.ts"
 import { changeLimits } from "../../support/limits.ts"
-import { Leases } from "../checkers/pooled-buffers.ts"
+import { PooledBuffers } from "../checkers/pooled-buffers.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { World } from "../engine/world.ts"
 import { Injector } from "../faults/inject.ts"
@@ -39,7 +39,7 @@ export const runSwarm = (options: RunOptions): RunResult => {
   try {
     const swarm = new Swarm(new World(options), plan)
     const injector = new Injector(swarm.cluster, { holder: () => swarm.model.state.holder?.name, source: swarm.source })
-    new Leases(swarm.world).watch(() => runPhases(swarm, injector))
+    new PooledBuffers(swarm.world).watch(() => runPhases(swarm, injector))
     return resultOf(swarm, injector)
   } finally {
     restoreLimits()

@@ -50,7 +50,7 @@ export const generatedReplay: SystemTest = {
 async function compare({ dir, say, onEnd }: Context, input: ReplayOptions["input"]): Promise<Replayed> {
   const pair = await replayPair(dir)
   onEnd(pair.stop)
-  const replayed = await replay({ ...pair, input, lanes: 64, say })
+  const replayed = await replay({ ...pair, input, concurrency: 64, say })
   const { failures, notServed, requests, sequences, perMinute } = replayed
   say(`${sequences} sequences with ${requests} requests, ${perMinute} a minute`)
   assert.equal(failures.length, 0, `${failures.length} kinds of differences`)

@@ -67,19 +67,19 @@ async function checkLosses({ say }: Context, { agents }: LoadedCluster, injected
 }
 
 async function checkBuffers(faults: ThreadFaults, agent: ProductionAgent): Promise<void> {
-  let [leased, cached] = [0, 0]
+  let [pooled, cached] = [0, 0]
   await until(
-    () => `only the cache of ${agent.name} holds leases (${leased} bytes are leased, and ${cached} are cached)`,
+    () => `only the cache of ${agent.name} holds buffers (${pooled} bytes are pooled, and ${cached} are cached)`,
     60_000,
     async () => {
       const { sum } = await readMetrics(agent)
-      leased = sum("meridian_buffer_pool_bytes", '"leased"')
+      pooled = sum("meridian_buffer_pool_bytes", '"leased"')
       cached = sum("meridian_cache_bytes")
-      return leased <= cached
+      return pooled <= cached
     }
   )
   await faults.collectGarbage(agent.pid())
-  assert.equal(await sumOf([agent], "meridian_buffer_pool_leaks_total"), 0, `${agent.name} has leaked leases`)
+  assert.equal(await sumOf([agent], "meridian_buffer_pool_leaks_total"), 0, `${agent.name} has leaked buffers`)
 }
 
 async function sumOf(agents: readonly ProductionAgent[], name: string, label?: string): Promise<number> {

@@ -80,7 +80,7 @@ export class ThreadFaults {
   }
 
   /**
-   * Runs a full garbage collection in the agent, so that its counter of leaks includes all leases that it has
+   * Runs a full garbage collection in the agent, so that its counter of leaks includes all pooled buffers that it has
    * forgotten.
    */
   async collectGarbage(pid: number): Promise<void> {

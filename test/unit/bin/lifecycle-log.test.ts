@@ -1,6 +1,7 @@
 /**
  * Goal: an agent's log says with what it started, and warns of what its machine gives it too little of. Method: the parts that
- * decide, on topologies and numbers of the test's; test/integration/operations/playground.slow.test.ts has whole agents.
+ * decide, on topologies and numbers of the test's; test/integration/operations/playground.slow.test.ts has whole
+ * agents.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Result } from "effect"

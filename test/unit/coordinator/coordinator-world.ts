@@ -30,7 +30,7 @@ export const TOPIC_NAME = "t"
 export interface WorldAgent {
   readonly member: LogMember
   readonly coordinator: GroupCoordinator["Service"]
-  /** If false, requests that are forwarded to this agent hang until it is dismissed, and then fail. */
+  /** If false, requests that are proxied to this agent hang until it is dismissed, and then fail. */
   isReached: boolean
 }
 
@@ -54,7 +54,7 @@ export class CoordinatorWorld {
   readonly #applied = new Set<(applied: AppliedEntry) => void>()
   readonly #settings: Settings
   /** The callbacks that fail the requests in flight to each agent, by session. */
-  readonly #forwarded = new Map<string, Set<() => void>>()
+  readonly #proxied = new Map<string, Set<() => void>>()
   #ids = 0
 
   constructor(settings: Partial<Settings> = {}) {
@@ -152,19 +152,19 @@ export class CoordinatorWorld {
     return CoordinatorPeers.of({
       self,
       members: () => this.agents.map(({ member }) => member),
-      forward: (member, forwarded) =>
+      proxy: (member, proxied) =>
         Effect.suspend(() => {
           const agent = this.#agentOf(member)
           const dismissed = Effect.callback<never, CoordinatorPeerError>((resume) => {
-            const passes = this.#forwarded.get(member.session) ?? new Set()
-            this.#forwarded.set(member.session, passes)
+            const passes = this.#proxied.get(member.session) ?? new Set()
+            this.#proxied.set(member.session, passes)
             const fail = () => resume(Effect.fail(lost("indefinite")))
             passes.add(fail)
             return Effect.sync(() => void passes.delete(fail))
           })
           return agent.isReached
             ? Effect.raceFirst(
-                agent.coordinator.forwarded(forwarded, () => {}),
+                agent.coordinator.proxied(proxied, () => {}),
                 dismissed
               )
             : dismissed
@@ -184,7 +184,7 @@ export class CoordinatorWorld {
   }
 
   #dismiss({ session }: LogMember): void {
-    const passes = [...(this.#forwarded.get(session) ?? [])]
+    const passes = [...(this.#proxied.get(session) ?? [])]
     for (const fail of passes) fail()
   }
 }

@@ -39,12 +39,12 @@ import { decodeHeader } from "../../samples/kafka-requests.ts"
 /** Runs it while the clock goes on. */
 const during = Effect.fnUntraced(function* <A>(ms: number, effect: Effect.Effect<A>) {
   const fiber = yield* Effect.forkChild(effect, { startImmediately: true })
-  yield* forward(ms)
+  yield* advance(ms)
   return yield* Fiber.join(fiber)
 })
 
 /** In steps, so that what repeats itself does. */
-const forward = Effect.fnUntraced(function* (ms: number) {
+const advance = Effect.fnUntraced(function* (ms: number) {
   for (let left = ms; left > 0; left -= STEP_MS) yield* TestClock.adjust(Math.min(STEP_MS, left))
 })
 const STEP_MS = 100
@@ -53,7 +53,7 @@ const start = Effect.fnUntraced(function* (settings: ConstructorParameters<typeo
   const world = new CoordinatorWorld(settings)
   const [first, second] = [yield* world.add(), yield* world.add()]
   world.sequence(0)
-  yield* forward(100)
+  yield* advance(100)
   return { world, first, second }
 })
 
@@ -145,7 +145,7 @@ describe("the coordinator of groups", () => {
       const { memberId: local } = yield* join(first, "third")
       const waitsHere = yield* Effect.forkChild(join(first, "third", local), { startImmediately: true })
       world.sequence(1)
-      yield* forward(100)
+      yield* advance(100)
       for (const waiter of [waitsThere, waitsHere]) {
         assert.strictEqual(told((yield* Fiber.join(waiter)).errorCode), "NOT_COORDINATOR")
       }
@@ -163,9 +163,9 @@ describe("the coordinator of groups", () => {
         yield* Effect.forkChild(commit(second, "free", 7), { startImmediately: true }),
         yield* Effect.forkChild(join(second, "new"), { startImmediately: true })
       ]
-      yield* forward(500)
+      yield* advance(500)
       world.sequence(1)
-      yield* forward(500)
+      yield* advance(500)
       assert.strictEqual(yield* Fiber.join(heartbeat), errorCodes.NONE)
       assert.strictEqual(yield* Fiber.join(commits), "NONE")
       assert.strictEqual(told((yield* Fiber.join(joins)).errorCode), "NOT_COORDINATOR")
@@ -177,7 +177,7 @@ describe("the coordinator of groups", () => {
       const { first, second } = yield* start()
       first.isReached = false
       const waits = yield* Effect.forkChild(commit(second, "g", 1), { startImmediately: true })
-      yield* forward(
+      yield* advance(
         coordinatorLimits.groupPeerRequestMs +
           coordinatorLimits.groupCoordinatorWaitMs +
           2 * coordinatorLimits.groupPeerRequestMs
@@ -195,14 +195,14 @@ describe("the coordinator of groups", () => {
       // For the first member, which does not join again.
       const waits = yield* Effect.forkChild(join(first, "other", memberId), { startImmediately: true })
       world.isDatabaseThere = false
-      yield* forward(coordinatorLimits.groupCoordinatorDoubtMs + 2 * coordinatorLimits.groupConfirmMs)
+      yield* advance(coordinatorLimits.groupCoordinatorDoubtMs + 2 * coordinatorLimits.groupConfirmMs)
       assert.strictEqual(told((yield* Fiber.join(waits)).errorCode), "NOT_COORDINATOR")
       const refused = yield* during(coordinatorLimits.groupCoordinatorWaitMs + 100, beat(first, joined))
       assert.strictEqual(told(refused), "COORDINATOR_NOT_AVAILABLE")
       // Much longer than the member's session.
-      yield* forward(30_000)
+      yield* advance(30_000)
       world.isDatabaseThere = true
-      yield* forward(2 * coordinatorLimits.groupConfirmMs)
+      yield* advance(2 * coordinatorLimits.groupConfirmMs)
       assert.strictEqual(yield* beat(first, joined), errorCodes.NONE)
     })
   )
@@ -211,9 +211,9 @@ describe("the coordinator of groups", () => {
     Effect.gen(function* () {
       const { first } = yield* start()
       const joined = yield* during(500, joinAlone(first, "g"))
-      yield* forward(9_000)
+      yield* advance(9_000)
       assert.strictEqual(yield* beat(first, joined), errorCodes.NONE)
-      yield* forward(10_500)
+      yield* advance(10_500)
       assert.strictEqual(told(yield* beat(first, joined)), "UNKNOWN_MEMBER_ID")
     })
   )
@@ -225,9 +225,9 @@ describe("the coordinator of groups", () => {
       // One of these has its session end while nobody can be sure.
       for (const groupId of ["a", "b", "c", "d"]) joined.push(yield* during(1_000, joinAlone(first, groupId)))
       world.barrierMs = coordinatorLimits.groupCoordinatorDoubtMs - 2 * coordinatorLimits.groupConfirmMs
-      yield* forward(15_000)
+      yield* advance(15_000)
       world.barrierMs = 0
-      yield* forward(5_000)
+      yield* advance(5_000)
       for (const member of joined) assert.strictEqual(told(yield* beat(first, member)), "UNKNOWN_MEMBER_ID")
     })
   )
@@ -240,7 +240,7 @@ describe("the coordinator of groups", () => {
       const woken = vi.spyOn(Groups.prototype, "wake").mockImplementationOnce(() => {
         throw new Error("a defect")
       })
-      yield* forward(11_000)
+      yield* advance(11_000)
       woken.mockRestore()
       assert.strictEqual(told(yield* beat(first, joined)), "UNKNOWN_MEMBER_ID")
     })
@@ -312,7 +312,7 @@ describe("the coordinator of groups", () => {
         throw new Error("a defect")
       })
       world.sequence(1)
-      yield* forward(2 * coordinatorLimits.groupConfirmMs)
+      yield* advance(2 * coordinatorLimits.groupConfirmMs)
       noted.mockRestore()
       assert.strictEqual(yield* during(coordinatorLimits.groupCoordinatorWaitMs + 100, commit(second, "g", 2)), "NONE")
     })
@@ -336,16 +336,16 @@ describe("the coordinator of groups", () => {
       world.appends.closeUnsafe()
       const waits = yield* Effect.forkChild(consumerBeat(first, "g", "x"), { startImmediately: true })
       world.barrierMs = 10 * coordinatorLimits.groupCoordinatorDoubtMs
-      yield* forward(coordinatorLimits.groupCoordinatorDoubtMs + 2 * coordinatorLimits.groupConfirmMs)
+      yield* advance(coordinatorLimits.groupCoordinatorDoubtMs + 2 * coordinatorLimits.groupConfirmMs)
       assert.strictEqual(told((yield* Fiber.join(waits)).errorCode), "NOT_COORDINATOR")
       world.barrierMs = 0
-      yield* forward(2 * coordinatorLimits.groupCoordinatorDoubtMs)
+      yield* advance(2 * coordinatorLimits.groupCoordinatorDoubtMs)
       world.appends.openUnsafe()
-      yield* forward(2 * coordinatorLimits.groupConfirmMs)
+      yield* advance(2 * coordinatorLimits.groupConfirmMs)
       const { errorCode, memberEpoch } = yield* consumerBeat(first, "g", "y")
       assert.strictEqual(told(errorCode), "NONE")
       world.sequence(1)
-      yield* forward(100)
+      yield* advance(100)
       assert.strictEqual(told((yield* consumerBeat(second, "g", "y", memberEpoch)).errorCode), "NONE")
     })
   )
@@ -374,7 +374,7 @@ describe("a member that waits for others", () => {
         return first.coordinator.submit(joinGroupApi, request, { apiVersion: 3, clientId: "c", clientHost: "" }, park)
       })
       yield* begin("passed on", (request) =>
-        first.coordinator.forwarded({ epoch: world.state.epoch, clientHost: "", request }, park)
+        first.coordinator.proxied({ epoch: world.state.epoch, clientHost: "", request }, park)
       )
       yield* Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
       collectGarbage()
@@ -394,11 +394,11 @@ describe("committed offsets", () => {
       const { world, first } = yield* start(retention)
       assert.strictEqual(yield* commit(first, "g", 5), "NONE")
       world.nowMs += 59_000
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.strictEqual(world.state.group("g")?.offsets.get(TOPIC, 0)?.offset, 5)
       assert.strictEqual(yield* commit(first, "other", 6), "NONE")
       world.nowMs += 1_000
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.deepStrictEqual(
         Array.from(world.state.groups(), ({ groupId }) => groupId),
         ["other"]
@@ -412,10 +412,10 @@ describe("committed offsets", () => {
       assert.strictEqual(yield* commit(first, "g", 5), "NONE")
       world.isTimeSteady = false
       world.nowMs += 30 * 86_400_000
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.strictEqual(world.state.group("g")?.offsets.size, 1)
       world.isTimeSteady = true
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.isUndefined(world.state.group("g"))
     })
   )
@@ -428,7 +428,7 @@ describe("committed offsets", () => {
       const collected = vi.spyOn(Groups.prototype, "collect").mockImplementationOnce(() => {
         throw new Error("a defect")
       })
-      yield* forward(3_000)
+      yield* advance(3_000)
       collected.mockRestore()
       assert.isEmpty([...world.state.groups()])
     })
@@ -440,7 +440,7 @@ describe("committed offsets", () => {
       assert.strictEqual(yield* commit(first, "g", 5), "NONE")
       const joined = yield* during(500, joinAlone(first, "g"))
       world.nowMs += 120_000
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.strictEqual(yield* beat(first, joined), errorCodes.NONE)
       assert.strictEqual(world.state.group("g")?.offsets.size, 1)
     })
@@ -454,10 +454,10 @@ describe("committed offsets", () => {
       world.nowMs += 120_000
       world.appends.closeUnsafe()
       const leaves = yield* Effect.forkChild(leave(first, "g", memberId), { startImmediately: true })
-      yield* forward(2_000)
+      yield* advance(2_000)
       world.appends.openUnsafe()
       assert.strictEqual(told((yield* Fiber.join(leaves)).errorCode), "NONE")
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.strictEqual(world.state.group("g")?.offsets.size, 1)
     })
   )
@@ -469,10 +469,10 @@ describe("committed offsets", () => {
       yield* leave(first, "g", memberId)
       world.appends.closeUnsafe()
       const commits = yield* Effect.forkChild(commit(first, "g", 5), { startImmediately: true })
-      yield* forward(2_000)
+      yield* advance(2_000)
       world.appends.openUnsafe()
       assert.strictEqual(yield* Fiber.join(commits), "NONE")
-      yield* forward(2_000)
+      yield* advance(2_000)
       assert.strictEqual(world.state.group("g")?.offsets.size, 1)
     })
   )

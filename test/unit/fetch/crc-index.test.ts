@@ -6,9 +6,9 @@ import { crcIndexJob, crcOfRange } from "#core/fetch/cache/crc-index.ts"
 import { inlineWorkers, WorkerLost, Workers } from "#core/ports/workers.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { withLimits } from "../../support/limits.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 import { makeSegment, offsetsOf } from "./made-segment.ts"
-import { leaseOf, type Reader, readRun, StubStore, withReader } from "./run-reader-world.ts"
+import { pooledCopyOf, type Reader, readRun, StubStore, withReader } from "./run-reader-world.ts"
 
 describe("crcOfRange", () => {
   it("returns the CRC of every range", () => {
@@ -42,7 +42,7 @@ const readAll = Effect.fnUntraced(function* (reader: Reader, concurrency: number
 describe.each([false, true])("a reader of large runs (threads are lost: %s)", (isLost) => {
   /** Runs the test with jobs that complete later, and returns their number. */
   const countJobs = Effect.fnUntraced(function* <E>(store: StubStore, use: (reader: Reader) => Effect.Effect<void, E>) {
-    const leasedBytes = watchLeases()
+    const allocatedBytes = watchBuffers()
     yield* withLimits({ indexedRunBytes: 2_000, indexedBlockBytes: 4_000, crcStrideBytes: 128 })
     let jobs = 0
     const run: Workers["run"] = (job, input) => {
@@ -53,7 +53,7 @@ describe.each([false, true])("a reader of large runs (threads are lost: %s)", (i
       )
     }
     yield* Effect.provideService(withReader(store, use), Workers, { run, start: inlineWorkers.start })
-    assert.strictEqual(leasedBytes(), 0)
+    assert.strictEqual(allocatedBytes(), 0)
     return jobs
   })
 
@@ -71,7 +71,7 @@ describe.each([false, true])("a reader of large runs (threads are lost: %s)", (i
       const store = new StubStore()
       store.hold(SEGMENT)
       const use = Effect.fnUntraced(function* (reader: Reader) {
-        reader.putWritten(BLOCK, leaseOf(damagedIn(2).subarray(BLOCK.byteOffset)))
+        reader.putWritten(BLOCK, pooledCopyOf(damagedIn(2).subarray(BLOCK.byteOffset)))
         const serving = reader.serveRuns(BLOCK, SEGMENT.runs.slice(0, 1), (release) => release())
         yield* Effect.all([serving, readAll(reader, 3)], { concurrency: 2 })
         assert.deepStrictEqual([reader.counters.cache.misses, reader.counters.runsCorrupt], [0, 1])

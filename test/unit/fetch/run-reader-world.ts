@@ -11,7 +11,7 @@ import { noBlockPeers } from "../../fakes/stand-in-layers.ts"
 import { type MadeSegment, runCheck } from "./made-segment.ts"
 
 export const copyOf = (bytes: Buffer): Buffer => copyChunks([bytes])
-export const leaseOf = (bytes: Buffer): Buffer => copyChunks([bytes], (length) => bufferPool.lease(length))
+export const pooledCopyOf = (bytes: Buffer): Buffer => copyChunks([bytes], (length) => bufferPool.allocate(length))
 
 /** Returns the first copy of a segment that passes the reader's check. It counts reads, and waits for `gate` if set. */
 export class StubStore {
@@ -46,7 +46,7 @@ export class StubStore {
           this.running--
           this.#runningBytes -= range.length
           for (const copy of this.#copies.get(address.segmentId) ?? []) {
-            const bytes = leaseOf(copy.subarray(range.offset, range.offset + range.length))
+            const bytes = pooledCopyOf(copy.subarray(range.offset, range.offset + range.length))
             if (yield* runCheck(isSound, bytes)) return bytes
             bufferPool.release(bytes)
           }

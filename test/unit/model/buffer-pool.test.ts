@@ -1,4 +1,4 @@
-/** Checks the reference counts of leases, and compares the allocator with a model of its pages. */
+/** Checks the reference counts of pooled buffers, and compares the allocator with a model of its pages. */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert, it, onTestFinished, vi } from "vitest"
@@ -13,23 +13,23 @@ import { until } from "../../support/until.ts"
 
 it("reuses memory only after the last reference to any view is released", () => {
   const pool = new BufferPool()
-  const first = pool.lease(20 * KiB)
+  const first = pool.allocate(20 * KiB)
   const release = pool.hold([first.subarray(5, 9), Buffer.alloc(1)])
   pool.release(first)
   assert.equal(pool.pinnedBytesOf(first.subarray(5, 9)), 20 * KiB)
-  assert.notEqual(pool.lease(20 * KiB).byteOffset, first.byteOffset)
+  assert.notEqual(pool.allocate(20 * KiB).byteOffset, first.byteOffset)
   release()
   release()
-  assert.equal(pool.lease(20 * KiB).byteOffset, first.byteOffset)
-  assert.deepEqual([pool.counters.leasedBytes, pool.residentBytes], [40 * KiB, 40 * KiB])
+  assert.equal(pool.allocate(20 * KiB).byteOffset, first.byteOffset)
+  assert.deepEqual([pool.counters.allocatedBytes, pool.residentBytes], [40 * KiB, 40 * KiB])
 })
 
-it("rejects a released buffer even after its memory has been leased again, and poisons it in the test mode", () => {
+it("rejects a released buffer even after its memory has been reused, and poisons it in the test mode", () => {
   const pool = Object.assign(new BufferPool(), { isPoisoning: true })
-  const released = pool.lease(3).fill(1)
+  const released = pool.allocate(3).fill(1)
   pool.release(released)
   assert.deepEqual([...released], [0xdb, 0xdb, 0xdb])
-  pool.lease(3)
+  pool.allocate(3)
   assert.throws(() => pool.retain(released.subarray(1)), /after its last release/)
   assert.throws(() => pool.release(released), /after its last release/)
 })
@@ -38,7 +38,7 @@ it("reports a checksum or a copy of released bytes to the watcher", () => {
   const onUseAfterRelease = vi.fn()
   bufferPool.watcher = { onUseAfterRelease }
   onTestFinished(() => void (bufferPool.watcher = undefined))
-  const released = bufferPool.lease(3)
+  const released = bufferPool.allocate(3)
   bufferPool.release(released)
   assert.throws(() => crc32c(released), /after its last release/)
   assert.throws(() => copyChunks([released]), /after its last release/)
@@ -48,20 +48,20 @@ it("reports a checksum or a copy of released bytes to the watcher", () => {
 
 it("returns ordinary buffers for small sizes and when it is full, and grows if its limit is raised", () => {
   const pool = new BufferPool()
-  const leases = [1 * KiB, 127 * MiB, 2 * MiB].map((bytes) => pool.lease(bytes))
-  assert.deepEqual([...leases.map(isShared), pool.counters.overflows], [false, true, false, 1])
+  const buffers = [1 * KiB, 127 * MiB, 2 * MiB].map((bytes) => pool.allocate(bytes))
+  assert.deepEqual([...buffers.map(isShared), pool.counters.overflows], [false, true, false, 1])
   pool.bytesMax *= 2
-  assert(isShared(pool.lease(2 * MiB)))
+  assert(isShared(pool.allocate(2 * MiB)))
 })
 
-it("ends a forgotten lease when no view of it is left, and not before", async () => {
+it("reclaims a forgotten buffer when no view of it is left, and not before", async () => {
   setFlagsFromString("--expose-gc")
   const collect = runInNewContext("gc") as () => void
   const pool = new BufferPool()
-  const view = pool.lease(16 * KiB).subarray(1)
-  pool.lease(32 * KiB)
+  const view = pool.allocate(16 * KiB).subarray(1)
+  pool.allocate(32 * KiB)
   await until("the garbage collector", () => (collect(), pool.counters.leaks > 0))
-  assert.deepEqual([pool.counters.leaks, pool.counters.leasedBytes], [1, pool.pinnedBytesOf(view)])
+  assert.deepEqual([pool.counters.leaks, pool.counters.allocatedBytes], [1, pool.pinnedBytesOf(view)])
 })
 
 it("always allocates the lowest free range that fits", () => {

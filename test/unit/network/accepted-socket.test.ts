@@ -1,6 +1,7 @@
 /**
  * Goal: a sink in shared memory gets the same bytes whether or not Node may read into that memory.
- * Method: the test calls `onread` as a socket does. test/system/packaging/node-versions.ts uses real sockets on each Node.
+ * Method: the test calls `onread` as a socket does. test/system/packaging/node-versions.ts uses real sockets on each
+ * Node.
  */
 import { assert, it } from "vitest"
 import { SinkReads } from "#backends/network/accepted-socket.ts"

@@ -1,5 +1,5 @@
 /**
- * Sockets must keep leased buffers for as long as they may read or write them, and no longer. The tests release their
+ * Sockets must keep pooled buffers for as long as they may read or write them, and no longer. The tests release their
  * own references early. The pool overwrites released memory, so a missing reference changes the bytes.
  */
 import { randomBytes } from "node:crypto"
@@ -14,7 +14,7 @@ import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type AcceptedTransport, Network } from "#core/ports/network.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { untilEffect } from "../../support/until.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 import { makePool } from "./test-pool.ts"
 
 const HOST = "127.0.0.1"
@@ -27,7 +27,7 @@ afterAll(() => pool.close())
 /** Returns both ends of a connection. The server reads into `frame` once the test has set it. */
 const connect = Effect.fnUntraced(
   function* (kind: string) {
-    const leasedBytes = watchLeases()
+    const allocatedBytes = watchBuffers()
     const state = {
       server: undefined as AcceptedTransport | undefined,
       frame: undefined as Buffer | undefined,
@@ -51,20 +51,20 @@ const connect = Effect.fnUntraced(
     const client = kind === "plaintext" ? net.connect(port, HOST) : tls.connect({ host: HOST, port, ca: IDENTITY.ca })
     client.on("error", () => {})
     yield* untilEffect("the server accepts the connection", () => state.server !== undefined)
-    const allReleased = untilEffect("all leases end", () => leasedBytes() === 0)
-    return { client, server: state.server!, state, leasedBytes, allReleased }
+    const allReleased = untilEffect("all pooled buffers are released", () => allocatedBytes() === 0)
+    return { client, server: state.server!, state, allocatedBytes, allReleased }
   },
   Effect.provide(tcp.layer),
   Effect.provideService(Threads, pool)
 )
 
 describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with %s", (kind) => {
-  it.live("sends leased chunks that the caller released right after the write", () =>
+  it.live("sends pooled chunks that the caller released right after the write", () =>
     Effect.gen(function* () {
       const { client, server, allReleased } = yield* connect(kind)
       const bytes = randomBytes(3_000_000)
       for (const part of [bytes.subarray(0, 2_000_000), bytes.subarray(2_000_000)]) {
-        const chunk = bufferPool.lease(part.length).fill(part)
+        const chunk = bufferPool.allocate(part.length).fill(part)
         server.write([Buffer.alloc(0), chunk], () => {})
         bufferPool.release(chunk)
       }
@@ -77,11 +77,11 @@ describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with
 
   it.live("releases the chunks that it could not send when it is destroyed", () =>
     Effect.gen(function* () {
-      const { server, leasedBytes, allReleased } = yield* connect(kind)
-      const chunk = bufferPool.lease(1 << 20)
+      const { server, allocatedBytes, allReleased } = yield* connect(kind)
+      const chunk = bufferPool.allocate(1 << 20)
       server.write(Array<Buffer>(50).fill(chunk), () => {})
       bufferPool.release(chunk)
-      assert.equal(leasedBytes(), 1 << 20)
+      assert.equal(allocatedBytes(), 1 << 20)
       server.destroy()
       yield* allReleased
     })
@@ -89,14 +89,14 @@ describe.each(["plaintext", "TLS", "TLS on a worker thread"])("a connection with
 
   it.live("keeps the frame that it reads into until it has closed, and does not call its sink after destroy", () =>
     Effect.gen(function* () {
-      const { client, server, state, leasedBytes, allReleased } = yield* connect(kind)
-      state.frame = bufferPool.lease(1 << 20)
+      const { client, server, state, allocatedBytes, allReleased } = yield* connect(kind)
+      state.frame = bufferPool.allocate(1 << 20)
       client.write(Buffer.alloc(100_000))
       yield* untilEffect("the start of the frame arrives", () => state.bytes === 100_000)
       client.write(Buffer.alloc(100_000))
       server.destroy()
       bufferPool.release(state.frame)
-      assert.equal(leasedBytes(), 1 << 20)
+      assert.equal(allocatedBytes(), 1 << 20)
       yield* allReleased
       assert.equal(state.bytes, 100_000)
     })

@@ -22,7 +22,7 @@ import { type AcceptedTransport, Network } from "#core/ports/network.ts"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { untilEffect } from "../../support/until.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 import { makePool } from "./test-pool.ts"
 
 const HOST = "127.0.0.1"
@@ -43,12 +43,12 @@ const makeFrame = (bytes: number): Buffer => {
   return frame
 }
 
-/** Serves a connection by sending each frame back from its leased buffer. */
+/** Serves a connection by sending each frame back from its pooled buffer. */
 const echo = (transport: AcceptedTransport) => {
   const served = { transport, frames: 0, copiedBytes: 0, untaken: 0, closes: [] as Array<string | undefined> }
   const reader = new FrameReader({
     frameBytesMax: 1 << 24,
-    isLeased: () => true,
+    isPooled: () => true,
     admit: () => true,
     onInvalid: () => assert.fail("the stream is corrupt"),
     onFrame: (frame) => {
@@ -73,7 +73,7 @@ const echo = (transport: AcceptedTransport) => {
 }
 
 const listen = Effect.fnUntraced(function* (pool: ThreadPool, options = {}) {
-  const leasedBytes = watchLeases()
+  const allocatedBytes = watchBuffers()
   const accepted: Array<AcceptedTransport> = []
   const served: Array<ReturnType<typeof echo>> = []
   const problems: Array<string | undefined> = []
@@ -97,8 +97,8 @@ const listen = Effect.fnUntraced(function* (pool: ThreadPool, options = {}) {
     const [index, client] = [served.length, dial()]
     return { client, server: yield* untilEffect("the handshake completes", () => served[index]) }
   })
-  const allReleased = untilEffect("all leases end", () => leasedBytes() === 0)
-  return { port, accepted, problems, dial, connect, leasedBytes, allReleased }
+  const allReleased = untilEffect("all pooled buffers are released", () => allocatedBytes() === 0)
+  return { port, accepted, problems, dial, connect, allocatedBytes, allReleased }
 }, Effect.provide(tcp.layer))
 
 const assertEchoes = Effect.fnUntraced(function* (client: net.Socket, frames: ReadonlyArray<Buffer>) {
@@ -116,7 +116,7 @@ const untilClosed = (client: net.Socket) => untilEffect("the client is disconnec
 const runJob = (pool: ThreadPool, name: string, input: Buffer): void =>
   void pool.threads[0]!.open({ service: JOB_SERVICE, body: { name, input } }, { onMessage: () => {}, onEnd: () => {} })
 
-it.live("decrypts large frames into their own buffers, and leaves no lease behind", () =>
+it.live("decrypts large frames into their own buffers, and leaves no pooled buffer behind", () =>
   Effect.gen(function* () {
     const { connect, allReleased } = yield* listen(sharedPool)
     const { client, server } = yield* connect
@@ -255,18 +255,18 @@ it.live("closes its connections when the thread crashes under traffic, and serve
 it.live("closes the connections of a hung thread, and keeps their buffers until that thread has exited", () =>
   Effect.gen(function* () {
     const pool = makeOwnPool()
-    const { connect, leasedBytes, allReleased } = yield* listen(pool)
+    const { connect, allocatedBytes, allReleased } = yield* listen(pool)
     const { client, server } = yield* connect
     client.write(makeFrame(1 << 20).subarray(0, 500_000))
     yield* untilEffect("the frame is half read", () => server.reader.gatheredBytes > 490_000)
     runJob(pool, "block", Buffer.alloc(1))
-    const response = bufferPool.lease(1 << 20)
+    const response = bufferPool.allocate(1 << 20)
     server.transport.write([response], () => bufferPool.release(response))
     // A thread that hangs in a native call ignores `terminate`.
     using terminate = vi.spyOn(Worker.prototype, "terminate").mockResolvedValue(0)
     for (let count = 0; count <= threadLimits.hungChecks.foreground; count++) pool.check()
     yield* untilEffect("the connection closes", () => server.closes.length === 1)
-    assert.equal(leasedBytes(), 2 << 20)
+    assert.equal(allocatedBytes(), 2 << 20)
     const [worker] = terminate.mock.contexts
     terminate.mockRestore()
     void worker.terminate()

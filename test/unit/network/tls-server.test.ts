@@ -30,13 +30,12 @@ const HOST = "127.0.0.1"
 const IDENTITY = TEST_AUTHORITY.identity()
 const ALICE = TEST_AUTHORITY.sign("Alice")
 const NAME_BYTES = 32
-const PLACEMENTS = ["the main thread", "a worker thread"]
+const THREADS = ["the main thread", "a worker thread"]
 
 const pool = makePool()
 afterAll(() => pool.close())
 let threads: ThreadPool | undefined
-const placeOn = (placement: string) =>
-  beforeEach(() => void (threads = placement === "a worker thread" ? pool : undefined))
+const runOn = (thread: string) => beforeEach(() => void (threads = thread === "a worker thread" ? pool : undefined))
 const withNetwork = (effect) => Effect.provide(Effect.provideService(effect, Threads, threads), tcp.layer)
 
 const listen = Effect.fnUntraced(function* ({ rules = "DEFAULT", ...settings } = {}) {
@@ -91,10 +90,10 @@ const exchange = (socket: net.Socket, frames: ReadonlyArray<Buffer>) =>
 const nameAt = (socket: net.Socket) =>
   Effect.map(exchange(socket, [Buffer.alloc(8)]), (answer) => answer?.toString("utf8", 0, NAME_BYTES).trim())
 
-const VERSIONS = PLACEMENTS.flatMap((placement) => ["TLSv1.2", "TLSv1.3"].map((version) => [version, placement]))
+const VERSIONS = THREADS.flatMap((thread) => ["TLSv1.2", "TLSv1.3"].map((version) => [version, thread]))
 
-describe.each(VERSIONS)("a listener with %s on %s", (maxVersion, placement) => {
-  placeOn(placement)
+describe.each(VERSIONS)("a listener with %s on %s", (maxVersion, thread) => {
+  runOn(thread)
 
   it.live("carries frames of all sizes for several clients, whose sockets are paused again and again", () =>
     Effect.gen(function* () {
@@ -218,8 +217,8 @@ const connected = Effect.fnUntraced(function* (memory = Buffer.alloc(100)) {
   return Object.assign(ends, { client })
 }, withNetwork)
 
-describe.each(PLACEMENTS)("a TLS connection on %s", (placement) => {
-  placeOn(placement)
+describe.each(THREADS)("a TLS connection on %s", (thread) => {
+  runOn(thread)
 
   it.live("is read into its owner's memory until the client ends it", () =>
     Effect.gen(function* () {
@@ -265,8 +264,8 @@ describe.each(PLACEMENTS)("a TLS connection on %s", (placement) => {
   }
 })
 
-describe.each(PLACEMENTS)("a client without TLS on %s", (placement) => {
-  placeOn(placement)
+describe.each(THREADS)("a client without TLS on %s", (thread) => {
+  runOn(thread)
 
   it.live("is logged once with the fix, and a health check not at all", () =>
     Effect.gen(function* () {
@@ -289,8 +288,8 @@ describe.each(PLACEMENTS)("a client without TLS on %s", (placement) => {
   )
 })
 
-describe.each(PLACEMENTS)("handshakes on %s", (placement) => {
-  placeOn(placement)
+describe.each(THREADS)("handshakes on %s", (thread) => {
+  runOn(thread)
 
   it.effect("end in time, whether the client is silent or stops halfway", () =>
     Effect.gen(function* () {

@@ -20,7 +20,7 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { type MadeSegment, runCheck } from "../fetch/made-segment.ts"
-import { copyOf, leaseOf } from "../fetch/run-reader-world.ts"
+import { copyOf, pooledCopyOf } from "../fetch/run-reader-world.ts"
 import { CLUSTER, HeldHandlers, loopback } from "./peer-world.ts"
 
 /** A segment store that records the block reads of all agents. Reads wait for `gate` if it is set. */
@@ -51,7 +51,7 @@ export class CountingStore {
             this.reads.push({ agent, block: `${segmentId}/${offset}` })
             this.bytesRead += length
             if (this.gate !== undefined) yield* Deferred.await(this.gate)
-            const bytes = leaseOf(this.#bytes.get(segmentId)?.subarray(offset, offset + length) ?? Buffer.alloc(0))
+            const bytes = pooledCopyOf(this.#bytes.get(segmentId)?.subarray(offset, offset + length) ?? Buffer.alloc(0))
             if (!this.blind.has(agent) && bytes.length === length && (yield* runCheck(isSound, bytes))) return bytes
             bufferPool.release(bytes)
             return yield* new SegmentUnreadable({ segmentId, failures: ["no sound copy"] })

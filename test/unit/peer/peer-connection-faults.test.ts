@@ -205,7 +205,7 @@ describe("time", () => {
   it.effect("who asks for blocks gives up early, and the connection is closed only after a long silence", () =>
     Effect.gen(function* () {
       const handlers = new HeldHandlers()
-      const { connection, pair } = yield* connectedInMemory(handlers, { lane: "blocks" })
+      const { connection, pair } = yield* connectedInMemory(handlers, { traffic: "blocks" })
       const givenUp = (epoch: number) =>
         Effect.gen(function* () {
           const asked = yield* submit(connection, epoch, limits.peerBlockTimeoutMs)

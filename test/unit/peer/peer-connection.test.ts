@@ -406,7 +406,7 @@ describe("requests", () => {
   )
 })
 
-describe("the lane of groups", () => {
+describe("the traffic class groups", () => {
   const ask = (connection: PeerConnection, name: string, timeoutMs: number = TIMEOUT.timeoutMs) =>
     Effect.forkChild(
       connection.request(
@@ -421,7 +421,7 @@ describe("the lane of groups", () => {
     Effect.gen(function* () {
       const handlers = new HeldHandlers()
       const port = yield* listenOnLoopback(handlers)
-      const connection = yield* connect({ ...to(port), lane: "groups" })
+      const connection = yield* connect({ ...to(port), traffic: "groups" })
       const [first, second, third] = [
         yield* ask(connection, "a"),
         yield* ask(connection, "b"),
@@ -444,7 +444,7 @@ describe("the lane of groups", () => {
       yield* steppedClock
       const handlers = new HeldHandlers()
       const port = yield* listenOnLoopback(handlers)
-      const connection = yield* connect({ ...to(port), lane: "groups" })
+      const connection = yield* connect({ ...to(port), traffic: "groups" })
       const patient = yield* ask(connection, "a")
       const hasty = yield* ask(connection, "b", 50)
       assert.strictEqual((yield* Effect.flip(Fiber.join(hasty))).reason, "TimedOut")

@@ -154,9 +154,9 @@ describe("a link", () => {
   it.effect("that is lost together with others to the same agent is told of once", () =>
     Effect.gen(function* () {
       const { network, links, agent } = yield* world
-      const lanes = [links.link(agent), links.link(agent, "blocks"), links.link(agent, "groups")]
+      const ofEachClass = [links.link(agent), links.link(agent, "blocks"), links.link(agent, "groups")]
       for (const round of [1, 2]) {
-        for (const link of lanes) yield* ping(link)
+        for (const link of ofEachClass) yield* ping(link)
         yield* TestClock.adjust(peerLimits.peerStableMs)
         // New ones are opened at once.
         const pairs = [...network.pairs]

@@ -43,17 +43,17 @@ describe("the inline lane", () => {
   )
 
   it.effect(
-    "moves declined and queued batches to a segment in order, without an error, and releases their leases",
+    "moves declined and queued batches to a segment in order, without an error, and releases their buffers",
     () =>
       Effect.gen(function* () {
         yield* withLimits({ inlineCommitsInFlight: 2 })
         const { send, confirm, commits, written, settleNow, kinds } = yield* started({
           results: ["declined", "declined"]
         })
-        const leasedBytes = bufferPool.counters.leasedBytes
-        const leased = { ...sequenced(0), batch: bufferPool.lease(32_768).fill(1) }
-        const outcomes = yield* send(leased, sequenced(1), sequenced(2))
-        bufferPool.release(leased.batch)
+        const allocatedBytes = bufferPool.counters.allocatedBytes
+        const pooled = { ...sequenced(0), batch: bufferPool.allocate(32_768).fill(1) }
+        const outcomes = yield* send(pooled, sequenced(1), sequenced(2))
+        bufferPool.release(pooled.batch)
         yield* confirm(1)
         yield* confirm(0)
         yield* Effect.andThen(written(0), settleNow)
@@ -66,7 +66,7 @@ describe("the inline lane", () => {
         assert.equal(run.crc, crc32c(Buffer.concat([Buffer.alloc(32_768, 1), BATCH, BATCH])))
         yield* confirm(2)
         assert.deepEqual(outcomes.map(resultOf), ["accepted", "accepted", "accepted"])
-        assert.equal(bufferPool.counters.leasedBytes, leasedBytes)
+        assert.equal(bufferPool.counters.allocatedBytes, allocatedBytes)
       })
   )
 

@@ -99,13 +99,13 @@ it.effect("a held batch is refused if its producer's earlier batch fails in the 
   })
 )
 
-it.effect("a held batch keeps its leased bytes, and releases them when it is written or the agent stops", () =>
+it.effect("a held batch keeps its pooled bytes, and releases them when it is written or the agent stops", () =>
   Effect.gen(function* () {
-    const before = bufferPool.counters.leasedBytes
+    const before = bufferPool.counters.allocatedBytes
     yield* Effect.gen(function* () {
       const { append, place, settle, sets, write, commit } = yield* twoPlacements
       for (const placement of ["quorum", "local:eu", "quorum"]) {
-        const batch = bufferPool.lease(BATCH.length)
+        const batch = bufferPool.allocate(BATCH.length)
         BATCH.copy(batch)
         place(TOPIC, placement)
         append({ ...pending(0), batch })
@@ -114,7 +114,7 @@ it.effect("a held batch keeps its leased bytes, and releases them when it is wri
       yield* Effect.all([settle, write(0), commit(0)])
       assert.deepEqual(sets(), ["quorum", "local=eu"])
     }).pipe(Effect.scoped)
-    assert.equal(bufferPool.counters.leasedBytes, before)
+    assert.equal(bufferPool.counters.allocatedBytes, before)
   })
 )
 

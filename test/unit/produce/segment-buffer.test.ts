@@ -11,7 +11,7 @@ import { BATCH, pending, quorumNotReached, setUp } from "./buffer-world.ts"
 import { collectGarbage } from "../../support/collect-garbage.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { idempotent } from "../log/log-builders.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 
 describe("SegmentBuffer", () => {
   it.effect("writes at once when idle, and gathers for the flush interval when busy", () =>
@@ -443,44 +443,44 @@ describe("SegmentBuffer", () => {
   )
 })
 
-describe("leased batches", () => {
+describe("pooled batches", () => {
   const PAGE_BYTES = 4_096
-  /** Returns a batch in a frame of three pages, and a function that reports the pages that were leased since. */
-  const leaseBatch = () => {
-    const leasedBytes = watchLeases()
-    const frame = bufferPool.lease(3 * PAGE_BYTES)
+  /** Returns a batch in a frame of three pages, and a function that reports the pages that were allocated since. */
+  const allocateBatch = () => {
+    const allocatedBytes = watchBuffers()
+    const frame = bufferPool.allocate(3 * PAGE_BYTES)
     const batch = { ...pending(0), batch: frame.subarray(0, BATCH.copy(frame)) }
-    return { frame, batch, leasedPages: () => leasedBytes() / PAGE_BYTES }
+    return { frame, batch, allocatedPages: () => allocatedBytes() / PAGE_BYTES }
   }
 
   it.effect.each(["written", "failed"])("are released by sealing, and their segment when it is %s", (outcome) =>
     Effect.gen(function* () {
       const { append, writes, kept, settle, written } = yield* setUp({ flushIntervalMs: 0 })
-      const { frame, batch, leasedPages } = leaseBatch()
+      const { frame, batch, allocatedPages } = allocateBatch()
       append(batch)
       bufferPool.release(frame)
-      assert.strictEqual(leasedPages(), 3)
+      assert.strictEqual(allocatedPages(), 3)
       yield* settle
-      assert.strictEqual(leasedPages(), 1)
+      assert.strictEqual(allocatedPages(), 1)
       yield* outcome === "written" ? written(0) : Deferred.fail(writes[0]!.done, quorumNotReached(writes[0]!))
       yield* settle
-      assert.deepStrictEqual([leasedPages(), kept.length], [0, outcome === "written" ? 1 : 0])
+      assert.deepStrictEqual([allocatedPages(), kept.length], [0, outcome === "written" ? 1 : 0])
     })
   )
 
   it.effect("are released when the agent stops, whether their segment is open or being written", () =>
     Effect.gen(function* () {
-      const { frame, batch, leasedPages } = leaseBatch()
+      const { frame, batch, allocatedPages } = allocateBatch()
       const appendTwice = Effect.gen(function* () {
         const { append, settle } = yield* setUp({})
         append(batch)
         yield* settle
         append(batch)
         bufferPool.release(frame)
-        assert.strictEqual(leasedPages(), 4)
+        assert.strictEqual(allocatedPages(), 4)
       })
       yield* Effect.scoped(appendTwice)
-      assert.strictEqual(leasedPages(), 0)
+      assert.strictEqual(allocatedPages(), 0)
     })
   )
 })

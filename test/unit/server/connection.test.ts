@@ -13,7 +13,7 @@ import {
   setUp
 } from "./connection-world.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 
 describe("Connection", () => {
   it("answers overlapping requests in the order in which they came", async () => {
@@ -31,20 +31,20 @@ describe("Connection", () => {
     assert.strictEqual(budget.heldBytes, 0)
   })
 
-  it("releases the leased frames of running, parked, queued and incomplete requests when it ends", async () => {
-    const leasedBytes = watchLeases()
-    const leasedPages = () => leasedBytes() / 4_096
+  it("releases the pooled frames of running, parked, queued and incomplete requests when it ends", async () => {
+    const allocatedBytes = watchBuffers()
+    const allocatedPages = () => allocatedBytes() / 4_096
     const { send, answer, parks, transport } = setUp(1_000_000, 30_000)
     for (const name of ["done", "parked", "runs"]) send(HOLDS_UNTIL_DURABLE, name)
     send(ALONE, "other")
     send(HOLDS_UNTIL_DURABLE, "queued")
     transport.receive(framed(Buffer.alloc(6 * 4_096, Buffer.of(0, HOLDS_UNTIL_DURABLE))).subarray(0, -1))
-    assert.strictEqual(leasedPages(), 4 + 6)
+    assert.strictEqual(allocatedPages(), 4 + 6)
     await answer("done")
     parks.get("parked")!()
-    assert.strictEqual(leasedPages(), 2 + 6)
+    assert.strictEqual(allocatedPages(), 2 + 6)
     transport.hangUp()
-    assert.strictEqual(leasedPages(), 0)
+    assert.strictEqual(allocatedPages(), 0)
   })
 
   it("gives no turn to the produce requests behind a request that closes the connection", () => {

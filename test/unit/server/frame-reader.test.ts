@@ -3,7 +3,7 @@
 import { assert, describe, it } from "vitest"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { serverLimits } from "#core/server/limits.ts"
-import { watchLeases } from "../../support/watch-buffers.ts"
+import { watchBuffers } from "../../support/watch-buffers.ts"
 
 const random = (seed: number) => () => {
   seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0
@@ -16,12 +16,12 @@ const framed = (body: Buffer) => {
   return Buffer.concat([prefix, body])
 }
 
-const collect = (options: { admit?: (bytes: number) => boolean; frameBytesMax?: number; isLeased?: boolean } = {}) => {
+const collect = (options: { admit?: (bytes: number) => boolean; frameBytesMax?: number; isPooled?: boolean } = {}) => {
   const frames: Array<Buffer> = []
   const invalid: Array<number> = []
   const reader = new FrameReader({
     frameBytesMax: options.frameBytesMax ?? 10_000_000,
-    isLeased: () => options.isLeased ?? false,
+    isPooled: () => options.isPooled ?? false,
     admit: options.admit ?? (() => true),
     onFrame: (frame) => frames.push(frame),
     onInvalid: (bytes) => invalid.push(bytes)
@@ -86,16 +86,16 @@ describe("FrameReader", () => {
     assert.isTrue(frames[0]!.equals(body))
   })
 
-  it("leases a large frame once, at its full size, and releases it if the stream ends before the frame does", () => {
-    const leasedBytes = watchLeases()
-    const { reader } = collect({ isLeased: true })
+  it("allocates a large frame once, at its full size, and releases it if the stream ends before the frame does", () => {
+    const allocatedBytes = watchBuffers()
+    const { reader } = collect({ isPooled: true })
     const start = Buffer.alloc(4 + serverLimits.requestBytesFirst)
     start.writeInt32BE(2 ** 23)
     reader.push(start)
     assert.strictEqual(reader.nextBuffer().length, 2 ** 23 - serverLimits.requestBytesFirst)
-    assert.strictEqual(leasedBytes(), 2 ** 23)
+    assert.strictEqual(allocatedBytes(), 2 ** 23)
     reader.close()
-    assert.strictEqual(leasedBytes(), 0)
+    assert.strictEqual(allocatedBytes(), 0)
   })
 
   it("keeps no view of memory that it shares with other readers", () => {

@@ -34,7 +34,7 @@ const makePool = (foreground = 1, program = new URL("./test-worker.ts", import.m
   return { pool, losses, onProgramChanged, started, check, run, start }
 }
 
-const leaseGate = () => bufferPool.lease(16).fill(0)
+const allocateGate = () => bufferPool.allocate(16).fill(0)
 const isReleased = (view: Buffer) => {
   try {
     bufferPool.hold([view])()
@@ -65,14 +65,14 @@ it("reports the time of a job that ran on another thread, and of no other job", 
   assert.deepEqual(times.map(Number.isFinite), [true])
 })
 
-it("shares a leased target with the thread, keeps an ordinary target on the main thread, and survives a defect", async () => {
+it("shares a pooled target with the thread, keeps an ordinary target on the main thread, and survives a defect", async () => {
   const { run, started, losses } = makePool()
   await started()
   const exit = await Effect.runPromiseExit(run(jobs.fail, undefined))
   assert(Exit.isFailure(exit) && Cause.hasDies(exit.cause) && Cause.pretty(exit.cause).includes("a defect"))
-  const [leased, ordinary] = [bufferPool.lease(3).fill("abc"), Buffer.from("abc")]
-  const result = await Effect.runPromise(run(jobs.reverse, { target: leased }))
-  assert.deepEqual([leased.toString(), result.copy.toString()], ["cba", "cba"])
+  const [pooled, ordinary] = [bufferPool.allocate(3).fill("abc"), Buffer.from("abc")]
+  const result = await Effect.runPromise(run(jobs.reverse, { target: pooled }))
+  assert.deepEqual([pooled.toString(), result.copy.toString()], ["cba", "cba"])
   assert.notEqual(result.threadId, threadId)
   assert.equal((await Effect.runPromise(run(jobs.reverse, { target: ordinary }))).threadId, threadId)
   assert.equal(ordinary.toString(), "cba")
@@ -82,7 +82,7 @@ it("shares a leased target with the thread, keeps an ordinary target on the main
 it("retains the input of an interrupted job until the thread has finished, and starts a second thread meanwhile", async () => {
   const { pool, run, started } = makePool(2)
   await started()
-  const gate = leaseGate()
+  const gate = allocateGate()
   await Effect.runPromise(Fiber.interrupt(Effect.runFork(run(jobs.block, gate))))
   bufferPool.release(gate)
   await until("the threads to catch up", () => pool.pick(JOB_SERVICE, "foreground") === pool.threads[1])
@@ -94,7 +94,7 @@ it("retains the input of an interrupted job until the thread has finished, and s
 it("fails the jobs of a crashed thread, releases their buffers, and replaces the thread after the next check", async () => {
   const { pool, run, started, check, losses } = makePool()
   await started()
-  const input = leaseGate()
+  const input = allocateGate()
   const { busyMs } = await until("the thread reports its busy time", () => {
     const usage = pool.usageOf("foreground")
     return usage.busyMs > 0 && usage
@@ -114,7 +114,7 @@ it("fails the jobs of a crashed thread, releases their buffers, and replaces the
 it("avoids a silent thread, then replaces it, and retains its buffers until it has exited", async () => {
   const { pool, run, started, check, losses } = makePool()
   await started()
-  const gate = leaseGate()
+  const gate = allocateGate()
   const lost = Effect.runPromise(Effect.flip(run(jobs.block, gate)))
   bufferPool.release(gate)
   check(threadLimits.slowChecks)

@@ -30,7 +30,7 @@ export interface CommitInline extends InlineIdentity {
   readonly kind: "commit-inline"
   /** The sender's previous inline commit, if the sender does not know its result yet. */
   readonly previousId: Uuid | undefined
-  /** The runs cover these bytes, which must not be a lease of the buffer pool. */
+  /** The runs cover these bytes, which must not be a pooled buffer. */
   readonly bytes: Buffer
   readonly runs: ReadonlyArray<RunSummary>
 }

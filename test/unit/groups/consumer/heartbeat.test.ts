@@ -1,6 +1,7 @@
 /**
  * Goal: ConsumerGroupHeartbeat is answered as Kafka answers it, and a partition is never two members'.
- * Method: scripts of a few members. That whole walks are answered as by a real Kafka, test/system/clients/consumer-group-walk.ts shows.
+ * Method: scripts of a few members. That whole walks are answered as by a real Kafka,
+ * test/system/clients/consumer-group-walk.ts shows.
  */
 import { assert, describe, it } from "vitest"
 import { groupLimits } from "#core/groups/limits.ts"

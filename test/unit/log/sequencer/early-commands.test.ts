@@ -2,14 +2,14 @@
  * Goal: the sequencer commits an early command only with a quorum and in the order of its stream, and a held command
  * delays and fails nothing but the commits behind it.
  * Method: a sequencer and a remote agent in virtual time. The test decides when the sequencer's agent has written a
- * forwarded copy, and when the author's own write ends.
+ * relayed copy, and when the author's own write ends.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Deferred, Effect, Fiber } from "effect"
 import { encodeCommand } from "#core/log/format/command-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type IncomingStream } from "#core/log/log-peers.ts"
-import { ForwardedPuts } from "#core/ports/relayed-puts.ts"
+import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, idOf, runOf } from "../log-builders.ts"
 import { agentOf, inTime, makeWorld, setClock } from "../log-harness.ts"
@@ -23,13 +23,13 @@ const start = Effect.gen(function* () {
   yield* setClock
   const stored = new Set<string>()
   const listeners: Array<() => void> = []
-  const puts: ForwardedPuts = {
+  const puts: RelayedPuts = {
     put: () => Effect.die("the test stores the copies"),
     quorumOf: ({ segmentId, ackedBuckets }) => (stored.has(segmentId) ? [...ackedBuckets, "east"] : undefined),
     onStored: (listener) => void listeners.push(listener)
   }
   const world = yield* makeWorld
-  const sequencer = yield* Effect.provideService(agentOf(world), ForwardedPuts, puts)
+  const sequencer = yield* Effect.provideService(agentOf(world), RelayedPuts, puts)
   yield* inTime(sequencer.log.submit(createTopicOf("orders")))
   const author = yield* agentOf(world, { region: "west" })
   yield* inTime(author.log.submit(createTopicOf("logs", 2)))

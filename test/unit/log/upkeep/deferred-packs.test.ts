@@ -46,7 +46,7 @@ describe("a deferred pack", () => {
       const restored = createLogState(0)
       restoreLogState(restored, encodeCheckpoint(state))
       assert.equal(digest(restored), digest(state))
-      const { leasedBytes } = bufferPool.counters
+      const { allocatedBytes } = bufferPool.counters
       const buckets = {
         write: () => Effect.die("nothing is written"),
         read: () => Effect.succeed(Buffer.from("bucket"))
@@ -61,7 +61,7 @@ describe("a deferred pack", () => {
       assert.include(bytes.toString(), "inline")
       bufferPool.release(bytes)
       assert.equal((yield* Effect.flip(read(restored, () => false)))._tag, "SegmentUnreadable")
-      assert.equal(bufferPool.counters.leasedBytes, leasedBytes)
+      assert.equal(bufferPool.counters.allocatedBytes, allocatedBytes)
       confirm()
       assert.equal((yield* read(state)).toString(), "bucket")
     })

@@ -1,11 +1,11 @@
 /**
- * Goal: a lane never has more connections than it may, nobody waits for one that cannot come, and whoever is gone holds none.
+ * Goal: a pool keeps its limit, fails calls that cannot get a connection, and gives none to a call that has ended.
  * Method: connections that are objects, opened when the test says so.
  */
 import { assert, beforeEach, describe, it, vi } from "vitest"
 import { type PostgresConnection } from "#backends/metadata/postgres/connection.ts"
 import { type PostgresFailure, refusal } from "#backends/metadata/postgres/failure.ts"
-import { Lane } from "#backends/metadata/postgres/connection-pool.ts"
+import { ConnectionPool } from "#backends/metadata/postgres/connection-pool.ts"
 import { useManualTimers } from "../../../support/manual-timers.ts"
 
 interface Fake {
@@ -18,7 +18,7 @@ interface Fake {
 const world = (max: number) => {
   const openings: Array<{ readonly succeed: () => Fake; readonly fail: () => void }> = []
   const made: Array<Fake> = []
-  const lane = new Lane({
+  const pool = new ConnectionPool({
     max,
     open: () =>
       new Promise((resolve, reject) => {
@@ -47,8 +47,8 @@ const world = (max: number) => {
       })
   })
   const acquire = (options: { readonly withinMs?: number; readonly signal?: AbortSignal } = {}) =>
-    lane.acquire(performance.now() + (options.withinMs ?? 5_000), options.signal ?? new AbortController().signal)
-  return { lane, acquire, openings, made }
+    pool.acquire(performance.now() + (options.withinMs ?? 5_000), options.signal ?? new AbortController().signal)
+  return { pool, acquire, openings, made }
 }
 
 const failureOf = (call: Promise<unknown>): Promise<PostgresFailure> =>
@@ -63,27 +63,27 @@ const turns = async (): Promise<void> => {
 
 beforeEach(useManualTimers)
 
-describe("a lane of connections", () => {
+describe("a pool of connections", () => {
   it("opens as many as are asked for at once, and no more than it may", async () => {
-    const { lane, acquire, openings } = world(2)
+    const { pool, acquire, openings } = world(2)
     const calls = [acquire(), acquire(), acquire()]
     assert.lengthOf(openings, 2)
     openings[0]!.succeed()
     openings[1]!.succeed()
     const [first] = await Promise.all([calls[0]!, calls[1]!])
     assert.lengthOf(openings, 2)
-    lane.release(first)
+    pool.release(first)
     assert.strictEqual(await calls[2]!, first)
   })
 
   it("gives an idle connection at once, and not one that has gone away", async () => {
-    const { lane, acquire, openings, made } = world(2)
+    const { pool, acquire, openings, made } = world(2)
     const call = acquire()
     openings[0]!.succeed()
     const connection = await call
-    lane.release(connection)
+    pool.release(connection)
     assert.strictEqual(await acquire(), connection)
-    lane.release(connection)
+    pool.release(connection)
     made[0]!.isUsable = false
     const next = acquire()
     assert.lengthOf(openings, 2)
@@ -101,13 +101,13 @@ describe("a lane of connections", () => {
   })
 
   it("lets them wait for others where one is open", async () => {
-    const { lane, acquire, openings } = world(2)
+    const { pool, acquire, openings } = world(2)
     const calls = [acquire(), acquire()]
     openings[0]!.succeed()
     const first = await calls[0]!
     openings[1]!.fail()
     await turns()
-    lane.release(first)
+    pool.release(first)
     assert.strictEqual(await calls[1]!, first)
     assert.lengthOf(openings, 2, "what failed is not tried at every call")
   })
@@ -128,38 +128,38 @@ describe("a lane of connections", () => {
   })
 
   it("opens another for who waits when one that was used has gone away", async () => {
-    const { lane, acquire, openings, made } = world(1)
+    const { pool, acquire, openings, made } = world(1)
     const first = acquire()
     openings[0]!.succeed()
     const connection = await first
     const waiting = acquire()
     assert.lengthOf(openings, 1)
     made[0]!.isUsable = false
-    lane.release(connection)
+    pool.release(connection)
     assert.lengthOf(openings, 2)
     openings[1]!.succeed()
     assert.notStrictEqual(await waiting, connection)
   })
 
   it("closes what nobody used for long, and everything when it is closed", async () => {
-    const { lane, acquire, openings, made } = world(2)
+    const { pool, acquire, openings, made } = world(2)
     const calls = [acquire(), acquire()]
     openings[0]!.succeed()
     openings[1]!.succeed()
     const [old, young] = await Promise.all([calls[0]!, calls[1]!])
-    lane.release(old)
+    pool.release(old)
     const betweenMs = performance.now()
     vi.advanceTimersByTime(2)
-    lane.release(young)
-    lane.closeIdleSince(betweenMs + 1)
+    pool.release(young)
+    pool.closeIdleSince(betweenMs + 1)
     assert.deepStrictEqual(
       made.map(({ closed }) => closed),
       [true, false]
     )
     const busy = await acquire()
-    await lane.close()
+    await pool.close()
     assert.isTrue(made[1]!.closed)
-    lane.release(busy)
+    pool.release(busy)
     assert.strictEqual((await failureOf(acquire())).message, "the database is closed")
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A model of the parts of CockroachDB that migrations and placement use: regions, the survival goal, schema locks and
- * zone configurations. It enforces the documented preconditions of each statement, and does not execute SQL.
+ * A model of the parts of CockroachDB that migrations and region configuration use: regions, the survival goal, schema
+ * locks and zone configurations. It enforces the documented preconditions of each statement, and does not execute SQL.
  */
 import { type StatementResult } from "#backends/metadata/postgres/connection.ts"
 import { DIALECTS } from "#backends/metadata/postgres/dialect.ts"
@@ -9,7 +9,7 @@ import { type SchemaSession } from "#backends/metadata/postgres/migration-guard.
 import { SchemaChanger, type SchemaConnection } from "#backends/metadata/postgres/schema-changer.ts"
 import { type Statement } from "#backends/metadata/postgres/statements.ts"
 
-export const PLACEMENT = { regions: ["us-east-1", "us-west-2", "eu-west-1"], home: "us-east-1" }
+export const REGION_CONFIG = { regions: ["us-east-1", "us-west-2", "eu-west-1"], home: "us-east-1" }
 
 const SERVER = { field: "metadata.url", host: "db.example", port: 26_257, database: "orders", user: "app" }
 
@@ -25,7 +25,7 @@ interface Table {
 const sqlError = (code: string, message: string): Error => Object.assign(new Error(message), { code })
 
 export class FakeCockroachDb {
-  clusterRegions: ReadonlyArray<string> = PLACEMENT.regions
+  clusterRegions: ReadonlyArray<string> = REGION_CONFIG.regions
   /** As in 26.1 and later. Older versions do not know the session variable. */
   locksNewTables = false
   /** Statements that match fail with this SQLSTATE. */
@@ -35,7 +35,7 @@ export class FakeCockroachDb {
   secondary: string | undefined
   goal: "zone" | "region" | undefined
   logTtlSeconds: number | undefined
-  recordedPlacement = ""
+  recordedConfig = ""
   readonly tables = new Map<string, Table>()
   /** The schema changes that had an effect. */
   readonly changes: Array<string> = []
@@ -83,11 +83,11 @@ export class FakeCockroachDb {
   private query({ name, sql }: Statement, values: ReadonlyArray<unknown>): Rows {
     if (/^(?:ALTER|CREATE)/.test(sql)) throw sqlError("57014", "a schema change needs the long statement timeout")
     if (name === "record-migration") this.version = Number(values[0])
-    if (name === "record-placement") this.recordedPlacement = String(values[0])
+    if (name === "record-placement") this.recordedConfig = String(values[0])
     const { goal = null, primary: primaryRegion = null, secondary: secondaryRegion = null } = this
     const rows: Readonly<Record<string, Rows>> = {
       "schema-version": [{ version: this.version }],
-      identity: [{ placement: this.recordedPlacement }],
+      identity: [{ placement: this.recordedConfig }],
       "cluster-regions": this.clusterRegions.map((region) => ({ region })),
       "database-regions": [{ goal, primaryRegion, secondaryRegion, regions: this.regions.join(",") }],
       "log-zone": [{ target: this.logTtlSeconds === undefined ? "DATABASE orders" : "TABLE commit_log" }]

@@ -5,17 +5,17 @@
 import { assert, describe, it } from "vitest"
 import { MIGRATIONS } from "#backends/metadata/postgres/migrations.ts"
 import { migrate, type Migrated } from "#backends/metadata/postgres/migrator.ts"
-import { type Placement } from "#backends/metadata/postgres/region-config.ts"
-import { place, type Placed, type StepResult } from "#backends/metadata/postgres/configure-regions.ts"
-import { FakeCockroachDb, PLACEMENT } from "./fake-cockroachdb.ts"
+import { type RegionConfig } from "#backends/metadata/postgres/region-config.ts"
+import { configure, type Configured, type StepResult } from "#backends/metadata/postgres/configure-regions.ts"
+import { FakeCockroachDb, REGION_CONFIG } from "./fake-cockroachdb.ts"
 
-const migrateOn = (server: FakeCockroachDb, placement: Placement = PLACEMENT): Promise<Migrated> =>
-  migrate(server.session(), { cluster: "c", placement })
+const migrateOn = (server: FakeCockroachDb, regionConfig: RegionConfig = REGION_CONFIG): Promise<Migrated> =>
+  migrate(server.session(), { cluster: "c", regionConfig })
 
 /** What an agent does at its start, and then in the background. */
-const start = async (server: FakeCockroachDb, placement: Placement = PLACEMENT): Promise<Placed> => {
-  await migrateOn(server, placement)
-  return await place(server.session(), placement, "if-due")
+const start = async (server: FakeCockroachDb, regionConfig: RegionConfig = REGION_CONFIG): Promise<Configured> => {
+  await migrateOn(server, regionConfig)
+  return await configure(server.session(), regionConfig, "if-due")
 }
 
 const serverWith = (changes: Partial<FakeCockroachDb>): FakeCockroachDb => Object.assign(new FakeCockroachDb(), changes)
@@ -35,30 +35,30 @@ describe("a new CockroachDB database", () => {
     assert.lengthOf(server.changes, 15)
   })
 
-  it("is placed once, and records the text that older agents expect", async () => {
+  it("is configured once, and records the text that older agents expect", async () => {
     const server = new FakeCockroachDb()
-    const placement = { ...PLACEMENT, secondary: "us-west-2" }
-    assert.deepStrictEqual(await start(server, placement), {
-      placement: { kind: "applied" },
+    const regionConfig = { ...REGION_CONFIG, secondary: "us-west-2" }
+    assert.deepStrictEqual(await start(server, regionConfig), {
+      regionConfig: { kind: "applied" },
       logTtl: { kind: "applied" }
     })
     assert.deepStrictEqual([server.primary, server.secondary], ["us-east-1", "us-west-2"])
     assert.deepStrictEqual(globalTables(server), ["migrations", "database_identity"])
-    assert.strictEqual(server.recordedPlacement, "home us-east-1; regions us-east-1, us-west-2, eu-west-1")
+    assert.strictEqual(server.recordedConfig, "home us-east-1; regions us-east-1, us-west-2, eu-west-1")
     server.changes.length = 0
-    await start(server, placement)
-    await place(server.session(), placement, "always")
+    await start(server, regionConfig)
+    await configure(server.session(), regionConfig, "always")
     assert.deepStrictEqual(server.changes, [])
   })
 
   it("in two regions keeps the goal that two regions allow", async () => {
     const server = new FakeCockroachDb()
-    const { placement } = await start(server, { regions: PLACEMENT.regions.slice(0, 2), home: "us-west-2" })
-    assert.deepStrictEqual([placement.kind, server.primary, server.goal], ["applied", "us-west-2", "zone"])
+    const { regionConfig } = await start(server, { regions: REGION_CONFIG.regions.slice(0, 2), home: "us-west-2" })
+    assert.deepStrictEqual([regionConfig.kind, server.primary, server.goal], ["applied", "us-west-2", "zone"])
   })
 })
 
-describe("a placement", () => {
+describe("a region configuration", () => {
   for (const sql of [
     /PRIMARY REGION/,
     /ADD REGION.*eu-west-1/,
@@ -69,25 +69,25 @@ describe("a placement", () => {
   ]) {
     it.each(["57014", "57P01"])(`that fails with %s at ${sql.source} is finished by the next attempt`, async (code) => {
       const server = serverWith({ fault: { sql, code } })
-      assert.strictEqual((await start(server)).placement.kind, "failed")
-      assert.strictEqual(server.recordedPlacement, "")
+      assert.strictEqual((await start(server)).regionConfig.kind, "failed")
+      assert.strictEqual(server.recordedConfig, "")
       server.fault = undefined
-      assert.strictEqual((await place(server.session(), PLACEMENT, "if-due")).placement.kind, "applied")
-      assert.deepStrictEqual([server.goal, server.regions], ["region", PLACEMENT.regions])
+      assert.strictEqual((await configure(server.session(), REGION_CONFIG, "if-due")).regionConfig.kind, "applied")
+      assert.deepStrictEqual([server.goal, server.regions], ["region", REGION_CONFIG.regions])
     })
   }
 
   it.each(["42501", "XXC02"])("that is refused with %s does not prevent the tables", async (code) => {
     const server = serverWith({ fault: { sql: /ALTER DATABASE/, code } })
-    assert.strictEqual((await start(server)).placement.kind, "refused")
+    assert.strictEqual((await start(server)).regionConfig.kind, "refused")
     assert.isTrue(server.tables.has("progress"))
   })
 
   it("does not start if the cluster has other region names, and suggests the mapping", async () => {
-    const clusterRegions = PLACEMENT.regions.map((region) => `aws-${region}`)
+    const clusterRegions = REGION_CONFIG.regions.map((region) => `aws-${region}`)
     const server = serverWith({ clusterRegions })
     assert.match(
-      whyOf((await start(server)).placement),
+      whyOf((await start(server)).regionConfig),
       /has no region us-east-1, .*set metadata\.regions: \{ us-east-1: aws-us-east-1, us-west-2: aws-us-west-2, /
     )
     assert.isUndefined(server.primary)
@@ -106,9 +106,9 @@ describe("a placement", () => {
   it("adds a secondary region later, and can swap it with the primary region", async () => {
     const server = new FakeCockroachDb()
     await start(server)
-    await start(server, { ...PLACEMENT, secondary: "us-west-2" })
+    await start(server, { ...REGION_CONFIG, secondary: "us-west-2" })
     assert.strictEqual(server.secondary, "us-west-2")
-    await start(server, { ...PLACEMENT, home: "us-west-2", secondary: "us-east-1" })
+    await start(server, { ...REGION_CONFIG, home: "us-west-2", secondary: "us-east-1" })
     assert.deepStrictEqual([server.primary, server.secondary], ["us-west-2", "us-east-1"])
   })
 
@@ -118,7 +118,7 @@ describe("a placement", () => {
     server.primary = "eu-west-1"
     await start(server)
     assert.strictEqual(server.primary, "eu-west-1")
-    await place(server.session(), PLACEMENT, "always")
+    await configure(server.session(), REGION_CONFIG, "always")
     assert.strictEqual(server.primary, "us-east-1")
   })
 })
@@ -126,7 +126,7 @@ describe("a placement", () => {
 describe("a CockroachDB that locks new tables", () => {
   it("gets unlocked tables, which older agents can alter too", async () => {
     const server = serverWith({ locksNewTables: true })
-    assert.strictEqual((await start(server)).placement.kind, "applied")
+    assert.strictEqual((await start(server)).regionConfig.kind, "applied")
     assert.isFalse([...server.tables.values()].some(({ isLocked }) => isLocked))
     assert.isFalse(server.changes.some((sql) => sql.includes("schema_locked")))
   })
@@ -136,7 +136,7 @@ describe("a CockroachDB that locks new tables", () => {
     for (const name of ["migrations", "database_identity", "commit_log", "checkpoints", "missing_copies"]) {
       server.tables.set(name, { definition: "", isLocked: true, isGlobal: false })
     }
-    assert.deepStrictEqual(await start(server), { placement: { kind: "applied" }, logTtl: { kind: "applied" } })
+    assert.deepStrictEqual(await start(server), { regionConfig: { kind: "applied" }, logTtl: { kind: "applied" } })
     assert.include(server.tables.get("checkpoints")!.definition, "checkpoints_sizes")
     assert.include(server.tables.get("missing_copies")!.definition, "is_damaged")
     assert.lengthOf(globalTables(server), 2)
@@ -144,10 +144,10 @@ describe("a CockroachDB that locks new tables", () => {
 })
 
 describe("the commit log's gc.ttlseconds", () => {
-  it("is set by a later attempt after a refusal, which does not affect the placement", async () => {
+  it("is set by a later attempt after a refusal, which does not affect the region configuration", async () => {
     const server = serverWith({ fault: { sql: /CONFIGURE ZONE/, code: "0A000" } })
-    const { placement, logTtl } = await start(server)
-    assert.deepStrictEqual([placement.kind, logTtl.kind], ["applied", "refused"])
+    const { regionConfig, logTtl } = await start(server)
+    assert.deepStrictEqual([regionConfig.kind, logTtl.kind], ["applied", "refused"])
     server.fault = undefined
     await start(server)
     assert.strictEqual(server.logTtlSeconds, 600)
@@ -157,7 +157,7 @@ describe("the commit log's gc.ttlseconds", () => {
     const server = new FakeCockroachDb()
     await start(server)
     server.logTtlSeconds = 14_400
-    await place(server.session(), PLACEMENT, "always")
+    await configure(server.session(), REGION_CONFIG, "always")
     assert.strictEqual(server.logTtlSeconds, 14_400)
   })
 })

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { dialectOf } from "#backends/metadata/postgres/dialect.ts"
 import { MIGRATIONS } from "#backends/metadata/postgres/migrations.ts"
-import { NO_REGIONS, placementText, regionStatements } from "#backends/metadata/postgres/region-config.ts"
+import { NO_REGIONS, regionConfigText, regionStatements } from "#backends/metadata/postgres/region-config.ts"
 import { parserOf } from "#backends/metadata/postgres/types.ts"
 
 describe("a server's version", () => {
@@ -66,7 +66,7 @@ describe("what CockroachDB is told of regions", () => {
   })
 
   it("is noted in words that change with what was said", () => {
-    assert.notStrictEqual(placementText(three), placementText({ ...three, home: "east" }))
-    assert.notStrictEqual(placementText(three), placementText({ ...three, regions: ["east", "west"] }))
+    assert.notStrictEqual(regionConfigText(three), regionConfigText({ ...three, home: "east" }))
+    assert.notStrictEqual(regionConfigText(three), regionConfigText({ ...three, regions: ["east", "west"] }))
   })
 })

@@ -1,19 +1,19 @@
 /**
- * Goal: a running agent finishes an interrupted placement, and reports the survival goal that the database really has.
- * Method: the watch on the test clock, against a model of the server (fake-cockroachdb.ts).
+ * Goal: a running agent finishes an interrupted region configuration, and reports the survival goal that the database
+ * really has. Method: the watch on the test clock, against a model of the server (fake-cockroachdb.ts).
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { migrate } from "#backends/metadata/postgres/migrator.ts"
-import { PlacementWatch } from "#backends/metadata/postgres/region-config-watch.ts"
-import { place, readDatabaseRegions } from "#backends/metadata/postgres/configure-regions.ts"
+import { RegionConfigWatch } from "#backends/metadata/postgres/region-config-watch.ts"
+import { configure, readDatabaseRegions } from "#backends/metadata/postgres/configure-regions.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
-import { FakeCockroachDb, PLACEMENT } from "./fake-cockroachdb.ts"
+import { FakeCockroachDb, REGION_CONFIG } from "./fake-cockroachdb.ts"
 
-const { placementReadMs, placementReadFailuresMax, placementRetryMs, placementRetryMaxMs } = metadataStoreLimits
+const { regionsReadMs, regionsReadFailuresMax, regionsRetryMs, regionsRetryMaxMs } = metadataStoreLimits
 const NOT_SURVIVING = "database.not_region_tolerant"
 
 const call = <A>(work: () => Promise<A>): Effect.Effect<A, MetadataError> =>
@@ -26,14 +26,14 @@ const call = <A>(work: () => Promise<A>): Effect.Effect<A, MetadataError> =>
 const settle = Effect.promise(() => new Promise((resolve) => void setImmediate(resolve)))
 const advance = (ms: number): Effect.Effect<unknown> => Effect.andThen(TestClock.adjust(ms), settle)
 
-const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], mayPlace = true) {
+const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"], mayConfigure = true) {
   const server = Object.assign(new FakeCockroachDb(), { fault })
-  yield* call(() => migrate(server.session(), { cluster: "c", placement: PLACEMENT }))
+  yield* call(() => migrate(server.session(), { cluster: "c", regionConfig: REGION_CONFIG }))
   const logs = new LogCollector()
-  const { run, survival } = new PlacementWatch({
-    wanted: PLACEMENT,
+  const { run, survival } = new RegionConfigWatch({
+    wanted: REGION_CONFIG,
     read: call(() => readDatabaseRegions(server.session().run)),
-    place: mayPlace ? call(() => place(server.session(), PLACEMENT, "if-due")) : undefined
+    configure: mayConfigure ? call(() => configure(server.session(), REGION_CONFIG, "if-due")) : undefined
   })
   assert.isUndefined(survival().actual)
   yield* Effect.forkScoped(Effect.provide(run, logs.layer), { startImmediately: true })
@@ -42,25 +42,25 @@ const startAgent = Effect.fnUntraced(function* (fault: FakeCockroachDb["fault"],
 })
 
 describe("an agent on CockroachDB", () => {
-  it.effect("reports a half-finished placement once, and finishes it without a restart", () =>
+  it.effect("reports a half-finished region configuration once, and finishes it without a restart", () =>
     Effect.gen(function* () {
       const { server, logs, survival } = yield* startAgent({ sql: /ADD REGION/, code: "57014" })
       assert.deepInclude(survival().actual, { goal: "zone", regions: ["us-east-1"] })
       assert.include(survival().why, "57014")
-      yield* advance(placementRetryMs)
+      yield* advance(regionsRetryMs)
       assert.deepStrictEqual(logs.events("Error"), [NOT_SURVIVING])
       assert.lengthOf(logs.events("Warn"), 1)
       server.fault = undefined
-      yield* advance(2 * placementRetryMs)
+      yield* advance(2 * regionsRetryMs)
       assert.deepStrictEqual([survival().actual?.goal, survival().why], ["region", undefined])
     })
   )
 
-  it.effect("retries a refused placement slowly, so that a later GRANT takes effect", () =>
+  it.effect("retries a refused region configuration slowly, so that a later GRANT takes effect", () =>
     Effect.gen(function* () {
       const { server } = yield* startAgent({ sql: /ALTER DATABASE/, code: "42501" })
       server.fault = undefined
-      yield* advance(placementRetryMaxMs - 1)
+      yield* advance(regionsRetryMaxMs - 1)
       assert.isUndefined(server.goal)
       yield* advance(1)
       assert.strictEqual(server.goal, "region")
@@ -72,7 +72,7 @@ describe("an agent on CockroachDB", () => {
       const { server, logs, survival } = yield* startAgent(undefined)
       assert.deepStrictEqual(logs.events("Error"), [])
       server.goal = "zone"
-      yield* advance(placementRetryMaxMs)
+      yield* advance(regionsRetryMaxMs)
       assert.deepStrictEqual([server.goal, survival().actual?.goal], ["zone", "zone"])
       assert.deepStrictEqual(logs.events("Error"), [NOT_SURVIVING])
     })
@@ -82,9 +82,9 @@ describe("an agent on CockroachDB", () => {
     Effect.gen(function* () {
       const { server, survival } = yield* startAgent(undefined)
       server.fault = { sql: /SHOW DATABASES/, code: "57014" }
-      for (let failures = 0; failures < placementReadFailuresMax; failures += 1) {
+      for (let failures = 0; failures < regionsReadFailuresMax; failures += 1) {
         assert.strictEqual(survival().actual?.goal, "region")
-        yield* advance(placementReadMs)
+        yield* advance(regionsReadMs)
       }
       assert.isUndefined(survival().actual)
       assert.include(survival().why, "57014")

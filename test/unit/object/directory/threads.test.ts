@@ -28,7 +28,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectBytes } from "#core/ports/object-store.ts"
 import { useManualTimers } from "../../../support/manual-timers.ts"
 import { until } from "../../../support/until.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 
 const cleanups: Array<() => void> = []
 const openPipes: Array<number> = []
@@ -258,68 +258,68 @@ describe("messages and memory", () => {
   })
 })
 
-describe("leased buffers", () => {
-  const leaseOf = (text: string): Buffer => bufferPool.lease(text.length).fill(text)
+describe("pooled buffers", () => {
+  const pooledCopyOf = (text: string): Buffer => bufferPool.allocate(text.length).fill(text)
 
-  it("a put writes leased and ordinary chunks in order, although the caller releases its lease at once", async () => {
+  it("a put writes pooled and ordinary chunks in order, although the caller releases its buffer at once", async () => {
     const bucket = makeBucket()
-    const leasedBytes = watchLeases()
-    const lease = leaseOf("345")
-    const chunks = [Buffer.from("1"), Buffer.from("2"), lease, Buffer.alloc(0), lease.subarray(2), Buffer.from("6")]
+    const allocatedBytes = watchBuffers()
+    const pooled = pooledCopyOf("345")
+    const chunks = [Buffer.from("1"), Buffer.from("2"), pooled, Buffer.alloc(0), pooled.subarray(2), Buffer.from("6")]
     const threads = makeThreads(bucket, { work: "put" })
     const left = threads.put({ key: "k", chunks, mode: "if-absent" }, callOf<void>().call)
-    bufferPool.release(lease)
+    bufferPool.release(pooled)
     await left
     assert.strictEqual(readFileSync(join(bucket.directory, "k"), "utf8"), "1234556")
-    assert.strictEqual(leasedBytes(), 0)
+    assert.strictEqual(allocatedBytes(), 0)
   })
 
-  it("a put copies ordinary chunks when the pool has no lease for them", async () => {
+  it("a put copies ordinary chunks when the pool has no room for them", async () => {
     const bucket = makeBucket()
-    vi.spyOn(bufferPool, "lease").mockImplementation((bytes) => Buffer.allocUnsafeSlow(bytes))
+    vi.spyOn(bufferPool, "allocate").mockImplementation((bytes) => Buffer.allocUnsafeSlow(bytes))
     const chunks = [Buffer.alloc(3, "a")]
     await makeThreads(bucket, { work: "put" }).put({ key: "k", chunks, mode: "if-absent" }, callOf<void>().call)
     assert.deepStrictEqual([readFileSync(join(bucket.directory, "k"), "utf8"), String(chunks[0])], ["aaa", "aaa"])
   })
 
-  it("a get reads into the caller's lease if the bytes fit, and into a new buffer otherwise", async () => {
+  it("a get reads into the caller's buffer if the bytes fit, and into a new buffer otherwise", async () => {
     const bucket = makeBucket()
     writeFileSync(join(bucket.directory, "k"), "body")
     const threads = makeThreads(bucket)
-    const [large, small] = [leaseOf("......"), leaseOf("...")]
+    const [large, small] = [pooledCopyOf("......"), pooledCopyOf("...")]
     const { bytes } = (await getting(threads, "k", large).outcome).answer!
     assert.deepStrictEqual([String(bytes), String(large), bytes.buffer === large.buffer], ["body", "body..", true])
     assert.deepStrictEqual([await textOf(getting(threads, "k", small)), String(small)], ["body", "..."])
     assert.strictEqual(await textOf(getting(threads, "k", Buffer.alloc(10))), "body")
-    for (const lease of [large, small]) bufferPool.release(lease)
+    for (const pooled of [large, small]) bufferPool.release(pooled)
   })
 
-  it("an abandoned get retains its lease until the thread has responded", async () => {
+  it("an abandoned get retains its buffer until the thread has responded", async () => {
     const bucket = makeBucket()
     const letGo = hangingObject(bucket, "hanging")
     const threads = makeThreads(bucket)
-    const leasedBytes = watchLeases()
-    const into = leaseOf("....")
+    const allocatedBytes = watchBuffers()
+    const into = pooledCopyOf("....")
     const hanging = getting(threads, "hanging", into)
     threads.giveUp(hanging.call)
     bufferPool.release(into)
-    assert.isAbove(leasedBytes(), 0)
+    assert.isAbove(allocatedBytes(), 0)
     letGo()
     await hanging.left
-    assert.strictEqual(leasedBytes(), 0)
+    assert.strictEqual(allocatedBytes(), 0)
   })
 
   it("a released buffer is rejected without using up a slot, and a crashed thread releases its buffers", async () => {
     const bucket = makeBucket()
     const workerUrl = program(bucket, 'parentPort.on("message", () => process.exit(1))')
     const threads = makeThreads(bucket, { workerUrl, callsMax: 1 })
-    const leasedBytes = watchLeases()
-    const [released, into] = [leaseOf("...."), leaseOf("....")]
+    const allocatedBytes = watchBuffers()
+    const [released, into] = [pooledCopyOf("...."), pooledCopyOf("....")]
     bufferPool.release(released)
     assert.match(await getting(threads, "k", released).left.then(String, String), /after its last release/)
     const get = getting(threads, "k", into)
     bufferPool.release(into)
     assert.match(String((await get.outcome).failure?.cause), /thread failed/)
-    assert.strictEqual(leasedBytes(), 0)
+    assert.strictEqual(allocatedBytes(), 0)
   })
 })

@@ -1,5 +1,6 @@
 // The list of lost offsets is exact and short, the command prints it, and a read_committed fetch ends its gap in time.
-// The tests use a log state whose runs are all in memory. test/integration/placements/abandon.test.ts covers index pages.
+// The tests use a log state whose runs are all in memory. test/integration/placements/abandon.test.ts covers index
+// pages.
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { planCached } from "#core/fetch/fetch-plan.ts"

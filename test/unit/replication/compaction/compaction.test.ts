@@ -16,7 +16,7 @@ import { buildMarker } from "#core/records/transaction-marker.ts"
 import { CODEC_GZIP, CODEC_NONE } from "#core/records/codec-id.ts"
 import { type Compaction, makeCompaction } from "#replication/compaction/compaction.ts"
 import { nextStepOf } from "#replication/move/move-step.ts"
-import { leaseTarget } from "#replication/rewrite/rewrite-jobs.ts"
+import { allocateTarget } from "#replication/rewrite/rewrite-jobs.ts"
 import { type OutputDraft, type RewriteTools } from "#replication/rewrite/rewrite-kind.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../../support/limits.ts"
@@ -147,7 +147,7 @@ const outputsOf = Effect.fnUntraced(function* (agent: Compaction, log: Partition
   const outputs: Array<Buffer> = []
   for (const piece of pieces) {
     const chunks = log.within(piece.baseOffset, piece.nextOffset).map(({ bytes }) => bytes)
-    const kept = yield* clean(piece, chunks, yield* leaseTarget(piece.inputBytes))
+    const kept = yield* clean(piece, chunks, yield* allocateTarget(piece.inputBytes))
     outputs.push(Buffer.concat(kept.map(({ batches }) => batches)))
   }
   return outputs

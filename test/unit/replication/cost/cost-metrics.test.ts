@@ -28,8 +28,8 @@ describe("an agent's cost", () => {
       const { metrics, observed } = observedMetrics()
       const opened = ["near", "far"].map((bucket) => InstrumentedStore.make(MemoryStore.make({ bucket })))
       const [near, far] = opened.map(({ counters }) => counters)
-      const forwarded = { far: { forwardedBytesSent: 0 } }
-      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened, forwarded).pipe(
+      const relayed = { far: { relayedBytesSent: 0 } }
+      yield* observeCost("east", [bucketOf("near", "east"), bucketOf("far", "west")], opened, relayed).pipe(
         Effect.provideService(Metrics, metrics)
       )
       const told = (name: ObservedName, bucket: string, kind: string): number =>
@@ -41,7 +41,7 @@ describe("an agent's cost", () => {
       near!.head.requests += 500
       near!.put.bytes += GIB
       far!.put.bytes += GIB / 2
-      forwarded.far.forwardedBytesSent += GIB / 2
+      relayed.far.relayedBytesSent += GIB / 2
       yield* TestClock.adjust(60_000)
       assert.closeTo(told("costDollars", "near", "put"), 0.005, 1e-12)
       assert.closeTo(told("costDollars", "near", "get"), 0.0004, 1e-12)

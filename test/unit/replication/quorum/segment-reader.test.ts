@@ -15,7 +15,7 @@ import { type ObjectStore } from "#core/ports/object-store.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 import { type World, makeAddress, makeWorld, missingBuckets, timed } from "./quorum-world.ts"
 
 const BYTES = Buffer.from(Array.from({ length: 1_000 }, (_, index) => (index * 7) % 256))
@@ -78,23 +78,23 @@ describe("the buffers of a read", () => {
         { kind: "truncate", bytes: 9 },
         { kind: "hang", when: "after" }
       ]
-      const leasedBytes = watchLeases()
+      const allocatedBytes = watchBuffers()
       for (const fault of faults) {
         const world = yield* makeWorld()
         const address = yield* stored(world)
         world.buckets[0]!.plan.add({ operation: "get", fault })
         const bytes = yield* (yield* timed(world.store.read(address, RANGE, isSound))).exit
         assert.isTrue(isSound(bytes))
-        assert.isAbove(leasedBytes(), 0)
+        assert.isAbove(allocatedBytes(), 0)
         bufferPool.release(bytes)
-        assert.strictEqual(leasedBytes(), 0, fault.kind)
+        assert.strictEqual(allocatedBytes(), 0, fault.kind)
       }
     })
   )
 
   it.effect("are released if a hedge ends while a slow check rejects the first copy", () =>
     Effect.gen(function* () {
-      const leasedBytes = watchLeases()
+      const allocatedBytes = watchBuffers()
       const world = yield* makeWorld()
       const address = yield* stored(world, ["b1", "b2"])
       world.buckets[0]!.plan.add({ operation: "get", fault: { kind: "delay", ms: limits.readHedgeDelayMs + 10 } })
@@ -105,7 +105,7 @@ describe("the buffers of a read", () => {
       assert.isTrue(isSound(bytes))
       assert.deepStrictEqual([readsOf(world, "b1").readsCorrupt, readsOf(world, "b3")], [1, NO_READS])
       bufferPool.release(bytes)
-      assert.strictEqual(leasedBytes(), 0)
+      assert.strictEqual(allocatedBytes(), 0)
     })
   )
 
@@ -128,11 +128,11 @@ describe("the buffers of a read", () => {
 
   it.effect("are released if the caller's check throws", () =>
     Effect.gen(function* () {
-      const leasedBytes = watchLeases()
+      const allocatedBytes = watchBuffers()
       const world = yield* makeWorld()
       const { exit } = yield* timed(world.store.read(yield* stored(world), RANGE, () => assert.fail("a defect")))
       assert.isTrue(Exit.hasDies(exit))
-      assert.strictEqual(leasedBytes(), 0)
+      assert.strictEqual(allocatedBytes(), 0)
     })
   )
 })

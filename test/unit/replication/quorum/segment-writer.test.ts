@@ -14,7 +14,7 @@ import { type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { QuorumNotReached } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type World, type WorldBucket, holds, makeAddress, makeWorld, missingBuckets, timed } from "./quorum-world.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 
 const CHUNKS = [Buffer.from("head"), Buffer.alloc(1_000, 7), Buffer.from("tail")]
 const BYTES = Buffer.concat(CHUNKS)
@@ -118,19 +118,19 @@ describe("a write to three regions", () => {
     )
   }
 
-  it.effect.each(["slow", "hang"] as const)("retains leased chunks until the last copy has ended (%s)", (third) =>
+  it.effect.each(["slow", "hang"] as const)("retains pooled chunks until the last copy has ended (%s)", (third) =>
     Effect.gen(function* () {
       const world = yield* makeWorld()
       world.buckets.forEach((each, index) => setMode(each, index === 2 ? third : "ok", index))
-      const leasedBytes = watchLeases()
-      const body = bufferPool.lease(10).fill(1)
+      const allocatedBytes = watchBuffers()
+      const body = bufferPool.allocate(10).fill(1)
       const writing = yield* Effect.forkChild(world.store.write(yield* makeAddress, [body]))
       yield* TestClock.adjust(20)
       assert.isTrue(Exit.isSuccess(yield* Fiber.await(writing)))
       bufferPool.release(body)
       assert.deepStrictEqual(body, Buffer.alloc(10, 1), "the third copy is still being written")
       yield* TestClock.adjust(limits.putStuckMs)
-      assert.strictEqual(leasedBytes(), 0)
+      assert.strictEqual(allocatedBytes(), 0)
     })
   )
 

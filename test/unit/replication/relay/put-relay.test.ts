@@ -1,7 +1,7 @@
 /**
- * Goal: a forwarded PUT lets the author send its command earlier, never weakens the quorum, and costs little if the
+ * Goal: a relayed PUT lets the author send its command earlier, never weakens the quorum, and costs little if the
  * sequencer's agent fails. That agent accepts only valid PUTs, within its limits.
- * Method: a forwarder and a PUT server on the test clock, joined by a link that the test controls. The author is in r2,
+ * Method: a relay and a PUT server on the test clock, joined by a link that the test controls. The author is in r2,
  * and its PUTs take 65 ms to r1, where the sequencer is, 5 ms to r2 and 140 ms to r3.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -15,14 +15,14 @@ import { PeerPut } from "#core/peer/api/10013-peer-put.ts"
 import { PeerError } from "#core/peer/peer-error.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { makePutHandler } from "#core/peer/peer-puts.ts"
-import { type ForwardedPut } from "#core/ports/relayed-puts.ts"
+import { type RelayedPut } from "#core/ports/relayed-puts.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import * as Forwarder from "#replication/relay/put-relay.ts"
-import { bucketToForward } from "#replication/relay/relay-choice.ts"
-import { forwardingLimits } from "#replication/relay/limits.ts"
+import * as PutRelay from "#replication/relay/put-relay.ts"
+import { bucketToRelay } from "#replication/relay/relay-choice.ts"
+import { relayLimits } from "#replication/relay/limits.ts"
 import * as PutServer from "#replication/relay/put-server.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { withLimits } from "../../../support/limits.ts"
@@ -40,7 +40,7 @@ const startServer = Effect.fnUntraced(function* (isEnabled = true) {
   const sets = new Map([["quorum", { ...SET, buckets: [...SET.buckets] }]])
   const options = { buckets: world.buckets.map(({ bucket }) => bucket), bucketSets: sets, region: "r1", isEnabled }
   const server = yield* Effect.provideService(PutServer.make(options), QuorumStatus, world.status)
-  const put = Effect.fnUntraced(function* (changes: Partial<ForwardedPut> = {}) {
+  const put = Effect.fnUntraced(function* (changes: Partial<RelayedPut> = {}) {
     const address = yield* makeAddress
     const segment = changes.segment ?? SEGMENT
     const request = { key: segmentKey(address), bucket: "b1", crc: crc32c(segment), segment, ...changes }
@@ -107,7 +107,7 @@ describe("the sequencer's agent", () => {
     )
   }
 
-  it.effect("refuses every PUT if forwarding is turned off", () =>
+  it.effect("refuses every PUT if relaying is turned off", () =>
     Effect.gen(function* () {
       const { put } = yield* startServer(false)
       assert.strictEqual((yield* put()).kind(), "refused")
@@ -116,7 +116,7 @@ describe("the sequencer's agent", () => {
 
   it.effect("counts a hanging PUT against its limit until the PUT is stuck, even if the author has left", () =>
     Effect.gen(function* () {
-      yield* withLimits({ forwardedBytesInFlight: forwardingLimits.forwardedBytesCharged })
+      yield* withLimits({ relayedBytesInFlight: relayLimits.relayedBytesCharged })
       const { home, put } = yield* startServer()
       home.plan.add({ times: 1, fault: { kind: "hang", when: "before" } })
       yield* Fiber.interrupt((yield* put()).fiber)
@@ -128,7 +128,7 @@ describe("the sequencer's agent", () => {
 
   it.effect("limits the rate of small PUTs too", () =>
     Effect.gen(function* () {
-      yield* withLimits({ forwardedBytesPerSecond: 2 * forwardingLimits.forwardedBytesCharged })
+      yield* withLimits({ relayedBytesPerSecond: 2 * relayLimits.relayedBytesCharged })
       const { put } = yield* startServer()
       const kinds = [(yield* put()).kind(), (yield* put()).kind(), (yield* put()).kind()]
       yield* TestClock.adjust(500)
@@ -152,14 +152,14 @@ const startAuthor = Effect.fnUntraced(function* (isEnabled = true) {
     /** If true, the sequencer's agent performs the PUT, but its response never arrives. */
     isSilent: false,
     pings: 0,
-    request: (api: unknown, body: ForwardedPut, { timeoutMs }: { readonly timeoutMs: number }) => {
+    request: (api: unknown, body: RelayedPut, { timeoutMs }: { readonly timeoutMs: number }) => {
       if (api !== PeerPut) return Effect.sync(() => link.pings++)
       const response = Effect.tap(handle(body), link.isSilent ? Effect.never : Effect.sleep(PUT_MS[0]!))
       return Effect.timeoutOrElse(response, { duration: timeoutMs, orElse: () => Effect.fail(timedOut) })
     }
   }
   const options = { buckets: [], bucketSets: new Map([["quorum", SET]]), region: "r2", isEnabled, shard: 0 }
-  const path = yield* Forwarder.make(options).pipe(
+  const path = yield* PutRelay.make(options).pipe(
     Effect.provideService(SegmentStore, world.store),
     Effect.provideService(QuorumStatus, world.status),
     Effect.provideService(CommitLog, { state }),
@@ -195,8 +195,8 @@ describe("an author outside the sequencer's region", () => {
       // A direct PUT would now be reported as missing.
       world.buckets[0]!.plan.add({ fault: DENIED })
       assert.deepEqual(yield* write(), { isEarly: true, sentMs: 5, quorumMs: 65, quorum: ["b1", "b2"], missing: [] })
-      assert.strictEqual(world.status.counters.buckets["b1"]!.forwardedBytesSent, SEGMENT.length)
-      assert.strictEqual(remote.world.status.counters.buckets["b1"]!.forwardedBytesStored, SEGMENT.length)
+      assert.strictEqual(world.status.counters.buckets["b1"]!.relayedBytesSent, SEGMENT.length)
+      assert.strictEqual(remote.world.status.counters.buckets["b1"]!.relayedBytesStored, SEGMENT.length)
     })
   )
 
@@ -208,7 +208,7 @@ describe("an author outside the sequencer's region", () => {
       assert.deepEqual(yield* write(), { isEarly: true, sentMs: 5, quorumMs: 140, quorum: ["b2", "b3"], missing: [] })
       link.isSilent = false
       assert.isFalse((yield* write()).isEarly)
-      yield* TestClock.adjust(forwardingLimits.forwardingAvoidMs)
+      yield* TestClock.adjust(relayLimits.relayAvoidMs)
       assert.isTrue((yield* write()).isEarly)
     })
   )
@@ -219,7 +219,7 @@ describe("an author outside the sequencer's region", () => {
       remote.home.plan.add({ fault: DENIED })
       world.buckets[2]!.plan.add({ times: 1, fault: DENIED })
       assert.deepInclude(yield* write(), { isEarly: true, quorumMs: 130, quorum: ["b1", "b2"], missing: ["b3"] })
-      yield* TestClock.adjust(forwardingLimits.forwardingAvoidMs)
+      yield* TestClock.adjust(relayLimits.relayAvoidMs)
       world.buckets[0]!.plan.add({ fault: DENIED })
       assert.deepInclude(yield* write(), { isEarly: true, quorum: ["b2", "b3"], missing: ["b1"] })
     })
@@ -246,13 +246,13 @@ describe("an author outside the sequencer's region", () => {
     })
   )
 
-  it.effect("has no faster path if forwarding is turned off", () =>
+  it.effect("has no faster path if relaying is turned off", () =>
     Effect.map(startAuthor(false), ({ path }) => assert.isUndefined(path))
   )
 
   it.effect("writes directly while it has no connection, and opens one", () =>
     Effect.gen(function* () {
-      yield* withLimits({ forwardingPingMs: 60_000 })
+      yield* withLimits({ relayPingMs: 60_000 })
       const { link, write } = yield* startAuthor()
       link.state = "down"
       assert.deepEqual([(yield* write()).isEarly, link.pings], [false, 1])
@@ -260,13 +260,13 @@ describe("an author outside the sequencer's region", () => {
   )
 })
 
-describe("the choice to forward a PUT", () => {
+describe("the choice to relay a PUT", () => {
   const choose = (putMs: ReadonlyArray<number | undefined>, changes = {}, suspended = "") => {
     const buckets = putMs.map((ms, index) => {
       const name = `b${index + 1}`
       return { name, region: `r${index + 1}`, putMs: ms, writes: name === suspended ? "suspended" : "healthy" } as const
     })
-    return bucketToForward({ ...SET, buckets: buckets.map(({ name }) => name), ...changes }, buckets, "r1")?.name
+    return bucketToRelay({ ...SET, buckets: buckets.map(({ name }) => name), ...changes }, buckets, "r1")?.name
   }
 
   it("requires that the rest of a quorum is measurably faster than the bucket of the sequencer's region", () => {

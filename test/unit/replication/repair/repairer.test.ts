@@ -16,7 +16,7 @@ import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { LogCollector } from "../../../support/log-collector.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 import { type World, agentIn, holds, makeAddress, missingBuckets, peersOf } from "../quorum/quorum-world.ts"
 import { bucketOf, lay, pass, start } from "./repair-world.ts"
 
@@ -48,18 +48,18 @@ describe("a copy that is missing", () => {
     })
   )
 
-  it.effect("is held in a lease while it is written, and the lease is released afterwards", () =>
+  it.effect("is held in a pooled buffer while it is written, and the buffer is released afterwards", () =>
     Effect.gen(function* () {
       const { world, begin } = yield* start()
       const { key, bytes } = yield* lay(world, { present: ["b1", "b2"], missing: ["b3"] })
       bucketOf(world, "b3").plan.add({ operation: "put", times: 1, fault: { kind: "delay", ms: 1_000 } })
-      const leasedBytes = watchLeases()
+      const allocatedBytes = watchBuffers()
       yield* begin
       yield* pass(500)
-      assert.isAtLeast(leasedBytes(), bytes.length)
+      assert.isAtLeast(allocatedBytes(), bytes.length)
       yield* pass(2_000)
       assert.isTrue(yield* holds(bucketOf(world, "b3"), key, bytes))
-      assert.strictEqual(leasedBytes(), 0)
+      assert.strictEqual(allocatedBytes(), 0)
     })
   )
 

@@ -162,7 +162,7 @@ export class PlannedRewrite {
   readonly #readElsewhere = (segment: SegmentRef, { offset, length }: Record<"offset" | "length", number>) =>
     Effect.sync(() => {
       const bytes = this.inputs.objects.get(segmentKey(segment))!.subarray(offset, offset + length)
-      return copyChunks([bytes], (size) => bufferPool.lease(size))
+      return copyChunks([bytes], (size) => bufferPool.allocate(size))
     })
 }
 

@@ -7,7 +7,7 @@ import { ThreadPool } from "#backends/threads/thread-pool.ts"
 import { inBackground, Workers } from "#core/ports/workers.ts"
 import { rewriteLimits } from "#replication/rewrite/limits.ts"
 import { untilEffect } from "../../../support/until.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 import { PlannedRewrite, RELEASED_DIGESTS } from "./planned-rewrite.ts"
 
 const program = new URL("../../../../bin/agent/worker.ts", import.meta.url)
@@ -18,7 +18,7 @@ it.effect.each([
   ["compact", 6]
 ] as const)("retries a %s plan on a new thread, and writes the bytes of released agents", ([kind, stopAt]) =>
   Effect.gen(function* () {
-    const leasedBytes = watchLeases()
+    const allocatedBytes = watchBuffers()
     const pool = new ThreadPool({ program, threadsMax: { foreground: 0, background: 1 }, onLoss: () => {} })
     yield* Effect.addFinalizer(() => Effect.sync(() => pool.close()))
     const real = makeWorkers(pool)
@@ -38,6 +38,6 @@ it.effect.each([
     yield* Effect.retry(Effect.andThen(TestClock.adjust(rewriteLimits.rewritePatienceMs), work), { times: 1 })
     assert.equal(rewrite.digest, RELEASED_DIGESTS[kind])
     assert.isAbove(pool.threads[0]!.busyMs, 0)
-    yield* untilEffect("all buffers are released", () => leasedBytes() === 0)
+    yield* untilEffect("all buffers are released", () => allocatedBytes() === 0)
   })
 )

@@ -12,7 +12,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { inspectSegment } from "#core/segment/segment-inspect.ts"
 import { rewriteLimits } from "#replication/rewrite/limits.ts"
 import { withLimits } from "../../../support/limits.ts"
-import { watchLeases } from "../../../support/watch-buffers.ts"
+import { watchBuffers } from "../../../support/watch-buffers.ts"
 import { PlannedRewrite, RELEASED_DIGESTS } from "./planned-rewrite.ts"
 
 /** Runs jobs inline, and replaces the call with the number `faultAt` by `fault`. */
@@ -42,10 +42,10 @@ const fakeWorkers = (faultAt = -1, fault: Effect.Effect<never, WorkerLost> = Eff
   return { counts, provide: Effect.provideService(Workers, workers) }
 }
 
-/** Fails the test unless all buffers that it has leased are released at its end. */
+/** Fails the test unless all buffers that it has allocated are released at its end. */
 const expectNoLeak = Effect.suspend(() => {
-  const leasedBytes = watchLeases()
-  return Effect.addFinalizer(() => Effect.sync(() => assert.equal(leasedBytes(), 0)))
+  const allocatedBytes = watchBuffers()
+  return Effect.addFinalizer(() => Effect.sync(() => assert.equal(allocatedBytes(), 0)))
 })
 
 const countCalls = Effect.fnUntraced(function* (kind: "merge" | "compact") {

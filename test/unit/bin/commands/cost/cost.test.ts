@@ -110,10 +110,10 @@ const reported = (report: CostReport | string): CostReport => {
 }
 
 describe("the load of running agents", () => {
-  it("attributes the bytes of a forwarded PUT to its author's region", () => {
+  it("attributes the bytes of a relayed PUT to its author's region", () => {
     const readingOf = (region: string, direction: string, segments: number): Reading => {
-      const forwarded = `meridian_forwarded_put_bytes_total{bucket="b0",direction="${direction}"} ${segments * MIB}`
-      return lookAt(segments, `${metricsOf(region, region, 3 * segments)}${forwarded}\n`)
+      const relayed = `meridian_forwarded_put_bytes_total{bucket="b0",direction="${direction}"} ${segments * MIB}`
+      return lookAt(segments, `${metricsOf(region, region, 3 * segments)}${relayed}\n`)
     }
     const readings = (segments: number) => [readingOf("east", "stored", segments), readingOf("west", "sent", segments)]
     const { load } = computeLoad(readings(0), readings(1))

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "vitest"
 import { inspectSurvival, type Inspection } from "#backends/metadata/postgres/inspection.ts"
 import { inspectionText, problemOf, weaknessOf } from "../../../../../bin/commands/metadata/check.ts"
-import { FakeCockroachDb, PLACEMENT } from "../../../metadata/postgres/fake-cockroachdb.ts"
+import { FakeCockroachDb, REGION_CONFIG } from "../../../metadata/postgres/fake-cockroachdb.ts"
 
 const inspectionOf = (version: number, changes: Partial<Inspection> = {}): Inspection => ({
   version: "PostgreSQL 15.4",
@@ -23,7 +23,7 @@ const inspectionOf = (version: number, changes: Partial<Inspection> = {}): Inspe
 
 const onCockroachDb = async (version: number, state: Partial<FakeCockroachDb>): Promise<Inspection> => {
   const { run } = Object.assign(new FakeCockroachDb(), state).session()
-  return inspectionOf(version, { survival: await inspectSurvival(run, PLACEMENT) })
+  return inspectionOf(version, { survival: await inspectSurvival(run, REGION_CONFIG) })
 }
 
 describe("metadata check", () => {
@@ -35,7 +35,12 @@ describe("metadata check", () => {
   })
 
   it("shows CockroachDB's regions and goal", async () => {
-    const placed = { regions: PLACEMENT.regions, primary: "us-east-1", secondary: "us-west-2", goal: "region" } as const
+    const placed = {
+      regions: REGION_CONFIG.regions,
+      primary: "us-east-1",
+      secondary: "us-west-2",
+      goal: "region"
+    } as const
     const found = await onCockroachDb(5, placed)
     assert.isUndefined(weaknessOf(found))
     assert.include(
@@ -44,7 +49,7 @@ describe("metadata check", () => {
     )
   })
 
-  it("does not pass a half-finished placement, or a goal that it cannot read", async () => {
+  it("does not pass a half-finished region configuration, or a goal that it cannot read", async () => {
     const half = await onCockroachDb(5, { regions: ["us-east-1"], primary: "us-east-1", goal: "zone" })
     assert.match(inspectionText(half, undefined), /but it is not configured to survive .*metadata migrate/)
     assert.include(weaknessOf(await onCockroachDb(5, { fault: { sql: /SHOW DATA/, code: "57014" } })), "unknown")

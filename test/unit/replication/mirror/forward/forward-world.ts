@@ -215,7 +215,7 @@ export const makeForwardWorld = Effect.fnUntraced(function* ({ bytesMax = 1_000_
     const batches = [partition, andPartition ?? []].flat().map((index): SegmentBatch => {
       const summary = idempotent(producerId, producerEpoch, baseSequence)
       const bytes = buildBatch({ ...summary, timestampMs: NOW_MS, records: [{ key: null, value: null }] })
-      const batch = bufferPool.lease(bytes.length)
+      const batch = bufferPool.allocate(bytes.length)
       bytes.copy(batch)
       return { topicId: TOPIC, partition: index, timestampType: "create", batch, summary }
     })

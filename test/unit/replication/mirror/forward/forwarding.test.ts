@@ -228,14 +228,14 @@ describe("a promotion", () => {
   it.effect("keeps a partition's order if an earlier request also waits for another partition", () =>
     Effect.gen(function* () {
       const { produce, pass, outcomes, mirror } = yield* withKnownProducer
-      const { leasedBytes } = bufferPool.counters
+      const { allocatedBytes } = bufferPool.counters
       mirror.hold()
       produce(1, { andPartition: 1 })
       produce(2)
       mirror.promote()
       yield* pass(forwardCheckMs)
       assert.deepStrictEqual(outcomes, ["accepted 1", "accepted 2"])
-      assert.strictEqual(bufferPool.counters.leasedBytes, leasedBytes)
+      assert.strictEqual(bufferPool.counters.allocatedBytes, allocatedBytes)
     })
   )
 

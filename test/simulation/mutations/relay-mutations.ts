@@ -1,11 +1,11 @@
-/** Mutations of forwarded PUTs and early commands. */
+/** Mutations of relayed PUTs and early commands. */
 import { amplifier, WITHOUT_FAULTS, withProducers } from "./amplifiers.ts"
 import { type Mutation } from "./mutation.ts"
 
 const HELD_COMMANDS = "core/log/sequencer/held-commands.ts"
 const SUBMITTER = "core/log/sequencer/submitter.ts"
 const PUT_SERVER = "replication/relay/put-server.ts"
-const FORWARDER = "replication/relay/put-relay.ts"
+const RELAY = "replication/relay/put-relay.ts"
 
 /**
  * Some guards matter only if several faults coincide within one round trip. These edits cause such faults for some of
@@ -18,7 +18,7 @@ const COPY_FORGOTTEN = amplifier({
   replace: `  if (set === undefined || ${IS_UNLUCKY}(segment.segmentId)) return undefined\n`
 })
 const WRITE_FAILS = amplifier({
-  file: FORWARDER,
+  file: RELAY,
   find: "onSuccess: ({ ackedBuckets }) => ackedBuckets,",
   replace: `onSuccess: ({ ackedBuckets }) => (${IS_UNLUCKY}(address.segmentId) ? undefined : ackedBuckets),`
 })
@@ -28,14 +28,14 @@ const REPORT_LOST = amplifier({
   replace: `if (${IS_UNLUCKY}(segmentId) || !held.isEarly ||`
 })
 const HALF_ARE_DIRECT = amplifier({
-  file: FORWARDER,
+  file: RELAY,
   find: 'route?.link.state === "connected"',
   replace: 'route?.link.state === "connected" && /[0-7]$/.test(address.segmentId)'
 })
-/** A producer whose agent forwards its PUTs, and has several of its segments in flight. */
+/** A producer whose agent relays its PUTs, and has several of its segments in flight. */
 const BUSY_AND_REMOTE = { region: "eu-west-1", partitions: 1, pauseMs: 60, acks: -1 } as const
 
-export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
+export const RELAY_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "early-command-not-held",
     doc: "the sequencer commits an early command without waiting for its quorum",
@@ -46,12 +46,12 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "first.command"
       }
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["durable-before-log"]
   },
   {
-    name: "forwarded-copy-counts-at-once",
-    doc: "a forwarded copy counts towards the quorum before its bucket has acknowledged it",
+    name: "relayed-copy-counts-at-once",
+    doc: "a relayed copy counts towards the quorum before its bucket has acknowledged it",
     edits: [
       {
         file: PUT_SERVER,
@@ -60,7 +60,7 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
           "  budget.tryReserve(bytes)\n  server.stored.set(put.key, { bucket: bucket.name, segmentBytes: put.segment.length })\n"
       }
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["durable-before-log"]
   },
   {
@@ -74,7 +74,7 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
       WITHOUT_FAULTS,
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: false, countsUnknown: false })
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["fenced", "order"]
   },
   {
@@ -88,7 +88,7 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
       },
       WRITE_FAILS
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["definite-failure"]
   },
   {
@@ -101,12 +101,12 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
       WITHOUT_FAULTS,
       withProducers({ ...BUSY_AND_REMOTE, isIdempotent: true, countsUnknown: true })
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["fenced", "order"]
   },
   {
-    name: "forwarded-bytes-not-checked",
-    doc: "a forwarded segment has a wrong bit, and the receiver writes it without checking its CRC",
+    name: "relayed-bytes-not-checked",
+    doc: "a relayed segment has a wrong bit, and the receiver writes it without checking its CRC",
     edits: [
       {
         file: PUT_SERVER,
@@ -114,7 +114,7 @@ export const FORWARDING_MUTATIONS: ReadonlyArray<Mutation> = [
         replace: "  put.segment[put.segment.length - 1]! ^= 1\n"
       }
     ],
-    scenario: "forwarding",
+    scenario: "relay",
     caughtBy: ["written-once"]
   }
 ]
