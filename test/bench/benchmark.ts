@@ -80,3 +80,9 @@ export function randomBatch(records: number): Buffer {
   const values = Array.from({ length: records }, () => randomFillSync(Buffer.alloc(recordBytes)))
   return buildBatch({ records: values.map((value) => ({ key: null, value })), timestampMs: Date.now() })
 }
+
+/** The CPU time that the calling thread has used. */
+export const threadCpuMs = (): number => {
+  const { user, system } = process.threadCpuUsage()
+  return (user + system) / 1_000
+}

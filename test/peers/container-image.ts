@@ -9,11 +9,10 @@
 import { spawnSync } from "node:child_process"
 import { existsSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs"
 import { delimiter, dirname, join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { isInstalled, run } from "./child-process.ts"
+import { repository } from "../support/repository.ts"
 
-const root = fileURLToPath(new URL("../..", import.meta.url))
-const DOCKERFILE = join(root, "terraform/image/Dockerfile")
+const DOCKERFILE = join(repository, "terraform/image/Dockerfile")
 const BASE = /^FROM .*?(\S+) AS build$/m.exec(readFileSync(DOCKERFILE, "utf8"))![1]!
 /** npm installs all development tools, which takes half a minute, or several minutes on a busy machine. */
 const BUILD_MS = 900_000
@@ -66,7 +65,7 @@ export async function buildImage(dir: string, architecture: Architecture): Promi
   const how = ["--isolation=chroot", "--pull-never", "--format=docker", `--platform=linux/${architecture}`]
   // buildah 1.28 does not set BUILDPLATFORM itself.
   how.push(`--build-arg=BUILDPLATFORM=linux/${OWN_ARCHITECTURE}`)
-  await buildah("build", ...how, ...mounts, "--file", DOCKERFILE, "--tag", "meridian", root)
+  await buildah("build", ...how, ...mounts, "--file", DOCKERFILE, "--tag", "meridian", repository)
   const pushed = join(dir, "pushed")
   await buildah("push", "--disable-compression=false", "meridian", `dir:${pushed}`)
   await buildah("rmi", "--all", "--force")

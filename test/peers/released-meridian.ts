@@ -18,9 +18,10 @@ import {
 } from "node:fs"
 import { rm } from "node:fs/promises"
 import { dirname, join } from "node:path"
-import { fileURLToPath, pathToFileURL } from "node:url"
+import { pathToFileURL } from "node:url"
 import { build } from "esbuild"
 import { isInstalled, run } from "./child-process.ts"
+import { repository } from "../support/repository.ts"
 
 /** The release that writes format level 1. */
 export const RELEASED_COMMIT = "61978b49fb9e1a29cb952927d5274347518233a6"
@@ -29,14 +30,13 @@ export const FORMAT_4_COMMIT = "1fd4e1a067027a8af008ca0fe52c4842ebdcf072"
 /** The release that writes format level 5: version 0.3.0. */
 export const FORMAT_5_COMMIT = "fab56b2037f11cfd32b355bf405015c855c162f7"
 
-const root = fileURLToPath(new URL("../..", import.meta.url))
-const cache = join(root, "node_modules", ".cache")
+const cache = join(repository, "node_modules", ".cache")
 const buildDeadlineMs = 120_000
 
 /** Returns the reason why the release cannot be built, or undefined if it can. */
 export async function releasedMeridianMissing(): Promise<string | undefined> {
   if (!isInstalled("git") || !isInstalled("tar")) return "git or tar is missing: apt-get install git tar"
-  const asked = run("git", ["cat-file", "-e", `${RELEASED_COMMIT}^{commit}`], { deadlineMs: 10_000, cwd: root })
+  const asked = run("git", ["cat-file", "-e", `${RELEASED_COMMIT}^{commit}`], { deadlineMs: 10_000, cwd: repository })
   return await asked.then(
     () => undefined,
     () => `this checkout has no history with commit ${RELEASED_COMMIT.slice(0, 7)}: make a full clone`
@@ -60,7 +60,7 @@ export async function releasedMeridian(
   const aside = mkdtempSync(join(cache, ".meridian-"))
   try {
     const archive = join(aside, "sources.tar")
-    const options = { deadlineMs: buildDeadlineMs, cwd: root }
+    const options = { deadlineMs: buildDeadlineMs, cwd: repository }
     await run("git", ["archive", "--output", archive, commit], options)
     await run("tar", ["-xf", archive, "-C", aside], options)
     rmSync(archive)
@@ -85,7 +85,7 @@ export async function presentMeridian(
   const place = mkdtempSync(join(cache, ".meridian-"))
   onEnd(async () => await rm(place, { recursive: true, force: true }))
   for (const name of ["bin", "core", "backends", "regions", "replication", "package.json", "package-lock.json"]) {
-    cpSync(join(root, name), join(place, name), { recursive: true })
+    cpSync(join(repository, name), join(place, name), { recursive: true })
   }
   await buildBundle(place, limits)
   return join(place, "dist", "meridian.mjs")

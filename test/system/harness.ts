@@ -10,7 +10,6 @@
 import { randomUUID } from "node:crypto"
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { Admin } from "@platformatic/kafka"
 import {
   endOutage,
@@ -26,6 +25,7 @@ import { type LimitName } from "../support/limits.ts"
 import { until } from "../support/until.ts"
 import { type Agent, agentAt } from "./cluster-agent.ts"
 import { type Against } from "./requirements.ts"
+import { repository } from "../support/repository.ts"
 
 export interface ClusterOptions {
   readonly agentsPerRegion?: number
@@ -83,7 +83,6 @@ export interface Cluster {
 }
 
 const regions = PLAYGROUND_REGIONS.length
-const root = fileURLToPath(new URL("../..", import.meta.url))
 const buildDeadlineMs = 120_000
 const readyDeadlineMs = 60_000
 const deathDeadlineMs = 10_000
@@ -223,7 +222,7 @@ async function launch(
   const startedAtMs = performance.now()
   const running =
     options.by === "npm"
-      ? start("npm", ["start", "--", ...flags], { ...settings, cwd: root })
+      ? start("npm", ["start", "--", ...flags], { ...settings, cwd: repository })
       : start(process.execPath, [program, "playground", ...flags], { ...settings, cwd: options.cwd ?? process.cwd() })
   await until("the playground says that it is ready", readyDeadlineMs, () => {
     if (!running.isRunning()) throw new Error(`the playground ended:\n${tailOf(settings.logFile)}`)
@@ -236,7 +235,7 @@ async function launch(
 }
 
 /** The entry point that runs from the sources. Only this one is affected by `limitsEnv`. */
-export const sources = join(root, "bin", "meridian.ts")
+export const sources = join(repository, "bin", "meridian.ts")
 
 export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOptions = ""): Record<string, string> {
   const preload = new URL("changed-limits.ts", import.meta.url).href
@@ -244,12 +243,14 @@ export function limitsEnv(limits: NonNullable<ClusterOptions["limits"]>, nodeOpt
 }
 
 /** The bundle, which runs without the launcher. */
-export const bundle = join(root, "dist", "meridian.mjs")
+export const bundle = join(repository, "dist", "meridian.mjs")
 
 /** Any call of the launcher rebuilds a stale bundle. After one such call, tests can start the bundle directly. */
 let built: Promise<unknown> | undefined
 export async function build(): Promise<void> {
-  built ??= run(process.execPath, [join(root, "bin", "meridian.mjs"), "--version"], { deadlineMs: buildDeadlineMs })
+  built ??= run(process.execPath, [join(repository, "bin", "meridian.mjs"), "--version"], {
+    deadlineMs: buildDeadlineMs
+  })
   await built
 }
 

@@ -1,12 +1,10 @@
 /** Runs vitest on some test files as one system test. It prints the counts, and names each test that fails. */
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { run } from "../peers/child-process.ts"
 import { findSkips } from "../skips.mjs"
 import { type Context } from "./system-test.ts"
-
-const root = fileURLToPath(new URL("../..", import.meta.url))
+import { repository } from "../support/repository.ts"
 
 interface Report {
   readonly numPassedTests: number
@@ -40,10 +38,15 @@ export interface VitestRun {
 export async function runVitest(context: Context, options: VitestRun): Promise<void> {
   const report = join(context.dir, "report.json")
   const { config = "test/vitest.servers.config.ts", files, exclude = [], flags = [], env, deadlineMs } = options
-  const args = [join(root, "node_modules/vitest/vitest.mjs"), "run", "--config", config, ...files, ...flags]
+  const args = [join(repository, "node_modules/vitest/vitest.mjs"), "run", "--config", config, ...files, ...flags]
   args.push(...exclude.map((file) => `--exclude=${file}`))
   args.push("--reporter=./test/runner/quiet-reporter.ts", "--reporter=json", `--outputFile=${report}`)
-  const { code, stdout, stderr } = await run(process.execPath, args, { deadlineMs, cwd: root, env, exitCodes: [0, 1] })
+  const { code, stdout, stderr } = await run(process.execPath, args, {
+    deadlineMs,
+    cwd: repository,
+    env,
+    exitCodes: [0, 1]
+  })
   const { numPassedTests, numFailedTests, numPendingTests, testResults } = JSON.parse(
     readFileSync(report, "utf8")
   ) as Report

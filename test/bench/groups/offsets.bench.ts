@@ -19,6 +19,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { agentOf, makeWorld } from "../../unit/log/log-harness.ts"
 import { type Figures, isMet, median, printTable, quantile, rounded } from "../benchmark.ts"
 import { load } from "./groups.bench.ts"
+import { usedBytes } from "../../support/collect-garbage.ts"
 
 const startMs = 1_790_000_000_000
 const partitionsPerTopic = 100
@@ -92,20 +93,6 @@ function commitAll(state: MutableLogState, groups: number, offsets: number, roun
     timed.push(settle(state, commands, startMs + round * 1_000 + first))
   }
   return timed
-}
-
-async function usedBytes(): Promise<number> {
-  const collect = (globalThis as { readonly gc?: () => void }).gc
-  if (collect === undefined) throw new Error("the measurement needs --expose-gc")
-  let last = Number.POSITIVE_INFINITY
-  for (let unchanged = 0; unchanged < 3;) {
-    collect()
-    await new Promise((resolve) => setTimeout(resolve, 20))
-    const { heapUsed, arrayBuffers } = process.memoryUsage()
-    unchanged = Math.abs(last - heapUsed - arrayBuffers) < 2_000 ? unchanged + 1 : 0
-    last = heapUsed + arrayBuffers
-  }
-  return last
 }
 
 async function memoryOf(groups: number, offsets: number): Promise<Figures> {

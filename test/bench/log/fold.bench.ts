@@ -22,6 +22,7 @@ import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Figures, median, printTable, rounded } from "../benchmark.ts"
+import { usedBytes } from "../../support/collect-garbage.ts"
 
 const partitionCount = 10_000
 const startMs = 1_790_000_000_000
@@ -40,21 +41,6 @@ function logState(state: MutableLogState, commands: Parameters<typeof decide>[1]
 
 function createTopic(state: MutableLogState, id: string, name: string, partitions: number): void {
   logState(state, [{ kind: "create-topic", topicId: id, name, partitions, configs: [] }], startMs)
-}
-
-/** V8 frees buffers some time after a garbage collection, so this repeats until the usage is stable. */
-async function usedBytes(): Promise<number> {
-  const collect = (globalThis as { readonly gc?: () => void }).gc
-  if (collect === undefined) throw new Error("the measurement needs --expose-gc")
-  let last = Number.POSITIVE_INFINITY
-  for (let unchanged = 0; unchanged < 3;) {
-    collect()
-    await new Promise((resolve) => setTimeout(resolve, 20))
-    const { heapUsed, arrayBuffers } = process.memoryUsage()
-    unchanged = Math.abs(last - heapUsed - arrayBuffers) < 2_000 ? unchanged + 1 : 0
-    last = heapUsed + arrayBuffers
-  }
-  return last
 }
 
 /** Measures the memory per idle partition, for one topic of 10,000 partitions and for 10,000 topics of one each. */

@@ -13,7 +13,7 @@ import { makeShareWriter, planShares } from "#core/log/upkeep/window-pages.ts"
 import { type WindowParts } from "#core/log/upkeep/window.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, runOf, settle, stateWithTopic } from "../../unit/log/log-builders.ts"
-import { type BenchmarkOptions, type Figures, printTable, rounded } from "../benchmark.ts"
+import { type BenchmarkOptions, type Figures, printTable, rounded, threadCpuMs } from "../benchmark.ts"
 
 /** A window has about 200,000 runs if the agents have 1 GiB, and 1,000,000 if they have 4 GiB. */
 const WINDOWS = [
@@ -41,21 +41,16 @@ const stateWith = (partitions: number, runs: number): MutableLogState => {
   return state
 }
 
-const threadMs = (): number => {
-  const { user, system } = process.threadCpuUsage()
-  return (user + system) / 1_000
-}
-
 /** Returns the work's result, its CPU time, and the longest CPU time for which it kept other fibers waiting. */
 const measure = Effect.fnUntraced(function* <A, E>(work: Effect.Effect<A, E>) {
-  const startMs = threadMs()
+  const startMs = threadCpuMs()
   const fiber = yield* Effect.forkChild(work)
   let sliceMs = 0
-  for (let beforeMs = startMs; fiber.pollUnsafe() === undefined; beforeMs = threadMs()) {
+  for (let beforeMs = startMs; fiber.pollUnsafe() === undefined; beforeMs = threadCpuMs()) {
     yield* Effect.yieldNow
-    sliceMs = Math.max(sliceMs, threadMs() - beforeMs)
+    sliceMs = Math.max(sliceMs, threadCpuMs() - beforeMs)
   }
-  return { result: yield* fiber.pollUnsafe()!, cpuMs: threadMs() - startMs, sliceMs }
+  return { result: yield* fiber.pollUnsafe()!, cpuMs: threadCpuMs() - startMs, sliceMs }
 })
 
 const measureWindow = Effect.fnUntraced(function* (state: MutableLogState) {

@@ -18,7 +18,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { applyRow, checkedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { collectGarbage } from "../../support/collect-garbage.ts"
-import { type Figures, printTable, rounded } from "../benchmark.ts"
+import { type Figures, printTable, rounded, threadCpuMs } from "../benchmark.ts"
 
 interface Case {
   readonly topics: number
@@ -36,15 +36,10 @@ const SEGMENTS_PER_ENTRY = 12
 const WINDOWS = 3
 const RECORDS_PER_BATCH = 16
 
-const cpuMs = (): number => {
-  const { user, system } = process.threadCpuUsage()
-  return (user + system) / 1_000
-}
-
 function timed<A>(work: () => A): { readonly value: A; readonly ms: number } {
-  const startMs = cpuMs()
+  const startMs = threadCpuMs()
   const value = work()
-  return { value, ms: cpuMs() - startMs }
+  return { value, ms: threadCpuMs() - startMs }
 }
 
 function timeSlices<A>(start: () => Generator<void, A>): { value: A; totalMs: number; longestMs: number } {

@@ -9,8 +9,7 @@ import { DYNAMIC_CONFIGS } from "#core/config/broker-config.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
 import { DRAWS } from "../faults/generate.ts"
 import { COMMANDS, CONFIGS, EFFECTS, FAULTS, FEATURE_NAMES, FEATURES } from "./registry.ts"
-
-const ROOT = join(import.meta.dirname, "../../..")
+import { repository } from "../../support/repository.ts"
 
 const assertRegistered = (table: object, names: Iterable<string>): void =>
   assert.deepEqual(Object.keys(table).sort(), [...new Set(names)].sort(), "update test/simulation/swarm/registry.ts")
@@ -22,7 +21,7 @@ const commandsBelow = ({ name, subcommands }): ReadonlyArray<string> => {
 
 it("registers every command of the program", async () => {
   const modules = await Promise.all(
-    globSync("bin/commands/*/flags.ts", { cwd: ROOT }).map((file) => import(join(ROOT, file)))
+    globSync("bin/commands/*/flags.ts", { cwd: repository }).map((file) => import(join(repository, file)))
   )
   const commands = modules
     .flatMap((module) => Object.values<any>(module))
@@ -39,7 +38,7 @@ it("registers every config that Meridian adds to Kafka's", () => {
 })
 
 it("registers every kind of log effect", () => {
-  const [table] = /^const KINDS = \{[^}]*\}/m.exec(readFileSync(join(ROOT, "core/log/format/entry.ts"), "utf8"))!
+  const [table] = /^const KINDS = \{[^}]*\}/m.exec(readFileSync(join(repository, "core/log/format/entry.ts"), "utf8"))!
   assertRegistered(
     EFFECTS,
     Array.from(table.matchAll(/([\w-]+)"?: \d+/g), ([, kind]) => kind!)

@@ -9,18 +9,17 @@ import { strict as assert } from "node:assert"
 import { once } from "node:events"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { installKafka, javaArguments } from "../../peers/apache-kafka/installation.ts"
 import { toolClass } from "../../peers/apache-kafka/kafka.ts"
 import { stop } from "../../peers/child-process.ts"
 import { startInOwnNetwork } from "../../peers/own-network.ts"
 import { build } from "../harness.ts"
 import { type Context } from "../system-test.ts"
+import { repository } from "../../support/repository.ts"
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
 const KAFKA_TOOLS = ["acls", "configs", "console-consumer", "console-producer", "server-start", "storage", "topics"]
 
-export const readPage = (name: string): string => readFileSync(join(root, "docs", name), "utf8")
+export const readPage = (name: string): string => readFileSync(join(repository, "docs", name), "utf8")
 
 export const shellBlocksOf = (markdown: string): string[] =>
   [...markdown.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block]) => block!)
@@ -42,7 +41,7 @@ export async function runPageCommands({ dir, onEnd }: Context, [start, ...others
   ]
   let printed = ""
   const shell = startInOwnNetwork("sh", ["-ec", script.join("\n"), "sh", dir], {
-    cwd: root,
+    cwd: repository,
     logFile: join(dir, "commands.log"),
     onStdout: (text) => void (printed += text)
   })

@@ -23,14 +23,13 @@ import {
 } from "node:fs"
 import { homedir, tmpdir } from "node:os"
 import { delimiter, dirname, join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { type User, run, start, stop } from "../../peers/child-process.ts"
 import { until } from "../../support/until.ts"
 import { freePorts } from "../harness.ts"
 import { recordThroughRegions } from "../workload/record-through-regions.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
+import { repository } from "../../support/repository.ts"
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
 /** The user "nobody", which has these ids on common Linux systems. */
 const otherUser: User = { uid: 65_534, gid: 65_534 }
 /** Node takes about 187 MiB of this, and the bundle about 20 MiB. */
@@ -100,7 +99,7 @@ function findNodes(dir: string): readonly [oldest: Node, newest: Node] {
 
 async function pack(dir: string): Promise<string> {
   const { stdout } = await run("npm", ["pack", "--silent", "--pack-destination", dir], {
-    cwd: root,
+    cwd: repository,
     deadlineMs: installDeadlineMs
   })
   return join(dir, stdout.toString().trim().split("\n").at(-1) ?? "")
@@ -108,29 +107,19 @@ async function pack(dir: string): Promise<string> {
 
 /** Commits the current working tree to a new repository, and returns its path. */
 async function snapshot(dir: string): Promise<string> {
-  const repository = join(dir, "repository")
+  const gitDir = join(dir, "repository")
   const git = async (cwd: string, ...args: readonly string[]): Promise<Buffer> =>
     (await run("git", args, { cwd, deadlineMs: installDeadlineMs })).stdout
-  const files = await git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+  const files = await git(repository, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
   for (const file of files.toString().split("\0")) {
-    if (file === "" || !existsSync(join(root, file))) continue
-    mkdirSync(dirname(join(repository, file)), { recursive: true })
-    cpSync(join(root, file), join(repository, file), { recursive: true, verbatimSymlinks: true })
+    if (file === "" || !existsSync(join(repository, file))) continue
+    mkdirSync(dirname(join(gitDir, file)), { recursive: true })
+    cpSync(join(repository, file), join(gitDir, file), { recursive: true, verbatimSymlinks: true })
   }
-  await git(repository, "init", "--quiet")
-  await git(repository, "add", "--all")
-  await git(
-    repository,
-    "-c",
-    "user.name=test",
-    "-c",
-    "user.email=test@localhost",
-    "commit",
-    "--quiet",
-    "-m",
-    "snapshot"
-  )
-  return repository
+  await git(gitDir, "init", "--quiet")
+  await git(gitDir, "add", "--all")
+  await git(gitDir, "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "-m", "snapshot")
+  return gitDir
 }
 
 /**

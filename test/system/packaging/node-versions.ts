@@ -8,7 +8,6 @@ import { strict as assert } from "node:assert"
 import { createHash } from "node:crypto"
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { TESTED_RANGES } from "../../../bin/launcher/node-versions.mjs"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { run, start, stop } from "../../peers/child-process.ts"
@@ -17,8 +16,8 @@ import { until } from "../../support/until.ts"
 import { build, freePorts } from "../harness.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import { agentArguments } from "../../support/agent-process.ts"
+import { repository } from "../../support/repository.ts"
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
 const STEP_MS = 60_000
 const REGIONS = ["east", "west", "north"]
 const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
@@ -41,13 +40,15 @@ export const nodeVersions: SystemTest = {
 async function installWithoutNode(folder: string): Promise<string> {
   await build()
   for (const name of ["package.json", "dist", "bin/meridian.mjs", "bin/launcher"]) {
-    cpSync(join(root, name), join(folder, name), { recursive: true })
+    cpSync(join(repository, name), join(folder, name), { recursive: true })
   }
-  const { dependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { dependencies: object }
+  const { dependencies } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8")) as {
+    dependencies: object
+  }
   for (const name of Object.keys(dependencies)) {
     const link = join(folder, "node_modules", name)
     mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(join(root, "node_modules", name), link)
+    symlinkSync(join(repository, "node_modules", name), link)
   }
   return join(folder, "bin/meridian.mjs")
 }

@@ -6,7 +6,7 @@ import { spawn, spawnSync } from "node:child_process"
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { assert, describe, it } from "vitest"
-import { repository } from "./meridian-process.ts"
+import { repository } from "../../support/repository.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 interface Bundle {

@@ -7,7 +7,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, utimesSync, w
 import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { until } from "../../support/until.ts"
-import { repository } from "./meridian-process.ts"
+import { repository } from "../../support/repository.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 /** Takes its time to end. */

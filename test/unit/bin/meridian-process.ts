@@ -1,9 +1,7 @@
 /** Runs `meridian …` for tests as users do, through bin/run.mjs. `runMeridian` kills a process that takes too long. */
 import { type ChildProcess, spawn } from "node:child_process"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
-
-export const repository = fileURLToPath(new URL("../../..", import.meta.url))
+import { repository } from "../../support/repository.ts"
 
 /** The test commands build this file before they start any test. */
 export const bundle = join(repository, "dist", "meridian.mjs")

@@ -8,7 +8,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { until } from "../../support/until.ts"
-import { repository } from "./meridian-process.ts"
+import { repository } from "../../support/repository.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const COUNTER = `

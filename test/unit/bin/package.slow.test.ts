@@ -6,7 +6,8 @@ import { spawnSync } from "node:child_process"
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs"
 import { join } from "node:path"
 import { assert, describe, it } from "vitest"
-import { repository, runMeridian } from "./meridian-process.ts"
+import { repository } from "../../support/repository.ts"
+import { runMeridian } from "./meridian-process.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const manifest = JSON.parse(readFileSync(join(repository, "package.json"), "utf8")) as {

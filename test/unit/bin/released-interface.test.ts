@@ -8,7 +8,8 @@ import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { deploymentInputs } from "../../goldens/interface/deployment.ts"
 import { documentProblems } from "../../goldens/interface/documents.ts"
 import { commandsIn, offered, type Offered } from "../../goldens/interface/offered.ts"
-import { repository, runMeridian } from "./meridian-process.ts"
+import { repository } from "../../support/repository.ts"
+import { runMeridian } from "./meridian-process.ts"
 
 let present: Offered
 beforeAll(async () => {

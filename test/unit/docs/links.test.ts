@@ -4,15 +4,14 @@
  */
 import { existsSync, globSync, readFileSync } from "node:fs"
 import { dirname, join, normalize } from "node:path"
-import { fileURLToPath } from "node:url"
 import { assert, describe, it } from "vitest"
+import { repository } from "../../support/repository.ts"
 
-const root = fileURLToPath(new URL("../../..", import.meta.url))
 const FOLDERS = "{backends,bin,core,docs,regions,replication,terraform}"
 const PAGES = ["*.md", `${FOLDERS}/**/*.md`, "test/**/*.md"]
 const README_CHARACTERS_MAX = 6_000
 
-const read = (file: string) => readFileSync(join(root, file), "utf8")
+const read = (file: string) => readFileSync(join(repository, file), "utf8")
 const proseOf = (page: string) => read(page).replaceAll(/^```.*?^```/gms, "")
 
 /** Returns the relative links of a page, each as a path from the root with its anchor. */
@@ -32,12 +31,14 @@ const anchorsOf = (page: string) =>
 
 const isBroken = (link: string) => {
   const [file, anchor] = link.split("#") as [string, string?]
-  if (!existsSync(join(root, file))) return true
+  if (!existsSync(join(repository, file))) return true
   return anchor !== undefined && file.endsWith(".md") && !anchorsOf(file).includes(anchor)
 }
 
 const brokenLinks = (patterns: string[], findLinks: (file: string) => string[]) => {
-  const links = globSync(patterns, { cwd: root }).flatMap((file) => findLinks(file).map((link) => ({ file, link })))
+  const links = globSync(patterns, { cwd: repository }).flatMap((file) =>
+    findLinks(file).map((link) => ({ file, link }))
+  )
   assert.isAbove(links.length, 10)
   return links.filter(({ link }) => isBroken(link)).map(({ file, link }) => `${file}: ${link}`)
 }
@@ -54,7 +55,7 @@ describe("links", () => {
 })
 
 describe("paths in code spans", () => {
-  const spans = globSync(PAGES, { cwd: root }).flatMap((page) =>
+  const spans = globSync(PAGES, { cwd: repository }).flatMap((page) =>
     Array.from(proseOf(page).matchAll(/`([^`]+)`/g), ([, path]) => ({ page, path: path! }))
   )
 
@@ -68,13 +69,13 @@ describe("paths in code spans", () => {
   it("exist if they start with a top-level folder", () => {
     const fromRoot = /^(backends|bin|core|docs|regions|replication|terraform|test)\/[\w./-]+$/
     assert.deepEqual(
-      missingPaths(fromRoot, (path) => existsSync(join(root, path))),
+      missingPaths(fromRoot, (path) => existsSync(join(repository, path))),
       []
     )
   })
 
   it("match the end of a file's path if they name a TypeScript file", () => {
-    const files = globSync([`${FOLDERS}/**/*.ts`, "test/**/*.ts"], { cwd: root })
+    const files = globSync([`${FOLDERS}/**/*.ts`, "test/**/*.ts"], { cwd: repository })
     assert.deepEqual(
       missingPaths(/^\w[\w./-]*\.ts$/, (path) => files.some((file) => `/${file}`.endsWith(`/${path}`))),
       []
@@ -94,14 +95,14 @@ describe("the README", () => {
   })
 
   it("links to every task page, and stays short", () => {
-    assert.includeMembers(linksOf("README.md"), globSync("docs/*.md", { cwd: root }))
+    assert.includeMembers(linksOf("README.md"), globSync("docs/*.md", { cwd: repository }))
     assert.isAtMost(read("README.md").length, README_CHARACTERS_MAX)
   })
 })
 
 describe("the index of the manual", () => {
   it("links to every page", () => {
-    const pages = globSync(["docs/*.md", "docs/*/*.md"], { cwd: root })
+    const pages = globSync(["docs/*.md", "docs/*/*.md"], { cwd: repository })
     assert.includeMembers(["docs/README.md", ...linksOf("docs/README.md")], pages)
   })
 })

@@ -6,22 +6,21 @@ import { spawnSync } from "node:child_process"
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join, relative } from "node:path"
-import { fileURLToPath } from "node:url"
 import { assert, describe, it } from "vitest"
+import { repository } from "../../support/repository.ts"
 
-const ROOT = fileURLToPath(new URL("../../..", import.meta.url))
-const read = (path: string): string => readFileSync(join(ROOT, path), "utf8")
+const read = (path: string): string => readFileSync(join(repository, path), "utf8")
 
 /** Lints the probes, which are lines of code by path. Returns `path:line` for each line that a `no-restricted-…` rule rejects. */
 const rejectedLines = (probes: ReadonlyMap<string, ReadonlyArray<string>>): ReadonlySet<string> => {
   const cwd = mkdtempSync(join(tmpdir(), "meridian-lint-"))
   try {
-    copyFileSync(join(ROOT, ".oxlintrc.json"), join(cwd, ".oxlintrc.json"))
+    copyFileSync(join(repository, ".oxlintrc.json"), join(cwd, ".oxlintrc.json"))
     for (const [path, lines] of probes) {
       mkdirSync(dirname(join(cwd, path)), { recursive: true })
       writeFileSync(join(cwd, path), lines.join("\n"))
     }
-    const oxlint = [join(ROOT, "node_modules/oxlint/bin/oxlint"), "--format=unix"]
+    const oxlint = [join(repository, "node_modules/oxlint/bin/oxlint"), "--format=unix"]
     const { stdout } = spawnSync(process.execPath, oxlint, { cwd, encoding: "utf8", maxBuffer: 2 ** 26 })
     return new Set(Array.from(stdout.matchAll(/^([^:\n]+:\d+):.*no-restricted-/gm), ([, place]) => place!))
   } finally {
@@ -43,7 +42,7 @@ describe("the table Parts", () => {
   const folders = [...allowed.keys()]
 
   it("lists every folder of the product", () => {
-    const inCore = readdirSync(join(ROOT, "core"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
+    const inCore = readdirSync(join(repository, "core"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
     const others: Array<string> = JSON.parse(read("tsconfig.json")).include.filter((name: string) => name !== "core")
     assert.sameMembers(folders, [...inCore.map(({ name }) => `core/${name}`), ...others])
   })

@@ -17,6 +17,7 @@ import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Message } from "#core/protocol/schema.ts"
 import { readEmbeddedGoldens } from "./golden-messages.ts"
 import { decodedForm, randomMessage, seededRandom } from "./random-message.ts"
+import { failure } from "./failure.ts"
 
 const SEED = 68_004
 const ROUNDS = 200
@@ -46,16 +47,6 @@ const FORMATS: ReadonlyArray<Format> = [
 const { stackTraceLimit } = Error
 beforeAll(() => void (Error.stackTraceLimit = 0))
 afterAll(() => void (Error.stackTraceLimit = stackTraceLimit))
-
-const failure = (run: () => unknown): ProtocolError => {
-  try {
-    run()
-  } catch (error) {
-    assert.instanceOf(error, ProtocolError)
-    return error
-  }
-  return assert.fail("nothing was thrown")
-}
 
 const withVersion = (bytes: Buffer, version: number): Buffer => {
   const copy = Buffer.from(bytes)

@@ -15,10 +15,10 @@ import {
   encodeRequest,
   encodeResponse
 } from "#core/protocol/frame.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { isServed, makeRegistry } from "#core/protocol/registry.ts"
 import { api, int32 } from "#core/protocol/schema.ts"
 import { decodeHeader, decodeRequest } from "../../samples/kafka-requests.ts"
+import { failure } from "./failure.ts"
 
 const header = (apiKey: number, apiVersion: number, rest = "ffff"): Buffer => {
   const frame = Buffer.alloc(8)
@@ -26,16 +26,6 @@ const header = (apiKey: number, apiVersion: number, rest = "ffff"): Buffer => {
   frame.writeInt16BE(apiVersion, 2)
   frame.writeInt32BE(-5, 4)
   return Buffer.concat([frame, Buffer.from(rest, "hex")])
-}
-
-const failure = (run: () => unknown): ProtocolError => {
-  try {
-    run()
-  } catch (error) {
-    assert.instanceOf(error, ProtocolError)
-    return error
-  }
-  return assert.fail("nothing was thrown")
 }
 
 describe("request headers", () => {

@@ -19,25 +19,15 @@ import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-hea
 import { DescribeTopicPartitions } from "#core/protocol/api/75-describe-topic-partitions.ts"
 import { encodeRequest, encodeResponse } from "#core/protocol/frame.ts"
 import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Fields, type Input, type Message } from "#core/protocol/schema.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
+import { failure } from "./failure.ts"
 
 const TOPIC_ID = "0123456789abcdef0123456789abcdef"
 const NO_ID = "0".repeat(32)
 
 const encode = <F extends Fields>(message: Message<F>, version: number, value: Input<F>): Buffer =>
   Buffer.concat(encodeBody(message, version, value).chunks)
-
-const failure = (run: () => unknown): ProtocolError => {
-  try {
-    run()
-  } catch (error) {
-    assert.instanceOf(error, ProtocolError)
-    return error
-  }
-  return assert.fail("nothing was thrown")
-}
 
 describe("a nullable struct", () => {
   const heartbeat = { throttleTimeMs: 0, errorCode: 0, memberId: "m", memberEpoch: 1, heartbeatIntervalMs: 5_000 }

@@ -11,7 +11,6 @@ import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { encodeRequest } from "#core/protocol/frame.ts"
 import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import {
   type Api,
   api,
@@ -39,6 +38,7 @@ import { decodedForm, messagesOf, randomMessage, seededRandom } from "./random-m
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { scaled } from "../../support/random-runs.ts"
+import { failure } from "./failure.ts"
 
 const SEED = 741_852
 const ROUNDS = scaled(20)
@@ -85,16 +85,6 @@ const Everything = api({
 
 const encode = <M extends Message>(message: M, version: number, value: object): Buffer =>
   Buffer.concat(encodeBody(message as Message, version, value as never).chunks)
-
-const failure = (run: () => unknown): ProtocolError => {
-  try {
-    run()
-  } catch (error) {
-    assert.instanceOf(error, ProtocolError)
-    return error
-  }
-  return assert.fail("nothing was thrown")
-}
 
 describe("random messages", () => {
   for (const table of [Everything, ...servedApis] as ReadonlyArray<Api>) {

@@ -5,11 +5,10 @@
  */
 import { readFileSync } from "node:fs"
 import { assert, describe, it } from "vitest"
-import { setTimestamps } from "#core/records/stamp-batch.ts"
+import { setTimestamps, stampBatch } from "#core/records/stamp-batch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
-import { stampBatch } from "#core/records/stamp-batch.ts"
 import { type BatchRules, validateProduced } from "#core/records/validate-batch.ts"
 
 interface BatchResult {

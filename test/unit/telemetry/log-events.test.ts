@@ -13,8 +13,7 @@ import { SECURITY_EVENTS } from "#core/telemetry/events/security.ts"
 import { STORAGE_EVENTS } from "#core/telemetry/events/storage.ts"
 import { LOG_EVENTS, logEvent } from "#core/telemetry/log-events.ts"
 import { LogCollector } from "../../support/log-collector.ts"
-
-const ROOT = join(import.meta.dirname, "../../..")
+import { repository } from "../../support/repository.ts"
 
 const SECTIONS = {
   "Agents, regions and topology": AGENT_EVENTS,
@@ -35,9 +34,9 @@ const reference = (): string =>
     .join("\n\n")
 
 const sources = (): ReadonlyArray<{ readonly path: string; readonly text: string }> =>
-  globSync("{backends,bin,core,regions,replication}/**/*.ts", { cwd: ROOT })
+  globSync("{backends,bin,core,regions,replication}/**/*.ts", { cwd: repository })
     .filter((path) => !path.startsWith("core/telemetry/"))
-    .map((path) => ({ path, text: readFileSync(join(ROOT, path), "utf8") }))
+    .map((path) => ({ path, text: readFileSync(join(repository, path), "utf8") }))
 
 describe("log events", () => {
   it.effect("have the level of their table, unless the caller overrides it", () =>
@@ -76,7 +75,7 @@ describe("log events", () => {
   })
 
   it("are all listed in docs/reference/log-events.md", () => {
-    const file = join(ROOT, "docs/reference/log-events.md")
+    const file = join(repository, "docs/reference/log-events.md")
     const [before, listed, after] = readFileSync(file, "utf8").split(/<!-- \/?events -->\n/)
     if (process.env["MERIDIAN_WRITE_DOCS"] !== undefined) {
       writeFileSync(file, `${before}<!-- events -->\n${reference()}\n<!-- /events -->\n${after}`)

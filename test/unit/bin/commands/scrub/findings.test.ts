@@ -1,7 +1,6 @@
 // Goal: however much one bucket lacks, what others lack is named as well, and nobody takes what is named for all.
 import { assert, describe, it } from "vitest"
-import { ScrubFindings } from "../../../../../bin/commands/scrub/report.ts"
-import { reportOf } from "../../../../../bin/commands/scrub/report.ts"
+import { ScrubFindings, reportOf } from "../../../../../bin/commands/scrub/report.ts"
 import { programLimits } from "../../../../../bin/limits.ts"
 
 const MAX = programLimits.scrubFindingsLogged
