@@ -2,6 +2,7 @@
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import { delay } from "../../peers/child-process.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 
 const requestDeadlineMs = 5_000
 
@@ -46,3 +47,10 @@ export class RotatingClient {
     this.#client = undefined
   }
 }
+
+/** The errors after which a group member looks up its coordinator again. */
+export const lookAgain: ReadonlyArray<number> = [
+  errorCodes.COORDINATOR_LOAD_IN_PROGRESS,
+  errorCodes.COORDINATOR_NOT_AVAILABLE,
+  errorCodes.NOT_COORDINATOR
+]

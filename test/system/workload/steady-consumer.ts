@@ -6,14 +6,9 @@ import { ConsumerGroupHeartbeat } from "#core/protocol/api/68-consumer-group-hea
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type RequestInput } from "#core/protocol/schema.ts"
 import { delay } from "../../peers/child-process.ts"
-import { RotatingClient } from "./rotating-client.ts"
+import { RotatingClient, lookAgain } from "./rotating-client.ts"
 
 const pauseMs = 250
-const lookAgain: ReadonlyArray<number> = [
-  errorCodes.COORDINATOR_LOAD_IN_PROGRESS,
-  errorCodes.COORDINATOR_NOT_AVAILABLE,
-  errorCodes.NOT_COORDINATOR
-]
 
 export interface SteadyConsumerOptions {
   /** `host:port`, one or more. */

@@ -10,16 +10,11 @@ import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
 import { SyncGroup } from "#core/protocol/api/14-sync-group.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { delay } from "../../peers/child-process.ts"
-import { RotatingClient } from "./rotating-client.ts"
+import { RotatingClient, lookAgain } from "./rotating-client.ts"
 
 const sessionTimeoutMs = 10_000
 const pauseMs = 250
 const joinDeadlineMs = 60_000
-const lookAgain: ReadonlyArray<number> = [
-  errorCodes.COORDINATOR_LOAD_IN_PROGRESS,
-  errorCodes.COORDINATOR_NOT_AVAILABLE,
-  errorCodes.NOT_COORDINATOR
-]
 
 export interface SteadyMemberOptions {
   /** `host:port`, one or more. */
