@@ -1,4 +1,5 @@
 /** Recognizes the original of a batch that a move has copied, even if compaction has changed the batch before [pure]. */
+import { type BatchSummary } from "#core/log/format/command.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
@@ -14,6 +15,12 @@ export const recordFingerprintOf = (cursor: RecordCursor): string =>
 export const fingerprintOf = (bytes: Buffer, at: number): string =>
   (isCompacted(bytes, at) ? compactedFingerprintsOf(bytes, at).next().value : undefined) ??
   wholeFingerprintOf(bytes, at)
+
+/** Returns the fingerprints that a batch of an idempotent producer can have in the log, before and after compaction. */
+export const sentFingerprintsOf = (batch: BatchSummary, recordCrc: number): ReadonlyArray<string> => [
+  `${sequencesTextOf(batch)} ${recordCrc}`,
+  sequencesTextOf(batch)
+]
 
 /** Limits the moved batches in memory. It also counts those beyond the limit, so that its message can state what they need. */
 export class MovedBatchBudget {
@@ -93,10 +100,10 @@ const wholeFingerprintOf = (bytes: Buffer, at: number): string => {
   return `${origin} ${recordCrcOf(bytes, at, batchHeader.batchBytes(bytes, at))}`
 }
 
-const sequencesOf = (bytes: Buffer, at: number): string => {
-  const { producerId, producerEpoch, baseSequence, offsetCount } = summarizeBatch(bytes, at, "create")
-  return `${producerId} ${producerEpoch} ${baseSequence} ${offsetCount}`
-}
+const sequencesOf = (bytes: Buffer, at: number): string => sequencesTextOf(summarizeBatch(bytes, at, "create"))
+
+const sequencesTextOf = ({ producerId, producerEpoch, baseSequence, offsetCount }: BatchSummary): string =>
+  `${producerId} ${producerEpoch} ${baseSequence} ${offsetCount}`
 
 /** Yields each fingerprint that the batch can have after compaction. Append times are ignored, because originals lack them. */
 function* compactedFingerprintsOf(bytes: Buffer, at: number): Generator<string, undefined> {

@@ -44,7 +44,7 @@ export type FoundSegment = CommitBatches & {
   readonly lateRanges?: ReadonlyArray<LateRange | undefined>
   /** The indexes of the overtaken copies whose records are not carried over (overtaken-copies.ts). */
   readonly refusedRuns?: ReadonlySet<number>
-  /** The batches that the log gets from stand-ins instead (replaced-originals.ts). */
+  /** The batches that the log gets from stand-ins (replaced-originals.ts) or other attempts (earlier-attempts.ts) instead. */
   readonly replaced?: ReadonlySet<BatchSummary>
   /** For each run, the CRC in the header of its first batch. */
   readonly firstCrcs: ReadonlyArray<number>
@@ -57,6 +57,19 @@ export type FoundSegment = CommitBatches & {
 
 /** The fields of a batch summary that turn off the log's sequence check. */
 export const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+
+/** Marks more batches as replaced. Each loses its producer, so that it is not mistaken for a retry of its replacement. */
+export const withReplaced = (segment: FoundSegment, batches: ReadonlySet<BatchSummary>): FoundSegment => {
+  if (batches.size === 0) return segment
+  const replaced = new Set(segment.replaced)
+  const replace = (batch: BatchSummary): BatchSummary => {
+    if (!batches.has(batch)) return batch
+    const omitted = { offsetCount: batch.offsetCount, maxTimestampMs: batch.maxTimestampMs, ...NO_PRODUCER }
+    replaced.add(omitted)
+    return omitted
+  }
+  return { ...segment, runs: segment.runs.map((run) => ({ ...run, batches: run.batches.map(replace) })), replaced }
+}
 
 export const foundSegmentOf = (command: CommitBatches, stored: StoredSegment, bytes: Buffer): FoundSegment => {
   let isCopy = false

@@ -23,6 +23,8 @@ export const recoveryLimits = {
    * the less recently active half is dropped.
    */
   recoveryProducersRemembered: 100_000,
+  /** The number of batches of earlier invocations that are kept in memory because their producers' states lack them. */
+  recoveryEarlierBatchesRemembered: 1_000_000,
   /** How far the recovery reads ahead to find the retry of a rejected batch. This is librdkafka's default delivery timeout. */
   recoveryRetrySearchMs: 300_000,
   /** The number of batches whose summaries the search for a retry may hold in memory. */

@@ -7,7 +7,7 @@
  * has the number of each partition's stand-ins, so the recovery notices if it cannot read all of them.
  */
 import { Effect } from "effect"
-import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
+import { type RunSummary } from "#core/log/format/command.ts"
 import { outputIdOf, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -17,7 +17,7 @@ import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { readProgress } from "../copies/progress.ts"
 import { MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
-import { bytesOfRun, type FoundSegment, NO_PRODUCER } from "./found-segment.ts"
+import { bytesOfRun, type FoundSegment, withReplaced } from "./found-segment.ts"
 import { isInGap } from "./gap-notes.ts"
 import { readValidCopy, type ReplacedOriginals } from "./segment-loader.ts"
 import { committableRange, listSegments, type StoredSegment, type TimeRange } from "./unknown-segments.ts"
@@ -92,25 +92,19 @@ export const readReplaced = Effect.fnUntraced(function* (
   }
 })
 
-/** A replaced batch loses its producer, so that it is not mistaken for a retry of its stand-in. */
 const omitReplaced = (all: ReadonlyArray<Replaced>, segment: FoundSegment, bytes: Buffer): FoundSegment => {
   const { createdAtMs } = segment.stored.address
   const candidates = all.filter(({ fromMs, untilMs }) => fromMs <= createdAtMs && createdAtMs <= untilMs)
-  const replaced = new Set<BatchSummary>()
-  const runs = segment.runs.map((run, index) => {
+  const replaced = segment.runs.flatMap((run, index) => {
     // Carried records are compared by their source offsets (carried-steps.ts).
-    if (segment.lateRanges?.[index] !== undefined) return run
+    if (segment.lateRanges?.[index] !== undefined) return []
     const moved = candidates.flatMap(({ batches }) => batches.get(partitionKeyOf(run)) ?? [])
     let next = run.byteOffset
-    const batches = run.batches.map((batch) => {
+    return run.batches.filter(() => {
       const at = next
       next += batchHeader.batchBytes(bytes, at)
-      if (moved.every((each) => each.match(bytes, at) === undefined)) return batch
-      const omitted = { offsetCount: batch.offsetCount, maxTimestampMs: batch.maxTimestampMs, ...NO_PRODUCER }
-      replaced.add(omitted)
-      return omitted
+      return moved.some((each) => each.match(bytes, at) !== undefined)
     })
-    return { ...run, batches }
   })
-  return replaced.size === 0 ? segment : { ...segment, runs, replaced }
+  return withReplaced(segment, new Set(replaced))
 }

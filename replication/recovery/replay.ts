@@ -32,6 +32,7 @@ import { reviewCarried } from "./carried-review.ts"
 import { type CarryParts, planCarriedSteps, withStepsOfCopies } from "./carried-steps.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { offsetsText, reportDoubt, restartAdvice } from "./doubts.ts"
+import { type EarlierAttempts, makeEarlierAttempts } from "./earlier-attempts.ts"
 import { EndedTransactions } from "./ended-transactions.ts"
 import { continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import {
@@ -107,6 +108,7 @@ interface Replay extends ReplayParts, CarryParts, TopicParts, Omit<TransactionPa
   readonly retries: Retries
   readonly wasPlacedAfter: WasPlacedAfter
   readonly history: ProducerHistory
+  readonly earlier: EarlierAttempts
   /** The offsets of the copies that were refused because they start beyond the end of their partition, and of that gap. */
   readonly copiesAhead: Map<PartitionState, OffsetRange>
   /** A segment that was created at or after this time may be in the time range of a recorded gap. */
@@ -146,6 +148,7 @@ export const replaySegments = Effect.fnUntraced(function* (parts: ReplayParts): 
     unwritten: new BoundedMap(recoveryLimits.recoveryUnwrittenSegments),
     wasPlacedAfter: makePlacementSearch(buckets),
     history: new ProducerHistory(),
+    earlier: makeEarlierAttempts(parts),
     ledger,
     partsAt: makeReportingWalker(parts, ledger),
     firstCrcs: new Map(),
@@ -370,8 +373,8 @@ interface Prepared {
 }
 
 /**
- * Creates, extends, pins or promotes topics so that the log accepts the segment, and trims mirrored runs so that they start
- * at their partitions' end offsets.
+ * Creates, extends, pins or promotes topics so that the log accepts the segment, marks the batches that an earlier
+ * invocation has restored, and trims mirrored runs so that they start at their partitions' end offsets.
  */
 const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment): Replaying<Prepared> {
   const { state, recovery } = replay
@@ -395,7 +398,8 @@ const prepare = Effect.fnUntraced(function* (replay: Replay, found: FoundSegment
     if (segment.author === "mirror") replay.ledger.topicCopied(topicId)
     yield* holdCopiedTopic(replay, topic)
   }
-  if (segment.author === "producers") return { segment, displaced: new Set() }
+  if (segment.author === "producers")
+    return { segment: yield* replay.earlier.omitFrom(replay, segment), displaced: new Set() }
   const displaced = yield* findDisplaced(replay, segment)
   const mayFollowGap = (partition: PartitionState) =>
     Effect.map(findLaterCopy(replay, partition, segment.createdAtMs), (isFound) => !isFound)

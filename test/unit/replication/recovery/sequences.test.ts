@@ -348,3 +348,62 @@ it.live("a segment that is needed early does not overtake its producer's batches
     assert.deepEqual([...(yield* read()), ...(yield* read("orders", 1))], ["0 a", "1 c", "0 first", "1 second"])
   })
 )
+
+describe("a later invocation repeats no batch that an earlier one has restored", () => {
+  const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
+  const CONSENT = { ...ACCEPT, acceptGaps: true }
+  const cases = [
+    { name: "is out of sequence again", skipped: [2], retry: sequenced("v2", 2), rest: [] },
+    { name: "is in sequence now", skipped: [1, 2, 3], retry: sequenced("v2", 2), rest: ["v1", "v3"] },
+    {
+      name: "is of an older epoch than the log has",
+      skipped: [0],
+      retry: sequenced("v2", 0, { producerEpoch: 1 }),
+      rest: []
+    }
+  ]
+  for (const { name, skipped, retry, rest } of cases) {
+    for (const lastSecond of [20, MUCH_LATER]) {
+      it.live(`if the attempt in a returned bucket ${name}, and the log ends at ${lastSecond} s`, () =>
+        Effect.gen(function* () {
+          const { put, recover, read, backup } = yield* makeRecoveryWorld()
+          yield* backup.settle([{ kind: "raise-format", level: 5 }])
+          yield* put(1, [sequenced("v0", 0)])
+          for (const sequence of skipped) yield* put(2 + sequence, [sequenced(`v${sequence}`, sequence)], IN_B2)
+          yield* put(10, [retry])
+          yield* put(lastSecond, [produced("last")])
+          yield* recover({ ...CONSENT, unavailable: ["b2"] })
+          for (const accept of [false, true]) {
+            const printed = yield* recover({ accept, acceptGaps: accept, searchAgain: true })
+            assert.include(printed, "1 batches are duplicates of batches in the log")
+          }
+          const expected = ["v0", "v2", "last", ...rest].map((value, offset) => `${offset} ${value}`)
+          assert.deepEqual(yield* read(), expected)
+        })
+      )
+    }
+  }
+
+  it.live("if a segment after the end of the log has another attempt, which is in sequence now", () =>
+    Effect.gen(function* () {
+      const { put, recover, read, backup } = yield* makeRecoveryWorld()
+      yield* backup.settle([{ kind: "raise-format", level: 5 }])
+      for (const sequence of [0, 2]) yield* put(1 + sequence, [sequenced(`v${sequence}`, sequence)])
+      yield* put(2, [sequenced("v1", 1)], IN_B2)
+      yield* recover({ ...CONSENT, unavailable: ["b2"] })
+      yield* put(60, [sequenced("v2", 2)])
+      yield* recover({ ...CONSENT, searchAgain: true })
+      assert.deepEqual(yield* read(), ["0 v0", "1 v2", "2 v1"])
+    })
+  )
+
+  it.live("but restores other records with the same sequence", () =>
+    Effect.gen(function* () {
+      const { put, recover, read } = yield* makeRecoveryWorld()
+      for (const sequence of [0, 2]) yield* put(1 + sequence, [sequenced(`v${sequence}`, sequence)])
+      yield* recover(ACCEPT)
+      yield* Effect.andThen(put(2, [sequenced("other", 2)]), recover(ACCEPT))
+      assert.deepEqual(yield* read(), ["0 v0", "1 v2", "2 other"])
+    })
+  )
+})
