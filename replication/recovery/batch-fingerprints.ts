@@ -47,15 +47,14 @@ export class MovedBatchBudget {
 /** The moved batches of one partition. */
 export class MovedBatches {
   readonly #counts = new Map<string, number>()
-  readonly #byOffset = new Map<number, string>()
-  readonly #emptyOffsets = new Set<number>()
+  readonly #byOffset = new Map<number, { readonly fingerprint: string; readonly hasRecords: boolean }>()
   #hasCompacted = false
 
   add(bytes: Buffer, at: number): void {
     const fingerprint = fingerprintOf(bytes, at)
     this.#counts.set(fingerprint, (this.#counts.get(fingerprint) ?? 0) + 1)
-    this.#byOffset.set(batchHeader.baseOffset(bytes, at), fingerprint)
-    if (batchHeader.recordCount(bytes, at) === 0) this.#emptyOffsets.add(batchHeader.baseOffset(bytes, at))
+    const hasRecords = batchHeader.recordCount(bytes, at) > 0
+    this.#byOffset.set(batchHeader.baseOffset(bytes, at), { fingerprint, hasRecords })
     this.#hasCompacted ||= isCompacted(bytes, at)
   }
 
@@ -78,11 +77,11 @@ export class MovedBatches {
   /** Like `has`, for a mirror's copy. An equal batch at another offset does not match, because it may be a producer's retry. */
   hasAtOffset(bytes: Buffer, at: number): boolean {
     const moved = this.#byOffset.get(batchHeader.baseOffset(bytes, at))
-    return moved !== undefined && this.#candidatesOf(bytes, at).includes(moved)
+    return moved !== undefined && this.#candidatesOf(bytes, at).includes(moved.fingerprint)
   }
 
   hasRecordsAt(baseOffset: number): boolean {
-    return this.#byOffset.has(baseOffset) && !this.#emptyOffsets.has(baseOffset)
+    return this.#byOffset.get(baseOffset)?.hasRecords === true
   }
 
   #candidatesOf(bytes: Buffer, at: number): ReadonlyArray<string> {

@@ -223,9 +223,9 @@ export class CommitOrder<S extends Ordered = Ordered> {
         if (producerId < 0 || (batch.transaction !== undefined && baseSequence === 0)) continue
         const expected = partition?.expectedSequence(producerId, producerEpoch)
         if (expected !== undefined && !isSequenceAfter(baseSequence, expected)) continue
-        yield* this.#ofOlderEpoch(segment, run, batch).filter((other) => other !== segment)
+        yield* notNewerThan(segment, this.#ofOlderEpoch(run, batch))
         const ending = this.#holding(run, batch, (other) => sequenceAfter(other) === baseSequence)
-        if (ending.length === 0) yield* this.#beforeHole(segment, run, batch).filter((other) => other !== segment)
+        if (ending.length === 0) yield* notNewerThan(segment, this.#beforeHole(run, batch))
         if (ending.length === 0 || ending.includes(segment)) continue
         const isResent = this.#holding(run, batch, (other) => other.baseSequence === baseSequence).length > 1
         if (!isResent || maySkipSequences(partition, producerId)) yield ending[0]!
@@ -234,22 +234,19 @@ export class CommitOrder<S extends Ordered = Ordered> {
   }
 
   /**
-   * Returns the waiting segments that are not newer than this segment, and that have an older epoch of the batch's
-   * producer. The log would reject their batches if this batch were committed first.
+   * Returns the waiting segments that have an older epoch of the batch's producer. The log would reject their batches if
+   * this batch were committed first.
    */
-  #ofOlderEpoch({ createdAtMs }: S, run: RunSummary, { producerId, producerEpoch }: BatchSummary): ReadonlyArray<S> {
-    if (producerEpoch === 0) return []
-    const older = this.#ofProducer(run, producerId, (other) => other.producerEpoch < producerEpoch)
-    return older.filter((other) => other.createdAtMs <= createdAtMs)
+  #ofOlderEpoch(run: RunSummary, { producerId, producerEpoch }: BatchSummary): ReadonlyArray<S> {
+    return producerEpoch === 0 ? [] : this.#ofProducer(run, producerId, (other) => other.producerEpoch < producerEpoch)
   }
 
   /**
-   * Returns the waiting segments that are not newer than this segment, and that have earlier sequences of the batch's
-   * producer. The batch just before it may be in no segment, for example if compaction has removed it (stand-ins.ts).
+   * Returns the waiting segments that have earlier sequences of the batch's producer. The batch just before it may be in
+   * no segment, for example if compaction has removed it (stand-ins.ts).
    */
-  #beforeHole({ createdAtMs }: S, run: RunSummary, batch: BatchSummary): ReadonlyArray<S> {
-    const earlier = this.#holding(run, batch, (other) => isSequenceAfter(batch.baseSequence, other.baseSequence))
-    return earlier.filter((other) => other.createdAtMs <= createdAtMs)
+  #beforeHole(run: RunSummary, batch: BatchSummary): ReadonlyArray<S> {
+    return this.#holding(run, batch, (other) => isSequenceAfter(batch.baseSequence, other.baseSequence))
   }
 
   /** Returns the waiting segments that have a matching batch of the same partition, producer and epoch. */
@@ -273,6 +270,10 @@ export const maySkipSequences = (partition: PartitionState | undefined, producer
   const producer = partition?.producers?.get(producerId)
   return producer === undefined || producer.owner === SOURCE_OWNER
 }
+
+/** Returns the other segments that were not created after this one. */
+const notNewerThan = <S extends Ordered>(segment: S, others: ReadonlyArray<S>): ReadonlyArray<S> =>
+  others.filter((other) => other !== segment && other.createdAtMs <= segment.createdAtMs)
 
 const isOldEnough = ({ createdAtMs }: CommitBatches, addedBeforeMs: number): boolean =>
   createdAtMs + limits.commandResolveMs < addedBeforeMs

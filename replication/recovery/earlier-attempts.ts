@@ -11,11 +11,11 @@
  */
 import { Effect } from "effect"
 import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/format/rewrite.ts"
+import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { sequenceResult } from "#core/log/state/producer-states.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
-import { BoundedMap } from "#core/model/bounded-map.ts"
+import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

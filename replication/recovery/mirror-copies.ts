@@ -96,6 +96,10 @@ export const resolveAuthor = Effect.fnUntraced(function* (
 export const withProvenAuthor = (state: MutableLogState, segment: FoundSegment): FoundSegment =>
   segment.author === "either" && hasForwardedWrite(state, segment) ? asFirstCopies(segment) : segment
 
+/** Returns whether the segment itself leaves open who wrote it. */
+export const isAuthorUnproven = (state: MutableLogState, segment: FoundSegment): boolean =>
+  segment.author === "either" && !hasForwardedWrite(state, segment)
+
 /** Only a mirror brings back the producer ids under which this cluster forwards writes. A new topic is in term 0. */
 const hasForwardedWrite = ({ clusterId }: MutableLogState, { forwarded }: FoundSegment): boolean =>
   forwarded

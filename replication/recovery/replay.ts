@@ -56,6 +56,7 @@ import {
   type CopyParts,
   findDisplacedOffsets,
   fitCopies,
+  isAuthorUnproven,
   promotedTopicIdsOf,
   resolveAuthor,
   withProvenAuthor
@@ -260,7 +261,7 @@ const reportUncompared = Effect.fnUntraced(function* (replay: Replay, found: Fou
   const { state, replaced, hasEarlierGaps, passedGaps } = replay
   if (!hasEarlierGaps) return
   const uncompared = replaced === undefined ? [] : yield* replaced.findUncompared(found)
-  const mayBeCopy = withProvenAuthor(state, found).author === "either" && isInGap(passedGaps, found.stored.address)
+  const mayBeCopy = isAuthorUnproven(state, found) && isInGap(passedGaps, found.stored.address)
   for (const run of mayBeCopy ? found.runs : uncompared) {
     const partition = partitionOf(replay, run)
     if (partition === undefined) continue

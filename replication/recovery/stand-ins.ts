@@ -23,7 +23,6 @@ import { isPackId } from "#core/log/features/inline/format.ts"
 import { isMovedOutId, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { hasOwnRange, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
@@ -41,9 +40,8 @@ import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { noteProgress } from "../copies/progress.ts"
 import { buildCopy } from "../mirror/copy/copied-batches.ts"
 import { fingerprintOf, MovedBatchBudget, MovedBatches } from "./batch-fingerprints.ts"
-import { offsetsText } from "./doubts.ts"
 import { bytesOfRun } from "./found-segment.ts"
-import { type OffsetRange, overlap } from "./index-walk.ts"
+import { type OffsetRange } from "./index-walk.ts"
 import { readRunBytes, type RunPlace } from "./later-outputs.ts"
 import { recoveryLimits } from "./limits.ts"
 import { locateAll, type OutputSearch, readCoveringRuns, type Source, sourcesOf } from "./output-search.ts"
@@ -58,6 +56,7 @@ import {
   type StoredSegment,
   type TimeRange
 } from "./unknown-segments.ts"
+import { MovedAuthors } from "./moved-authors.ts"
 
 interface StandInParts extends Omit<LoaderParts, "isDryRun">, Pick<OutputSearch, "report"> {
   readonly state: MutableLogState
@@ -76,16 +75,7 @@ interface Moved extends TopicPartition {
   readonly batches: MovedBatches
   /** The creation times of the original segments that have a batch. A mirror's batches are keyed by their offsets. */
   readonly originals: Map<string | number, Array<number>>
-  /** The last offset that is known to have a mirror's batch. An output does not show who wrote its batches. */
-  copiedOffset: number
-  /** The last offset of a mirror's batch that cannot be compared, because the move has not copied that offset. */
-  uncomparedOffset: number
-  /** The creation time of the newest segment with such a batch. */
-  uncomparedMs: number
-  /** Whether the moved batches suggest a promotion, which may have refused the copies that cannot be compared. */
-  mayBePromoted: boolean
-  /** The first offset at which the move has other records than a mirror's batch. A later match may be a producer's retry. */
-  refusedOffset: number
+  readonly authors: MovedAuthors
 }
 
 /** Consecutive batches of an output. */
@@ -119,36 +109,13 @@ export const findStandIns = Effect.fnUntraced(function* (
   for (const partition of moved.values()) {
     const drafts = yield* draftStandIns(parts, partition)
     for (const draft of drafts) standIns.push(standInOf(parts, partition, draft))
-    yield* reportAssumedCopies(parts, partition, drafts)
-    yield* reportUnknownAuthor(parts, partition, drafts)
+    const topic = parts.state.topicById(partition.topicId)
+    if (topic === undefined || !isMirrored(topic)) continue
+    for (const text of partition.authors.doubtsOf(drafts))
+      yield* parts.report(`${topic.name}/${partition.partition} ${text}\n`)
   }
   return standIns
 })
-
-/** Treating these batches as copies could make a promoted topic a mirror topic again, so they count as those of producers. */
-const reportUnknownAuthor = ({ state, report }: StandInParts, moved: Moved, drafts: ReadonlyArray<Draft>) => {
-  const [topic, first] = [state.topicById(moved.topicId), drafts.find(({ isCopy }) => !isCopy)]
-  if (topic === undefined || !isMirrored(topic) || first === undefined) return Effect.void
-  const offsets = offsetsText(first.baseOffset, moved.sources.at(-1)!.baseOffset)
-  return report(
-    `${topic.name}/${moved.partition} ${offsets} come back from a move as records of producers. ` +
-      "If the mirror had copied them, their transactions are aborted, and a carry-over would repeat the others\n"
-  )
-}
-
-/** A later copy is no proof, but treating these batches as those of producers would promote every moved mirror topic. */
-const reportAssumedCopies = ({ state, report }: StandInParts, moved: Moved, drafts: ReadonlyArray<Draft>) => {
-  const [topic, first] = [state.topicById(moved.topicId), drafts[0]]
-  if (topic === undefined || !isMirrored(topic) || first?.isCopy !== true || moved.mayBePromoted) return Effect.void
-  const last = moved.sources.findLast(({ run, baseOffset }) => run && baseOffset < moved.uncomparedOffset)
-  const fromOffset = Math.max(first.baseOffset, moved.copiedOffset + 1)
-  const nextOffset = Math.min(last?.nextOffset ?? 0, drafts.find(({ isCopy }) => !isCopy)?.baseOffset ?? Infinity)
-  if (nextOffset <= fromOffset) return Effect.void
-  return report(
-    `${topic.name}/${moved.partition} ${offsetsText(fromOffset, nextOffset)} come back from a move as the mirror's copies. ` +
-      "If a promotion with --without-source followed the backup, producers may have written them: repeat that promotion\n"
-  )
-}
 
 export const writeStandIns = Effect.fnUntraced(function* (
   parts: StandInParts & { readonly store: MetadataStore["Service"] },
@@ -162,14 +129,6 @@ export const writeStandIns = Effect.fnUntraced(function* (
     yield* noteProgress(parts.store, standInCountNameOf(partitionKey), counts.get(partitionKey)!)
   }
 })
-
-const NO_COPIES = {
-  copiedOffset: -1,
-  uncomparedOffset: -1,
-  uncomparedMs: 0,
-  mayBePromoted: false,
-  refusedOffset: Infinity
-}
 
 const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, report }: StandInParts, fromMs: number) {
   const outputs: Array<SegmentAddress> = []
@@ -189,8 +148,9 @@ const findMoved = Effect.fnUntraced(function* ({ state, buckets, bucketSets, rep
     const range = { baseOffset, nextOffset: Infinity }
     const later = yield* readCoveringRuns(search, runs, [range])
     if (later.length === 0) continue
-    const sources = sourcesOf(later, range)
-    moved.set(key, { topicId, partition, sources, batches: new MovedBatches(), originals: new Map(), ...NO_COPIES })
+    const [sources, batches] = [sourcesOf(later, range), new MovedBatches()]
+    const authors = new MovedAuthors(sources, batches)
+    moved.set(key, { topicId, partition, sources, batches, originals: new Map(), authors })
   }
   return moved
 })
@@ -200,18 +160,13 @@ const addMovedBatches = Effect.fnUntraced(function* (
   moved: Moved,
   budget: MovedBatchBudget
 ): Reading<void> {
-  const { state } = parts
   for (const { run, ...range } of moved.sources) {
     if (run === undefined) continue
     const bytes = yield* readOutput(parts, run)
     batchHeader.walkBatches(bytes, (at) => {
       if (!endsIn(range, bytes, at)) return
       if (budget.take()) moved.batches.add(bytes, at)
-      const kind = hasOwnRange(state) && producerIdKindOf(state, batchHeader.producerId(bytes, at))
-      moved.mayBePromoted ||= kind === "own"
-      // Only a mirror writes the transactions of another cluster's producers.
-      if (kind === "foreign" && batchHeader.isTransactional(bytes, at))
-        moved.copiedOffset = batchHeader.nextOffset(bytes, at) - 1
+      moved.authors.addMoved(parts.state, bytes, at)
     })
   }
 })
@@ -246,33 +201,13 @@ const addOriginalRun = (moved: Moved, address: SegmentAddress, bytes: Buffer): v
   batchHeader.walkBatches(bytes, (at) => {
     if (isPack && batchHeader.isControl(bytes, at)) return
     const { createdAtMs } = isPack ? readInlineId(bytes, at) : address
-    const key = isCopy ? matchCopy(moved, bytes, at, createdAtMs) : moved.batches.match(bytes, at)
+    const key = isCopy ? moved.authors.matchCopy(bytes, at, createdAtMs) : moved.batches.match(bytes, at)
     if (key !== undefined) moved.originals.set(key, [...(moved.originals.get(key) ?? []), createdAtMs])
   })
 }
 
-/** Returns the offset of a mirror's batch if the move has that batch too. The buckets also have the copies that the log refused. */
-const matchCopy = (moved: Moved, bytes: Buffer, at: number, createdAtMs: number): number | undefined => {
-  const copy = { baseOffset: batchHeader.baseOffset(bytes, at), nextOffset: batchHeader.nextOffset(bytes, at) }
-  if (!moved.sources.some((each) => each.run && overlap(each, copy))) {
-    moved.uncomparedOffset = Math.max(moved.uncomparedOffset, copy.baseOffset)
-    moved.uncomparedMs = Math.max(moved.uncomparedMs, createdAtMs)
-  } else if (moved.batches.hasAtOffset(bytes, at)) {
-    moved.copiedOffset = Math.max(moved.copiedOffset, copy.nextOffset - 1)
-    return copy.baseOffset
-  } else {
-    // The copy was refused, or compaction has removed it. Agents compact a mirror topic only after its promotion.
-    moved.mayBePromoted = true
-    if (moved.batches.hasRecordsAt(copy.baseOffset))
-      moved.refusedOffset = Math.min(moved.refusedOffset, copy.baseOffset)
-  }
-  return undefined
-}
-
 const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: Moved): Reading<ReadonlyArray<Draft>> {
-  const { sources, originals, uncomparedMs } = moved
-  const copiedOffset = Math.min(moved.copiedOffset, moved.refusedOffset - 1)
-  const uncomparedOffset = moved.mayBePromoted ? -1 : moved.uncomparedOffset
+  const { sources, originals, authors } = moved
   const drafts: Array<Draft> = []
   let createdAtMs = parts.state.timeMs
   let isAfterHole = false
@@ -289,8 +224,7 @@ const draftStandIns = Effect.fnUntraced(function* (parts: StandInParts, moved: M
       const timestampMs = batchHeader.maxTimestamp(bytes, at)
       const datedMs =
         isAfterHole && timestampMs < segment.createdAtMs ? Math.max(createdAtMs, timestampMs) : createdAtMs
-      // A batch that is newer than a copy with a higher offset may have followed the refusal of that copy.
-      const isCopy = offset <= copiedOffset || (offset <= uncomparedOffset && datedMs <= uncomparedMs)
+      const isCopy = authors.isCopy(offset, datedMs)
       const passedMs =
         (originals.get(offset) ?? originals.get(fingerprintOf(bytes, at)))?.shift() ??
         (isCopy ? undefined : timeOfRecordless(bytes, at))
