@@ -6,8 +6,8 @@
  * would send clients back and forth. The order is therefore stored in the log, as the configs of a pseudo-broker, which
  * has a name that no real broker can have.
  */
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { regionLimits } from "./limits.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export const NEAREST_RESOURCE: ConfigResource = { type: "broker", name: "nearest-regions" }
 

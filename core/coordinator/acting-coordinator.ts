@@ -10,7 +10,6 @@
  * ends permanently when the epoch is over or the database cannot confirm it (group-coordinator.ts). All waiting
  * requests then get NOT_COORDINATOR.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type Clock, Effect, Latch } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
@@ -26,6 +25,7 @@ import { GroupTimers } from "./group-timers.ts"
 import { coordinatorLimits } from "./limits.ts"
 import { type Authorizer } from "#core/authorization/authorizer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type GroupResponseAction = Extract<GroupAction, { readonly token: RequestToken | undefined }>
 type Persist = Extract<GroupAction, { readonly kind: "persist" }>

@@ -12,13 +12,12 @@
  * This state is not in the log. The coordinator assumes that a writer which it does not know has committed just before
  * the coordinator started, or last forgot a writer.
  */
-import { type OffsetToCommit } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
 import { type RequestOrigin } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
+import { type OffsetToCommit, partitionKeyOf } from "#core/log/format/partition.ts"
 
 export interface OrderedCommit {
   readonly groupId: string

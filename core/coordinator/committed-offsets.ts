@@ -11,17 +11,13 @@ import { errorOfGroupCommand, errorOfStagedOffsets } from "#core/log/kafka-error
 import { type StageOffsets, type TransactionRequest } from "#core/log/features/transactions/format.ts"
 import { stagingProducer } from "#core/log/features/transactions/transaction-rules.ts"
 import { type OffsetCommitClaim } from "#core/groups/group-types.ts"
-import {
-  type CommitOffsets,
-  type CommitOffsetsResult,
-  type TopicPartition,
-  type OffsetToCommit
-} from "#core/log/format/command.ts"
 import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { type OrderedCommit, writerIdOfMember } from "./commit-order.ts"
 import { type GroupClient, UNKNOWN_ORIGIN } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
+import { type CommitOffsets, type CommitOffsetsResult } from "#core/log/features/groups/format.ts"
+import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 
 /**
  * The coordinator's result for a commit that may be late (commit-order.ts). Only an agent that has sent the request's

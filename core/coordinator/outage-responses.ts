@@ -5,13 +5,13 @@
  * state are therefore final, and any agent can accept the heartbeats that match them. The next coordinator loads the same
  * groups and restarts their sessions, so no group rebalances.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type DatabaseOutage } from "#core/ports/database-outage.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { consumerGroupSettingsOf, type CoordinatorSettings } from "./coordinator-settings.ts"
 import { type GroupApi, type StoredGroups } from "./group-api.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Returns undefined if there is no outage, or if the request needs a coordinator. */
 export type OutageResponder = <A extends Api>(

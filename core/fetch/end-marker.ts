@@ -10,7 +10,6 @@
  * A response that ends in a gap of lost offsets (gap-runs.ts) gets the marker for the same reason, wherever the gap is.
  */
 import { LOG_EPOCH } from "#core/model/leader-epoch.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
@@ -18,6 +17,7 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Whether a response that ends at `nextOffset` may need the marker. A mirror topic is served exactly as it was copied. */
 export const endsCompacted = (

@@ -1,8 +1,8 @@
 /** Finds runs by offset, whether they are in memory or in index pages. It reads no bucket. */
 import { Effect } from "effect"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type IndexPages, type IndexPageUnreadable } from "./index-pages.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 /** The offset must be between the partition's log start and its high watermark. */
 export const loadRunAt = Effect.fnUntraced(function* (

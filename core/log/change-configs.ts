@@ -10,10 +10,12 @@ import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"
 import { type CommitLog, type CommitLogError } from "./commit-log.ts"
-import { type ResultOf, type ConfigResource, type Configs, type Configure } from "./format/command.ts"
+import { type ResultOf } from "./format/command.ts"
 import { errorOfCommand } from "./kafka-error.ts"
 import { logLimits } from "./limits.ts"
 import { sortedConfigs } from "./state/resource-configs.ts"
+import { type Configure } from "./features/configs/format.ts"
+import { type ConfigResource, type Configs } from "./format/resource.ts"
 
 type ConfigMap = ReadonlyMap<string, string>
 

@@ -10,10 +10,11 @@ import { type Clock, Effect } from "effect"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type CommitLog } from "./commit-log.ts"
-import { type Configs, type SubmittableCommand } from "./format/command.ts"
+import { type SubmittableCommand } from "./format/command.ts"
 import { logLimits } from "./limits.ts"
 import { type LogState } from "./state/log-state.ts"
 import { type LogTail } from "./tail/log-tail.ts"
+import { type Configs } from "./format/resource.ts"
 
 type Submit = CommitLog["Service"]["submit"]
 

@@ -8,9 +8,9 @@
 import { Context, Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type CommitLogError } from "./commit-log.ts"
-import { type CommitSegment, type ResultOf } from "./format/command.ts"
-import { assertCommand } from "./format/command-check.ts"
+import { assertCommand, type ResultOf } from "./format/command.ts"
 import { effectOf, type Submitter } from "./sequencer/submitter.ts"
+import { type CommitSegment } from "./features/segments/format.ts"
 
 /** The quorum that a segment has not reached yet. */
 export interface PendingQuorum {

@@ -20,14 +20,19 @@ import { evictTransactionalIds } from "./upkeep/transactional-id-eviction.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type ResultOf, type SubmittableCommand, type Command, isGroupCommand } from "./format/command.ts"
-import { assertCommand } from "./format/command-check.ts"
+import {
+  assertCommand,
+  type Command,
+  isGroupCommand,
+  isLocalCommand,
+  type ResultOf,
+  type SubmittableCommand
+} from "./format/command.ts"
 import { logLimits } from "./limits.ts"
 import { withPinDelay } from "./pin-delay.ts"
 import { makeStateLease } from "./state-lease.ts"
 import { CommandQueue, type Outcome } from "./sequencer/command-queue.ts"
 import { CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
-import { type EpochHolder } from "./format/effect.ts"
 import { FollowedLog, guardedLoop } from "./tail/followed-log.ts"
 import { raiseFormat } from "./upkeep/format-raiser.ts"
 import { Broadcaster } from "./sequencer/broadcaster.ts"
@@ -62,6 +67,7 @@ import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/fai
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { offsetsMaxOf } from "./features/groups/group-limits.ts"
 import { trackStateLimits } from "./sequencer/state-usage.ts"
+import { type EpochHolder } from "./state/base-state.ts"
 
 /** Handles the log requests of other agents. */
 export class LogServer extends Context.Service<
@@ -333,8 +339,7 @@ const submit = <C extends SubmittableCommand>(
     if (defect !== undefined) return resume(Effect.die(defect))
     const take = (outcome: SubmitOutcome): void => resume(effectOf(outcome))
     const submittable: SubmittableCommand = command
-    if (submittable.kind === "pack-runs" || submittable.kind === "confirm-pack")
-      return resume(submitHere(sequencer, command))
+    if (isLocalCommand(submittable)) return resume(submitHere(sequencer, command))
     const withdraw = isGroupCommand(submittable)
       ? submitter.submitGroupCommand(submittable, take)
       : (submittable.kind === "commit-inline" ? inlineSubmitter : submitter).submit(submittable, take)

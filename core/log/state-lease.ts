@@ -8,10 +8,10 @@ import { type Clock, Effect } from "effect"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
 import { type CommitLog, type CommitLogError, unavailable } from "./commit-log.ts"
-import { type Configure } from "./format/command.ts"
 import { logLimits } from "./limits.ts"
 import { effectOf, type Submitter } from "./sequencer/submitter.ts"
 import { type LogTail } from "./tail/log-tail.ts"
+import { type Configure } from "./features/configs/format.ts"
 
 type Barrier = Effect.Effect<void, CommitLogError>
 

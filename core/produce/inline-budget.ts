@@ -9,11 +9,11 @@
  * - The period doubles if inline writes pause again soon after they have resumed.
  * - After a batch that is too large, the small batches of the same partition go to segments for a while too.
  */
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { produceLimits } from "./limits.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 export interface InlineRates {
   readonly inlineBytesPerSecond: number

@@ -10,7 +10,6 @@
  */
 import { Effect, Latch } from "effect"
 import { CommitLogError } from "#core/log/commit-log.ts"
-import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/format/command.ts"
 import { inlineIdOf } from "#core/log/features/inline/inline-id.ts"
 import { type SealedInline, sealInline } from "#core/log/features/inline/inline-command.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -23,6 +22,7 @@ import { limits } from "#core/model/limits.ts"
 import { type BatchOutcome, DECLINED, type Lane, type OnResolved, PendingAppend, type Waiting } from "./lanes.ts"
 import { produceLimits } from "./limits.ts"
 import { behindLost, type LaneServices, trackDeferred } from "./segment-lane.ts"
+import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 type Services = Pick<LaneServices, "log" | "entropy" | "metrics" | "scope" | "clock" | "lost">
 

@@ -16,13 +16,13 @@
  * sequence can be overtaken. It gets a retriable error, so that it is never reordered without its producer's knowledge.
  */
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type ForwardError } from "./forward-error.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 export type BatchFailure = QuorumNotReached | CommitLogError | ForwardError
 export type BatchOutcome = BatchCommitResult | BatchFailure

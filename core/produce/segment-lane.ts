@@ -13,7 +13,6 @@
  */
 import { Clock, Deferred, Effect, type Exit, Fiber, Latch, type Scope } from "effect"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type BatchCommitResult, type CommitSegment } from "#core/log/format/command.ts"
 import { WrittenSegments } from "#core/fetch/cache/written-segments.ts"
 import { CommitLog, CommitLogError } from "#core/log/commit-log.ts"
 import { type BatchResult, isDeferred } from "#core/log/format/batch-result.ts"
@@ -43,6 +42,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
+import { type BatchCommitResult, type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface SegmentLaneOptions {
   readonly segmentBytes: number

@@ -6,7 +6,6 @@
  */
 import { Context, type Effect } from "effect"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
-import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isHeldForRollback, linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
@@ -16,6 +15,7 @@ import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type BatchOutcome, DEFERRED, type Lane } from "./lanes.ts"
 import { type LostBatches } from "./retries/lost-batches.ts"
 import { type LaneServices } from "./segment-lane.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 
 export interface WriteForwarding {
   /** Returns whether the topic is a mirror topic of a mirror with `forward: true`. */

@@ -3,7 +3,6 @@
  * be committed again.
  */
 // oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
-import { type BatchSummary, type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -12,6 +11,8 @@ import { RecordError } from "#core/records/record-error.ts"
 import { blockOffsetsOf } from "./segment-builder.ts"
 import { checkSegmentHeader, decodeFooter, SegmentFormatError, type SegmentRun } from "./segment-format.ts"
 import { inspectSegment } from "./segment-inspect.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export type SegmentSummary = Pick<CommitSegment, "segmentBytes" | "blockOffsets" | "runs">
 

@@ -13,7 +13,6 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
-import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command-check.ts"
 import { type Abandonment, type AbandonRegion } from "#core/log/features/risks/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -45,6 +44,7 @@ import {
 import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorable-runs.ts"
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
+import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">

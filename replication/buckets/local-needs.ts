@@ -3,7 +3,6 @@
  * be neither evacuated nor removed from the topology until they have been moved or deleted.
  */
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isWrittenOff } from "#core/log/features/risks/sole-copies.ts"
 import { localSetOf, parsePlacement, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -14,6 +13,7 @@ import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { topicsStoredIn } from "../move/move-progress.ts"
 import { allBucketsOf } from "../quorum/expected-buckets.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const UNTIL_MOVED = "until `meridian storage status` shows that their records have moved"
 

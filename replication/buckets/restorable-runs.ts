@@ -11,7 +11,6 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, unavailable } from "#core/agent/cluster-commands.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
@@ -30,6 +29,7 @@ import { readFooter, readRunBatches } from "../recovery/later-outputs.ts"
 import { bucketLimits } from "./limits.ts"
 import { type IsLost } from "./lost-offsets.ts"
 import { type BucketAccess, checkIdentities } from "./remaining-copies.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface Loss {
   readonly region: string

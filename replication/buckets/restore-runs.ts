@@ -12,7 +12,6 @@ import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-c
 import { gapBatchOf } from "#core/fetch/gap-runs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { movedOutIdOf, type RewritePlan, type RewriteStep, sharePartition } from "#core/log/features/rewrites/format.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -39,6 +38,7 @@ import {
   type Restorable,
   wholeCopyOf
 } from "./restorable-runs.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface RestoreParts extends BucketAccess {
   readonly log: Pick<CommitLog["Service"], "state" | "submit" | "barrier" | "nowMs" | "databaseMs">

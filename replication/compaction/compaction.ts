@@ -10,7 +10,7 @@ import { SEED_BYTES } from "#core/compaction/key-map.ts"
 import { passOf, startOffsetOf } from "#core/compaction/pass.ts"
 import { UnmarkedRecords } from "#core/compaction/unmarked-records.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
-import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { walkBatches } from "#core/records/batch-header.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
@@ -19,6 +19,7 @@ import { type RewriteKind, type RewriteTools, unfit } from "../rewrite/rewrite-k
 import { fillKeyMap, KeyMaps, type Mapping } from "./key-maps.ts"
 import { PassTransactions } from "./pass-transactions.ts"
 import { makePlanner, type PlannerOptions } from "./planner.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 export interface CompactionOptions extends PlannerOptions {
   readonly entropy: Entropy["Service"]

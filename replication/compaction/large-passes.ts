@@ -6,9 +6,11 @@
  */
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { passOf } from "#core/compaction/pass.ts"
-import { partitionKeyOf, piecesOf, type RewritePiece } from "#core/log/features/rewrites/format.ts"
+import { piecesOf } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { type PlannerShare } from "../rewrite/rewrite-kind.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 type PartitionId = Pick<RewritePiece, "topicId" | "partition">
 

@@ -20,7 +20,6 @@ import {
 import { PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { nextGeneration } from "#core/log/state/generations.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
@@ -34,6 +33,7 @@ import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface PlannerOptions {
   /** The value of the setting `compaction.keys.max`. */

@@ -4,7 +4,6 @@
  * Topic sizes come from the log state, and object counts from the segment lists. A segment holds records of many
  * topics, so a topic's share of the garbage is counted from its index pages (deleted-bytes.ts).
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
@@ -23,6 +22,7 @@ import { LiveMarks } from "./live-marks.ts"
 import { dueAtMsOf, readTasks } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
 import { countLost } from "./lost-bytes.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface Amount {
   segments: number

@@ -10,13 +10,13 @@
  *     partition 9   . . . . . . . . . |  . . . . . . . .     one output run
  */
 import { Array as Arr, Effect } from "effect"
-import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type OutputDraft, type RewriteFailed, type RewriteTools, type StoredRun } from "../rewrite/rewrite-kind.ts"
 import { FIRST_GENERATION, unmergedBytesOf, waitingRangeOf } from "./merge-backlog.ts"
 import { mergePiecesOf } from "./merge-pieces.ts"
 import { type MergeSizes } from "./merge-sizes.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 export interface FirstMerge {
   readonly partitions: ReadonlyArray<PartitionState>

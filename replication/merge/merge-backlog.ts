@@ -1,10 +1,10 @@
 /** Determines from the log state which records are waiting to be merged [pure]. */
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { frontierOf, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteTools } from "../rewrite/rewrite-kind.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export const FIRST_GENERATION = 1
 export const SECOND_GENERATION = LAST_MERGE_GENERATION

@@ -1,9 +1,9 @@
 /** Combines a partition's consecutive runs into pieces, each of which becomes one merged run [pure]. */
-import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type StoredRun } from "../rewrite/rewrite-kind.ts"
 import { bytesOfRuns, pieceOf } from "../rewrite/stored-runs.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 /** Returns pieces of about `mergeRunBytes`. A short remainder is added to the previous piece. */
 export const mergePiecesOf = (

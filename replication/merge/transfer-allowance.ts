@@ -16,7 +16,6 @@
  */
 import { type Settings } from "#core/config/settings.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { bucketSetOfTopic, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
@@ -25,6 +24,7 @@ import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { isRetainedTooBriefly, unrewrittenBytesOf } from "./merge-backlog.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type AllowanceSettings = Pick<Settings, "mergeDelayMs" | "mergeTransferPercent">
 

@@ -15,7 +15,6 @@ import { type AuditFields } from "#core/authorization/change-audit.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { type ConfigResource } from "#core/log/format/command.ts"
 import {
   fedBackTopicsOf,
   holdOf,
@@ -80,6 +79,7 @@ import { type MirrorPlan } from "#regions/status/mirror-plan.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export interface MirrorSummary {
   readonly name: string

@@ -6,13 +6,13 @@
  * id. Further resources, named `mirror/NAME/…`, hold notes about its topics, and are deleted with the mirror. Each
  * mirror topic records in its own configs which mirror it belongs to (core/model/mirror-config.ts).
  */
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { MIRROR_PREFIX, mirrorResource } from "#core/log/features/ownership/reserved-names.ts"
 import { mirrorNameOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
 import { sourceNameOf } from "./mirrored-topic.ts"
 import { type Missed, missedIn } from "./copy/missed-offsets.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export interface Mirror {
   readonly document: MirrorDocument

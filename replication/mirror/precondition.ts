@@ -9,8 +9,7 @@ import { isDeepStrictEqual } from "node:util"
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
-import { type ResultOf, type ConfigResource, type PlainChange } from "#core/log/format/command.ts"
-import { configDigest } from "#core/log/features/conditional/config-digest.ts"
+import { type ResultOf } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -20,6 +19,8 @@ import { mirrorLimits } from "./limits.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { mirrorIn, mirrorResource, pauseIn } from "./mirrors-in-log.ts"
+import { configDigest, type PlainChange } from "#core/log/features/conditional/feature.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 /** Returns the resources whose configs prove that the precondition holds, or undefined if it does not hold. */
 export type Precondition = (state: LogState) => ReadonlyArray<ConfigResource> | undefined

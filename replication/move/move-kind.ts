@@ -9,8 +9,7 @@ import { Array as Arr, Effect } from "effect"
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { PlanPieces } from "#core/compaction/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
-import { partitionKeyOf, spansOf } from "#core/log/features/rewrites/format.ts"
+import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { bytesOfRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
@@ -21,6 +20,8 @@ import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
 import { type OutputDraft, type PlannerShare, type RewriteKind, type RewriteTools } from "../rewrite/rewrite-kind.ts"
 import { piecesWithin } from "../rewrite/stored-runs.ts"
 import { type MoveStep, nextStepOf } from "./move-step.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 interface Mover {
   readonly tools: RewriteTools

@@ -12,8 +12,13 @@
  * therefore keeps few ranges, however often it is moved.
  */
 import { parametersOf } from "#core/compaction/pass.ts"
-import { frontierOf, generationAt, LAST_MERGE_GENERATION, type RewrittenRange } from "#core/log/state/generations.ts"
-import { type RewritePiece } from "#core/log/features/rewrites/format.ts"
+import {
+  frontierOf,
+  generationAt,
+  LAST_MERGE_GENERATION,
+  type RewritePiece,
+  type RewrittenRange
+} from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type MisplacedRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { isCompacted, passAfterMove } from "../compaction/progress.ts"

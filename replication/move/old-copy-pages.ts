@@ -11,10 +11,9 @@
 import { Effect } from "effect"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type MoveVersion } from "#core/log/features/placement/format.ts"
-import { type RewritePiece, spansOf } from "#core/log/features/rewrites/format.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
+import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { oldCopyPageKeysOf } from "#core/log/state/generations.ts"
+import { oldCopyPageKeysOf, type RewritePiece } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
@@ -22,6 +21,7 @@ import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { walkPages } from "../garbage-collection/page-walk.ts"
 import { decodeIfValid } from "../rewrite/stored-runs.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 type Store = MetadataStore["Service"]
 

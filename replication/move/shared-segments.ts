@@ -11,7 +11,6 @@
  */
 import { Array as Arr, Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type SharedRange } from "#core/log/features/placement/format.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
@@ -23,6 +22,7 @@ import { rewriteLimits } from "../rewrite/limits.ts"
 import { type RewriteContext, runAll, type Step } from "../rewrite/rewrite-context.ts"
 import { walkPages } from "../garbage-collection/page-walk.ts"
 import { openSearch, ownCopiedMoves, readFooters, type Search } from "./old-copy-search.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Segments with old copies, and the partitions of other topics that were written to them. */
 interface SharedSegments {

@@ -1,11 +1,11 @@
 /** Recognizes the original of a batch that a move has copied, even if compaction has changed the batch before [pure]. */
-import { type BatchSummary } from "#core/log/format/command.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { summarizeBatch } from "#core/segment/segment-summary.ts"
 import { recordCrcOf } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 /** Identifies a record by its contents, without its headers. */
 export const recordFingerprintOf = (cursor: RecordCursor): string =>

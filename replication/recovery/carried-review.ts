@@ -6,7 +6,6 @@
  *   if the batch was a retry. Carried records have no producer id, and equal contents are no proof, so both are kept.
  */
 import { Effect } from "effect"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -21,6 +20,7 @@ import { recoveryLimits } from "./limits.ts"
 import { type Checking } from "./sequence-check.ts"
 import { promotionNotesOf, type Scan, visitLoggedBatches } from "./source-records.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 /** By fingerprint: the offset of a carried record, and whether this recovery has restored it. */
 type CarriedRecords = Map<string, { readonly offset: number; readonly isNew: boolean }>

@@ -17,8 +17,6 @@
  */
 import { hash } from "node:crypto"
 import { Effect } from "effect"
-import { type CarriedRun, type RunSummary } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { withVersion } from "#core/model/uuid.ts"
@@ -44,6 +42,8 @@ import {
 import { storedPartitionOf } from "./transaction-progress.ts"
 import { type Visibility } from "./visibility.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type CarriedRun, type RunSummary } from "#core/log/format/run.ts"
 
 export interface CarryParts extends CopyParts, Omit<ReaderParts, "state">, Pick<Visibility, "lacksBucket"> {
   /** The source offsets whose records the log has from carry-overs, by `partitionKeyOf`. */

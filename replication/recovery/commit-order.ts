@@ -16,8 +16,6 @@
  * A segment is due for its commit when the caller has added all segments that the lost log could have committed before
  * that segment. To limit memory, the oldest segments are also due while too many batches are waiting.
  */
-import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
-import { type ProducerIdentity, type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
@@ -25,6 +23,9 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { weightOf, continuesCopy, type FoundSegment, nextOffsetOf } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
+import { type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type BatchSummary, type ProducerIdentity, type RunSummary } from "#core/log/format/run.ts"
 
 type Ordered = CommitBatches & Partial<Pick<FoundSegment, "author">>
 

@@ -10,8 +10,6 @@
  * only for a segment that is older than the log's end, which an earlier invocation has therefore skipped.
  */
 import { Effect } from "effect"
-import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { sequenceResult } from "#core/log/state/producer-states.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -27,6 +25,8 @@ import { recoveryLimits } from "./limits.ts"
 import { type ReaderParts, visitLoggedBatches } from "./source-records.ts"
 import { storedPartitionOf } from "./transaction-progress.ts"
 import { committableRange, type TimeRange } from "./unknown-segments.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export interface EarlierAttempts {
   /** Returns false if `omitFrom` would not change the segment. */

@@ -5,17 +5,12 @@
  * markers of a transaction are in one pack, and have the same producer id, epoch and timestamp. One pack therefore
  * describes a transaction completely, even if other packs are missing.
  */
-import { type RunSummary } from "#core/log/format/command.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
-import {
-  type ProducerIdentity,
-  type TopicPartition,
-  type TransactionOutcome
-} from "#core/log/features/transactions/format.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isMarkedReplicated, markerOf, type SequenceRange, sequenceRangeOf } from "#core/records/transaction-marker.ts"
 import { bytesOfRun } from "./found-segment.ts"
+import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { type ProducerIdentity, type RunSummary, type TransactionOutcome } from "#core/log/format/run.ts"
 
 /** The batches of a transaction in one partition. */
 export interface TransactionPart extends TopicPartition, SequenceRange {

@@ -8,13 +8,6 @@
  * its source. Only the first copied batch of a partition can look like a producer's batch. The batches of a carry-over
  * look like those of producers, but can share a segment with copies.
  */
-import {
-  batchCountOf,
-  type BatchSummary,
-  type CommitBatches,
-  type ForwardedBatch,
-  type RunSummary
-} from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -27,6 +20,8 @@ import { buildCopy, isPromotionMarker } from "../mirror/copy/copied-batches.ts"
 import { findForwarded } from "../mirror/forward/copied-sequences.ts"
 import { recoveryLimits } from "./limits.ts"
 import { type StoredSegment } from "./unknown-segments.ts"
+import { batchCountOf, type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 
 export type FoundSegment = CommitBatches & {
   /** For an inline commit, the key and the copies are those of its pack. */

@@ -4,12 +4,12 @@
  */
 import { Effect } from "effect"
 import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { runsOfRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { generationAt, LAST_MERGE_GENERATION, pageKeyOf } from "#core/log/state/generations.ts"
 import { currentPart } from "#core/log/tail/current-pages.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 export interface OffsetRange {
   readonly baseOffset: number

@@ -5,7 +5,6 @@
  */
 import { Effect, Result } from "effect"
 import { acceptedBatches, isRunValid, readInlineRun } from "#core/fetch/run-bytes.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { type Bucket, type ByteRange, type ObjectBytes, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
@@ -15,6 +14,7 @@ import { decodeFooter, SEGMENT_TAIL_BYTES, SegmentFormatError, type SegmentRun }
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { withRetries } from "../scrub/bucket-scrub.ts"
 import { type OffsetRange } from "./index-walk.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 /** The fields that are needed to read a run. */
 export type StoredRun = Omit<RunRef, "segment"> & {

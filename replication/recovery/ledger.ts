@@ -2,14 +2,15 @@
  * Counts what a recovery does with each segment and batch, and formats the report [pure]. A dry run uses the same
  * ledger.
  */
-import { type BatchSummary, type CommitBatches, type RunSummary } from "#core/log/format/command.ts"
-import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { utcText } from "#core/segment/utc-text.ts"
 import { type EndedTransaction, type TransactionPart } from "./ended-transactions.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
 import { type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
+import { type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 /** The reasons why a recovery refuses a batch although the batch is not a duplicate. */
 const REFUSALS = {

@@ -6,7 +6,6 @@
  * different run boundaries. So the recovery trims each run to the part that starts at its partition's end offset.
  */
 import { Effect } from "effect"
-import { type ForwardedBatch, type RunSummary } from "#core/log/format/command.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type LogRecovery, type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
@@ -31,6 +30,7 @@ import { type OffsetRange, type PartsAt } from "./index-walk.ts"
 import { readRunBatches } from "./later-outputs.ts"
 import { type LoaderParts, makeDurable, readAgain } from "./segment-loader.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 
 export interface CopyParts extends LoaderParts, BackupFacts {
   readonly state: MutableLogState

@@ -3,11 +3,11 @@
  * run may contain offsets that no newer run has, and it reports its progress.
  */
 import { Effect } from "effect"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type OffsetRange, overlap } from "./index-walk.ts"
 import { type LaterRun, readRun, type LocatedRun, locateRuns } from "./later-outputs.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 export interface OutputSearch {
   /** The available buckets. */

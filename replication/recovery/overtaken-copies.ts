@@ -12,8 +12,7 @@
  * - A run with transactions is left to the next carry-over, because only the source knows which of them committed.
  */
 import { Effect } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
-import { isOutputId, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -28,6 +27,8 @@ import { readAgain } from "./segment-loader.ts"
 import { type Checking } from "./sequence-check.ts"
 import { copiedOffsetOf, lastShiftOf, promotionNotesOf } from "./source-records.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 interface Copy {
   readonly segment: FoundSegment

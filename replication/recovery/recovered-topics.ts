@@ -14,7 +14,6 @@
  * Segments do not contain topic names, so the name comes from `--topic-name` or is `recovered-ID`.
  */
 import { Effect } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
 import { isMovedOutId } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -36,6 +35,7 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { mirrorConfigs, mirrorIn, mirrorResource, pauseIn } from "../mirror/mirrors-in-log.ts"
 import { type Pinned, type RecoveryLedger } from "./ledger.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 export type TopicNames = ReadonlyMap<Uuid, string>
 

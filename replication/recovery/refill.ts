@@ -14,9 +14,9 @@
  */
 import { Effect } from "effect"
 import { takeWhile } from "effect/Array"
-import { outputIdOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { outputIdOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { frontierOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
+import { frontierOf, generationAt, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"

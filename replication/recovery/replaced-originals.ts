@@ -7,8 +7,9 @@
  * has the number of each partition's stand-ins, so the recovery notices if it cannot read all of them.
  */
 import { Effect } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
-import { outputIdOf, partitionKeyOf } from "#core/log/features/rewrites/format.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
+import { outputIdOf } from "#core/log/features/rewrites/format.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type Uuid, withVersion } from "#core/model/uuid.ts"

@@ -17,7 +17,6 @@
  */
 import { Effect } from "effect"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { type BatchSummary, type CommitSegmentResult, type RunSummary } from "#core/log/format/command.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -82,6 +81,8 @@ import {
 import { planTransactionalBatches } from "./transactional-batches.ts"
 import { committableRange, openListing, type StoredSegment, type TimeRange, withSegments } from "./unknown-segments.ts"
 import { type BlindSpot } from "./witnesses.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export interface ReplayParts
   extends

@@ -1,7 +1,7 @@
 /** Finds the retry of an idempotent producer's batch among the segments that a recovery has read but not yet committed [pure]. */
-import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type FoundSegment } from "./found-segment.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export interface SentBatch {
   readonly batch: BatchSummary

@@ -6,8 +6,6 @@
  * record too.
  */
 import { Effect, Result } from "effect"
-import { type RunSummary } from "#core/log/format/command.ts"
-import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
@@ -21,6 +19,8 @@ import { withRetries } from "../scrub/bucket-scrub.ts"
 import { type FoundSegment, foundSegmentOf, withAddress } from "./found-segment.ts"
 import { recoveryLimits } from "./limits.ts"
 import { bytesOf, type StoredSegment } from "./unknown-segments.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 export interface LoaderParts {
   readonly bucketSets: BucketSets

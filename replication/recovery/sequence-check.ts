@@ -16,12 +16,6 @@
  * (transactional-batches.ts).
  */
 import { Effect } from "effect"
-import {
-  type BatchSummary,
-  type CommitBatches,
-  type CommitSegmentResult,
-  type RunSummary
-} from "#core/log/format/command.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, NUMBERS_PER_BATCH, sequenceAfter, sequenceCountOf } from "#core/log/state/producer-states.ts"
@@ -37,6 +31,8 @@ import { recoveryLimits } from "./limits.ts"
 import { type ProducerHistory } from "./producer-history.ts"
 import { isSameBatch, type Retries, type SentBatch } from "./retries.ts"
 import { type SegmentQueue } from "./segment-queue.ts"
+import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export interface SequenceParts {
   readonly state: LogState

@@ -11,7 +11,6 @@
  */
 import { Effect } from "effect"
 import { isPackId } from "#core/log/features/inline/format.ts"
-import { partitionKeyOf } from "#core/log/features/rewrites/format.ts"
 import { type MutableLogState, type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { frontierOf, generationAt, LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { limits } from "#core/model/limits.ts"
@@ -37,6 +36,7 @@ import {
 import { isPurged, showsPlacement } from "./recovered-topics.ts"
 import { type IsGone, scanStoredSegments } from "./stored-segments.ts"
 import { type Visibility } from "./visibility.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 export interface Unreadable extends OffsetRange {
   readonly why: "segments" | "pages" | "stranded"

@@ -4,7 +4,6 @@
  * The log state alone shows how much of a transaction has been restored, so an interrupted recovery can continue where
  * it stopped, and no transaction is restored twice.
  */
-import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,
@@ -14,6 +13,7 @@ import {
 } from "#core/log/state/producer-states.ts"
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { type EndedTransaction, isAfterRange, isSameRange, type TransactionPart } from "./ended-transactions.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 
 /** The partition may belong to a deleted topic that can still be restored. */
 export const storedPartitionOf = (

@@ -18,8 +18,7 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { type CommitBatches } from "#core/log/format/command.ts"
-import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/features/transactions/format.ts"
+import { type EndRecoveredTransaction } from "#core/log/features/transactions/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -50,6 +49,8 @@ import {
 import { abortOf, isRival } from "./transactional-batches.ts"
 import { type Visibility } from "./visibility.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 
 export interface TransactionParts extends SequenceParts, DoubtParts, Pick<Visibility, "lostSets" | "lacksBucket"> {
   readonly state: MutableLogState

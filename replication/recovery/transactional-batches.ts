@@ -19,8 +19,7 @@
  * complete if its first and last sequences are those in its marker (transaction-replay.ts).
  */
 import { Effect } from "effect"
-import { type BatchSummary, type RunSummary } from "#core/log/format/command.ts"
-import { type EndRecoveredTransaction, type TopicPartition } from "#core/log/features/transactions/format.ts"
+import { type EndRecoveredTransaction } from "#core/log/features/transactions/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import {
   isSequenceAfter,
@@ -35,6 +34,8 @@ import { type FoundSegment } from "./found-segment.ts"
 import { isSameBatch, type SentBatch } from "./retries.ts"
 import { type Checking, doSequencesOverlap, findRetry, readRecordCrc, type SequenceParts } from "./sequence-check.ts"
 import { openRangeOf } from "./transaction-progress.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export interface TransactionalPlan {
   /** The transactions that must be aborted before the segment is committed, and right after it in the same entry. */

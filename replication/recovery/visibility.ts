@@ -1,6 +1,5 @@
 /** Applies the rules of witnesses.ts to a restored log: which of its segments can the available buckets show? [pure] */
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { localSetOf, placementOf, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { bucketMembersOf } from "#regions/bucket-members.ts"
@@ -20,6 +19,7 @@ import {
   unavailableText,
   witnessGroupsOf
 } from "./witnesses.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface Visibility {
   /** The reason why the recovery cannot start. */

@@ -6,12 +6,14 @@
  * same time: pieces of one topic, or of small topics with the same retention. Small pieces, which will be merged again,
  * do not share a segment with large ones.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { comparePartitions, partitionKeyOf, type RewritePiece } from "#core/log/features/rewrites/format.ts"
+import { comparePartitions } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 import { rewriteLimits } from "./limits.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 /**
  * Returns the pieces of each output, sorted by topic id and partition like the runs of a segment. The pieces of one

@@ -4,8 +4,9 @@
  * A plan does not record its slices, and a worker may have less memory than the planner assumed. The worker therefore
  * finds its own slices. Their boundaries affect the number of GETs, but not the bytes of the outputs.
  */
-import { type PlannedOutput, type RewritePiece } from "#core/log/features/rewrites/format.ts"
+import { type PlannedOutput } from "#core/log/features/rewrites/format.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 export type PlanInputs = ReadonlyMap<RewritePiece, ReadonlyArray<RunRef>>
 

@@ -2,9 +2,11 @@
  * An index of the open rewrite plans by partition [pure]. Planners look up every partition, and plans change several
  * times a second, so the index is updated with the plans that have been opened or closed instead of being rebuilt.
  */
-import { partitionKeyOf, type RewritePiece, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
+import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 export class PlannedSpans {
   #open: ReadonlyArray<OpenRewrite> = []

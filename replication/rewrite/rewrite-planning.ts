@@ -10,7 +10,6 @@ import {
   movedOutIdOf,
   outputIdOf,
   REWRITE_KINDS,
-  type RewritePiece,
   type RewritePlan,
   type RewriteStep,
   spansOf
@@ -26,6 +25,7 @@ import { layOut } from "./output-layout.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { isStalled, type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
 import { balancedPlanId, compactorAmong, plannersOf, workersByRegion } from "./work-division.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 interface Planning extends RewriteContext {
   readonly kind: RewritePlan["kind"]

@@ -14,7 +14,6 @@ import { chunksOf } from "effect/Array"
 import {
   piecesOf,
   type PlannedOutput,
-  type RewritePiece,
   type RewritePlan,
   type WrittenOutput
 } from "#core/log/features/rewrites/format.ts"
@@ -42,6 +41,7 @@ import { allocateTarget, makeTurns } from "./rewrite-jobs.ts"
 import { type Cleaner, isStalled, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { workerAmong, workersOf } from "./work-division.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 interface Worker extends RewriteContext {
   readonly kind: RewritePlan["kind"]

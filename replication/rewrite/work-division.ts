@@ -4,7 +4,7 @@
  * Every choice is made by rendezvous hashing, so a change of the membership moves little work. Agents that disagree
  * about the membership duplicate work or delay it, but the log keeps the result correct.
  */
-import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { agentsForRole, areRolesInEffect, preferring } from "#core/model/agent-profile.ts"
 import { agentsNearDatabase } from "#core/model/near-database.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
@@ -14,6 +14,7 @@ import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 type Cluster = Pick<RewriteContext, "directory" | "namePrefixes">
 

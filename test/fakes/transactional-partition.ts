@@ -14,7 +14,6 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { packIdOf } from "#core/log/features/inline/format.ts"
 import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
-import { type TransactionOutcome } from "#core/log/features/transactions/format.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { applyRow, checkedEntry, createLogState, type RunRef } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
@@ -36,6 +35,7 @@ import { deleteHiddenPages } from "#replication/rewrite/swap-pages.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { unpublishedMetrics } from "./stand-in-layers.ts"
 import { lending } from "../unit/fetch/made-segment.ts"
+import { type TransactionOutcome } from "#core/log/format/run.ts"
 
 export const TOPIC_ID = "c".repeat(32)
 const BUCKETS = ["east", "west"]

@@ -1,5 +1,5 @@
 /** Requests of a transactional producer that a fuzzed agent can accept. The producer's id is the first of the log. */
-import { buildMoveToBase } from "#core/log/state/producer-id-ranges.ts"
+import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 
 const TOPIC = "plain"
 const transactionalId = "fuzz"

@@ -2,7 +2,6 @@
 import { strict as assert } from "node:assert"
 import { ClusterCommand } from "#core/agent/api/20000-cluster-command.ts"
 import { RESOURCE_TYPES } from "#core/agent/topics/resource-configs.ts"
-import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"
@@ -13,6 +12,7 @@ import { IncrementalAlterConfigs } from "#core/protocol/api/44-incremental-alter
 import { errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { type KafkaClient } from "./kafka-client.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
 
 function succeeded<Response extends { readonly errorCode: number }>(response: Response): Response {
   assert.equal(errorName(response.errorCode), "NONE", JSON.stringify(response))

@@ -52,9 +52,9 @@ import { topicResource } from "#core/security/acl.ts"
 import { AUTHORIZED_OPERATIONS_UNKNOWN } from "#core/security/operation-set.ts"
 import { auditChange } from "#core/authorization/change-audit.ts"
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { authorizeTopic, clusterOperationsOf, confirmIfMissingOrDenied } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Request = RequestOf<typeof Metadata>
 type TopicResponse = ResponseInput<typeof Metadata>["topics"][number]

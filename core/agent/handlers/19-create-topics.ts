@@ -12,7 +12,6 @@
  * configs, and then assignments and counts. A name that is listed twice gets a single INVALID_REQUEST.
  */
 import { Effect } from "effect"
-import { type CreateTopic } from "#core/log/format/command.ts"
 import { CLUSTER_METADATA } from "#core/model/internal-topics.ts"
 import { agentLimits } from "../limits.ts"
 import { limits } from "#core/model/limits.ts"
@@ -39,6 +38,7 @@ import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { topicChangeProblem } from "../topics/placement-check.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type NameRefusal } from "../topics/name-guard.ts"
+import { type CreateTopic } from "#core/log/features/topics/format.ts"
 
 type RequestedTopic = RequestOf<typeof CreateTopics>["topics"][number]
 type TopicResult = ResponseInput<typeof CreateTopics>["topics"][number]

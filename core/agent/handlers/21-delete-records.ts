@@ -13,7 +13,6 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type DeleteRecordsResult, type LogStart } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { limits } from "#core/model/limits.ts"
@@ -30,6 +29,7 @@ import { type Certainty, findPartition, findTopic, confirmState } from "#core/se
 import { topicResource } from "#core/security/acl.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
+import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
 
 const HIGH_WATERMARK = -1
 

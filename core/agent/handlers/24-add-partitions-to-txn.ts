@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
-import { type TopicPartition } from "#core/log/features/transactions/format.ts"
 import { ERROR_UNCONFIRMED, errorOfTransactionResult } from "#core/log/kafka-error.ts"
 import { currentProducer } from "#core/log/features/transactions/transaction-rules.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
@@ -26,6 +25,7 @@ import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type AgentServices, defineHandler } from "../handler.ts"
 import { mirroredWriteRefusal } from "../topics/mirrored-topics.ts"
 import { submitTransactionCommand, transactionalIdProblem } from "../transactions/transaction-handler.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 
 type Transaction = RequestOf<typeof AddPartitionsToTxn>["transactions"][number]
 

@@ -12,7 +12,6 @@ import { Effect } from "effect"
 import { type ActingCoordinator } from "#core/coordinator/acting-coordinator.ts"
 import { stageOffsets } from "#core/coordinator/committed-offsets.ts"
 import { defineGroupApi, type GroupClient } from "#core/coordinator/group-api.ts"
-import { type OffsetToCommit } from "#core/log/features/transactions/format.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -25,6 +24,7 @@ import { authorizeEach, confirmIfDenied } from "../security/access-checks.ts"
 import { defineHandler } from "../handler.ts"
 import { stageUnlessLate } from "../late-requests/offsets.ts"
 import { onTransactionalId, transactionalIdProblem, waitForTransactions } from "../transactions/transaction-handler.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
 
 type Request = RequestOf<typeof TxnOffsetCommit>
 type Response = ResponseInput<typeof TxnOffsetCommit>

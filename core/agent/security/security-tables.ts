@@ -6,9 +6,13 @@
  */
 import { Effect, Result } from "effect"
 import { type SecurityLog } from "#core/log/upkeep/direct-log.ts"
-import { type SecurityTableName } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type BySecurityTable, rowBytesOf, type SecurityRow } from "#core/log/features/security/security-tables.ts"
+import {
+  type BySecurityTable,
+  rowBytesOf,
+  type SecurityRow,
+  type SecurityTableName
+} from "#core/log/features/security/security-tables.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfCommand } from "#core/log/kafka-error.ts"
 import { DONE, type Outcome, refusal } from "#core/protocol/outcome.ts"

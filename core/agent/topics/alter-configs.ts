@@ -10,7 +10,6 @@ import { brokerConfigsProblem, dynamicConfigByName, withoutSecrets } from "#core
 import { type ConfigType } from "#core/config/config-definition.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { levelOfOldestAgent } from "#core/log/state/oldest-agent.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { type AgentServices } from "../handler.ts"
@@ -29,6 +28,7 @@ import { isHeldForRollback, unconfirmedProblem } from "#core/log/features/owners
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type ConfigChange, placementProblem, topicChangeProblem } from "./placement-check.ts"
 import { configDenial } from "../security/access-checks.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 type ConfigMap = ReadonlyMap<string, string>
 

@@ -1,7 +1,7 @@
 /** Reads the configs that are stored in the log. core/log/change-configs.ts changes them. */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type DynamicConfigs } from "#core/config/broker-config.ts"
 import { type AgentServices } from "../handler.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Kafka's ids of the resource types that have configs. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const

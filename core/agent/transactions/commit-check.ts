@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type PartitionRange } from "#core/log/features/risks/format.ts"
 import { type EndTransaction, isSameIdentity } from "#core/log/features/transactions/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { rangesSince } from "#core/log/state/producer-states.ts"
@@ -17,6 +16,7 @@ import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
 import { probeSoleCopies } from "#core/produce/retries/copy-probe.ts"
 import { type AgentServices } from "../handler.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type PartitionRange } from "#core/log/format/partition.ts"
 
 /** Returns the command to submit, or undefined if the commit must wait. */
 export const checkCommit = Effect.fnUntraced(function* (

@@ -11,12 +11,7 @@
  */
 import { Effect, Schedule } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import {
-  isValidIdentity,
-  NO_PRODUCER,
-  type ProducerIdentity,
-  type TransactionResult
-} from "#core/log/features/transactions/format.ts"
+import { isValidIdentity, NO_PRODUCER, type TransactionResult } from "#core/log/features/transactions/format.ts"
 import { errorOfGroupCommand, errorOfTransactionResult } from "#core/log/kafka-error.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -32,6 +27,7 @@ import { type AgentServices } from "../handler.ts"
 import { isRetryUnsafe, type ProducerCommand, submitUnlessLate } from "../late-requests/transactions.ts"
 import { agentLimits } from "../limits.ts"
 import { requireFeature } from "#core/log/require-feature.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
 
 /** The identity is the one that the producer must use from now on. With an error, it is -1 and -1. */
 export interface TransactionReply extends ProducerIdentity {

@@ -11,17 +11,15 @@
  *                 cluster id: u8 (0: none, 1: followed by 16 bytes),
  *                 next producer id, indexed seq, seq of the entry that recorded the indexed seq,
  *                 [deleted topic: id (16 bytes), seq of the deletion] in seq order, [topic], remembered,
- *                 version 4+: configs, groups (group-codec.ts),
+ *                 version 4+: [resource: type u8, name, [config: key, value]], groups,
  *                 version 5+: format level,
- *                 version 6+: credentials and ACLs (security-codec.ts),
- *                 version 7+: [kept topic], the deletion of each (kept-topic-codec.ts), rewrites (rewrite-codec.ts),
- *                 version 8+: [transactional id] (transaction-table-codec.ts),
- *                 [entry with inline runs that are not packed: seq, append time ms, bytes],
- *                 optional sections (checkpoint-sections.ts)
+ *                 version 6+: credentials and ACLs,
+ *                 version 7+: [kept topic], the deletion of each (kept-topic-codec.ts), rewrites,
+ *                 version 8+: transactional ids, entries with inline runs, tagged sections (checkpoint-sections.ts)
  *     topic       id (16 bytes), name, created at ms, [config: key, value], [partition]
  *     partition   high watermark, flags u8, and then the part for each flag that is set, in this order:
  *       flag 32   version 8+: the number of transaction markers after the last record
- *       flag 16   version 7+: rewritten ranges (rewrite-codec.ts)
+ *       flag 16   version 7+: rewritten ranges (state/generations.ts)
  *       flag 4    version 3+: total bytes written, byte position of the log start, log start offset. Without this
  *                 flag all three are 0, except that versions 1 and 2 count the bytes of the in-memory runs.
  *       flag 1    high watermark - base offset of the first in-memory run, [run] (run-codec.ts)
@@ -37,42 +35,41 @@
  *                 created at ms - previous created at ms (signed)]
  *
  * `[x]` is a count followed by that many x. Numbers without a size are varints (entry-bytes.ts). An idle partition
- * takes 2 to 9 bytes.
+ * takes 2 to 9 bytes. Groups, credentials, ACLs, rewrites, transactional ids and the entries with inline runs are fixed
+ * sections, which their features encode.
  */
-import { type StateScalars } from "../state/state-scalars.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../limits.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
-import { readConfigs, writeConfigs } from "../format/batch-bytes.ts"
+import { readConfigs, readResource, writeConfigs, writeResource } from "../format/batch-bytes.ts"
 import { checkpointVersionOf, type CheckpointVersion, CHUNK_HEADER_BYTES } from "./checkpoint-chunks.ts"
-import { captureSections, readSections, type SectionImages, writeSections } from "./checkpoint-sections.ts"
-import { type TopicCreated } from "../format/effect.ts"
+import {
+  captureFixed,
+  captureSections,
+  type FixedImages,
+  fixedSectionsOf,
+  readSections,
+  type SectionImages,
+  writeSections
+} from "./checkpoint-sections.ts"
 import { EntryReader, EntryWriter } from "../format/entry-bytes.ts"
 import { type MutableLogState } from "../state/log-state.ts"
 import { FORMAT_LEVEL } from "../format/format-level.ts"
-import { readGroups, readResourceConfigs, writeGroups, writeResourceConfigs } from "../features/groups/group-codec.ts"
-import { type GroupLog } from "../features/groups/group-log.ts"
 import { type PartitionImage } from "../state/partition-log.ts"
 import { type Capture } from "../state/captures.ts"
 import { type RememberedSegment } from "../state/remembered-segments.ts"
-import { type ResourceConfig } from "../state/resource-configs.ts"
+import { keyOfResource, type ResourceConfig } from "../state/resource-configs.ts"
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "../format/run-codec.ts"
 import { RunTable } from "../state/run-table.ts"
 import { type KeptTopic } from "../state/kept-topic.ts"
 import { type TopicLog } from "../state/topic-log.ts"
 import { readDeletion, writeDeletion } from "./kept-topic-codec.ts"
 import { readProducers, writeProducers } from "./producer-codec.ts"
-import { NO_SECURITY_ROWS, readSecurityTables, type SecurityImage, writeSecurityTables } from "./security-codec.ts"
-import { bySecurityTable } from "../features/security/security-tables.ts"
-import { NO_REWRITES, type RewritesImage } from "../features/rewrites/rewrites.ts"
-import { NO_REWRITTEN_RANGES } from "../state/generations.ts"
-import { rewritesField, rewrittenRangesField } from "./rewrite-codec.ts"
+import { NO_REWRITTEN_RANGES, rewrittenRangesField } from "../state/generations.ts"
 import { readTransactions, writeTransactions } from "./transaction-codec.ts"
-import { readTransactionalIds, writeTransactionalIds } from "../features/transactions/transaction-table-codec.ts"
-import { list, number, record } from "../format/field.ts"
-import { type InlineEntry } from "../features/inline/inline-runs.ts"
-import { type TransactionalProducer } from "../features/transactions/transaction-table.ts"
+import { type StateScalars } from "#core/log/state/base-state.ts"
+import { type NewTopic } from "#core/log/state/topic-state.ts"
 
 const FLAG_RUNS = 1
 const FLAG_PRODUCERS = 2
@@ -84,7 +81,7 @@ const FLAGS_KNOWN =
   FLAG_TRAILING_MARKERS | FLAG_REWRITTEN_RANGES | FLAG_RUNS | FLAG_PRODUCERS | FLAG_SIZE | FLAG_TRANSACTIONS
 
 export interface TopicImage {
-  readonly created: Omit<TopicCreated, "kind">
+  readonly created: NewTopic
   readonly partitions: ReadonlyArray<PartitionImage>
 }
 
@@ -97,23 +94,9 @@ export interface StateImage<Topic = TopicImage> {
   readonly forgottenMs: number
   readonly remembered: ReadonlyArray<RememberedSegment>
   readonly configs: ReadonlyArray<ResourceConfig>
-  readonly groups: ReadonlyArray<GroupLog>
-  readonly security: SecurityImage
-  readonly rewrites: RewritesImage
-  readonly transactionalIds: ReadonlyArray<TransactionalProducer>
-  readonly unpacked: ReadonlyArray<InlineEntry>
+  readonly fixed: FixedImages
   readonly sections: SectionImages
 }
-
-const unpackedField = list(
-  "entries with inline runs",
-  2,
-  record<InlineEntry>({
-    seq: number("seq of inline runs"),
-    appendTimeMs: number("append time of inline runs"),
-    byteLength: number("size of inline runs")
-  })
-)
 
 /** A log state at one seq. The topics are the live objects, and must be read through `parts`. */
 interface StateCapture extends StateImage<TopicLog> {
@@ -137,12 +120,8 @@ export const captureState = (logState: MutableLogState): StateCapture => {
     forgottenMs: logState.segments.forgottenMs,
     remembered: logState.segments.inOrder(),
     configs: [...logState.configs.values()],
-    groups: logState.groupLogs.capture(),
-    rewrites: logState.rewrites,
-    transactionalIds: logState.transactions.capture(),
-    unpacked: [...logState.unpacked.entries],
-    sections: captureSections(logState),
-    security: bySecurityTable((table) => new Map(logState.security[table].rows))
+    fixed: captureFixed(logState),
+    sections: captureSections(logState)
   }
 }
 
@@ -178,23 +157,22 @@ const writeBody = function* (image: StateCapture): Generator<void, Buffer> {
     if (++items % SLICE_ITEMS === 0) yield
   }
   writeResourceConfigs(writer, image.configs)
-  yield* writeGroups(writer, image.groups, { topics: image.topics, timeMs })
-  if (checkpointVersionOf(image.scalars.formatLevel) >= 5) writer.varint(image.scalars.formatLevel)
-  if (checkpointVersionOf(image.scalars.formatLevel) >= 6) yield* writeSecurityTables(writer, image.security)
-  if (checkpointVersionOf(image.scalars.formatLevel) >= 7) {
-    yield* writeTopics(
-      writer,
-      image.kept.map(({ topic }) => topic),
-      image
-    )
+  const version = checkpointVersionOf(image.scalars.formatLevel)
+  const writeFixed = function* (added: CheckpointVersion): Generator<void, void> {
+    for (const section of version < added ? [] : fixedSectionsOf(added))
+      yield* section.write(writer, image.fixed.get(section), { topics: image.topics, timeMs })
+  }
+  yield* writeFixed(4)
+  if (version >= 5) writer.varint(image.scalars.formatLevel)
+  yield* writeFixed(6)
+  if (version >= 7) {
+    const keptTopics = image.kept.map(({ topic }) => topic)
+    yield* writeTopics(writer, keptTopics, image)
     for (const kept of image.kept) writeDeletion(writer, kept)
-    rewritesField.write(writer, image.rewrites, new Map())
   }
-  if (checkpointVersionOf(image.scalars.formatLevel) >= 8) {
-    yield* writeTransactionalIds(writer, image.transactionalIds)
-    unpackedField.write(writer, image.unpacked, new Map())
-    writeSections(writer, image.sections)
-  }
+  yield* writeFixed(7)
+  yield* writeFixed(8)
+  if (version >= 8) writeSections(writer, image.sections)
   return writer.written()
 }
 
@@ -315,34 +293,45 @@ export const decodeSlices = function* (
   const topics = yield* readTopics(reader, bounds, "live")
   const { forgottenMs, remembered } = readRemembered(reader, seq)
   const configs = version < 4 ? [] : readResourceConfigs(reader)
-  const groups = version < 4 ? [] : yield* readGroups(reader, { topics, timeMs })
+  const fixed: FixedImages = new Map()
+  const readFixed = function* (added: CheckpointVersion): Generator<void, void> {
+    for (const section of version < added ? [] : fixedSectionsOf(added))
+      fixed.set(section, yield* section.read(reader, { topics, timeMs }))
+  }
+  yield* readFixed(4)
   const formatLevel = version < 5 ? 1 : readFormatLevel(reader)
-  const security = version < 6 ? NO_SECURITY_ROWS : yield* readSecurityTables(reader)
+  yield* readFixed(6)
   const keptTopics = version < 7 ? [] : yield* readTopics(reader, bounds, "kept")
   const kept = keptTopics.map((topic) => ({ topic, ...readDeletion(reader, topic.created) }))
-  const rewrites = version < 7 ? NO_REWRITES : rewritesField.read(reader, [])
-  const transactionalIds = version < 8 ? [] : yield* readTransactionalIds(reader)
-  const unpacked = version < 8 ? [] : unpackedField.read(reader, [])
+  yield* readFixed(7)
+  yield* readFixed(8)
   const sections: SectionImages = version < 8 ? new Map() : readSections(reader)
   reader.finish()
   if (seq > 0 && nonce === UUID_ZERO) reader.fail("the nonce of the last entry is missing")
   const residentRuns = [...topics, ...keptTopics].reduce((sum, topic) => sum + runsOf(topic), 0)
   const marks = { seq, nonce, epoch, timeMs, holder, indexedSeq, indexedAtSeq, residentRuns }
-  return {
-    scalars: { ...marks, clusterId, nextProducerId, formatLevel, producerTimeMs },
-    deletedTopicIds,
-    topics,
-    kept,
-    forgottenMs,
-    remembered,
-    configs,
-    groups,
-    rewrites,
-    security,
-    transactionalIds,
-    unpacked,
-    sections
+  const scalars = { ...marks, clusterId, nextProducerId, formatLevel, producerTimeMs }
+  return { scalars, deletedTopicIds, topics, kept, forgottenMs, remembered, configs, fixed, sections }
+}
+
+const writeResourceConfigs = (writer: EntryWriter, all: ReadonlyArray<ResourceConfig>): void => {
+  writer.varint(all.length)
+  for (const { resource, configs } of all) {
+    writeResource(writer, resource)
+    writeConfigs(writer, [...configs])
   }
+}
+
+const readResourceConfigs = (reader: EntryReader): ReadonlyArray<ResourceConfig> => {
+  const all = new Map<string, ResourceConfig>()
+  for (let left = reader.count("configured resources", 5); left > 0; left -= 1) {
+    const resource = readResource(reader)
+    const configs = new Map(readConfigs(reader))
+    const key = keyOfResource(resource)
+    if (resource.type === "topic" || configs.size === 0 || all.has(key)) reader.fail(`invalid configs for ${key}`)
+    all.set(key, { resource, configs })
+  }
+  return [...all.values()]
 }
 
 const readFormatLevel = (reader: EntryReader): number => {

@@ -1,53 +1,30 @@
 /**
- * The optional sections at the end of a checkpoint of version 8 or later [pure].
+ * Stores the features' state in a checkpoint [pure]. The oldest features have fixed sections, whose places are listed in
+ * checkpoint-body.ts. All others have tagged sections, which are at the end of a checkpoint of version 8 or later:
  *
  *     section   tag u8, length in bytes, [item]
  *
- * A section holds one list of the log state. It is left out if that list is empty, so a checkpoint that was written
- * before the section was defined is still valid. Sections are stored in the order of their tags. A tag must never be
- * reused, and an unknown tag is an error, because an agent that skipped it would hold a different log state.
+ * A tagged section is left out if its list is empty, so a checkpoint that was written before the section was defined is
+ * still valid. Sections are stored and restored in the order of their tags. An unknown tag is an error, because an
+ * agent that skipped it would hold a different log state.
  */
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type Field } from "#core/log/format/field.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { PENDING_SNAPSHOT, SNAPSHOT_MIRRORS, TAKEN_SNAPSHOTS } from "./snapshot-sections.ts"
-import { LOCAL_SETS_SECTION } from "./local-sets-section.ts"
-import { ABANDONED_SECTION, AT_RISK_SECTION, PAGED_RISKS_SECTION } from "./risk-sections.ts"
-import { MOVES_SECTION } from "./moves-section.ts"
-import { FEEDS_SECTION } from "./feeds-section.ts"
-import { OFFSET_MAPS_SECTION } from "./offset-maps-section.ts"
-import { DEFERRED_PACKS_SECTION, INLINE_RECORDS_SECTION } from "./inline-sections.ts"
+import { type FixedSection, type Section } from "#core/log/features/feature.ts"
+import { FEATURES, uniqueMap } from "#core/log/features/registry.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 
-export interface Section<Item = unknown> {
-  readonly tag: number
-  /** The codec. A checkpoint has no list of topic ids, so it must store them with `uuid`, and not with `topic`. */
-  readonly items: Pick<Field<ReadonlyArray<Item>>, "read"> & {
-    write(...args: Parameters<Field<ReadonlyArray<Item>>["write"]>): void
-  }
-  /** Returns the items in an order that is the same on every agent. Later entries must not change the result. */
-  capture(state: MutableLogState): ReadonlyArray<Item>
-  /** Replaces the items in the log state, whose topics have already been restored. It must not fail. */
-  restore(state: MutableLogState, items: ReadonlyArray<Item>): void
-}
+const DECLARED = FEATURES.flatMap(({ sections }) => sections ?? []) as ReadonlyArray<Section | FixedSection>
+const SECTIONS = DECLARED.filter((each) => "tag" in each).sort((left, right) => left.tag - right.tag)
+const FIXED = DECLARED.filter((each) => "position" in each).sort((left, right) => left.position - right.position)
+uniqueMap(
+  "section tag",
+  SECTIONS.map((section) => [section.tag, section])
+)
 
 /** The items of the sections that are not empty, in the order of their tags. */
 export type SectionImages = ReadonlyMap<Section, ReadonlyArray<unknown>>
-
-/** All sections, in the order of their tags. */
-export const SECTIONS: ReadonlyArray<Section> = [
-  AT_RISK_SECTION,
-  ABANDONED_SECTION,
-  DEFERRED_PACKS_SECTION,
-  INLINE_RECORDS_SECTION,
-  MOVES_SECTION,
-  TAKEN_SNAPSHOTS,
-  PENDING_SNAPSHOT,
-  LOCAL_SETS_SECTION,
-  FEEDS_SECTION,
-  OFFSET_MAPS_SECTION,
-  PAGED_RISKS_SECTION,
-  SNAPSHOT_MIRRORS
-]
 
 export const captureSections = (state: MutableLogState, sections = SECTIONS): SectionImages =>
   new Map(sections.map((section) => [section, section.capture(state)] as const).filter(([, items]) => items.length > 0))
@@ -82,3 +59,16 @@ export const readSections = (reader: EntryReader, sections = SECTIONS): SectionI
   }
   return images
 }
+
+export type FixedImages = Map<FixedSection, unknown>
+
+export const captureFixed = (state: MutableLogState): FixedImages =>
+  new Map(FIXED.map((section) => [section, section.capture(state)]))
+
+/** Returns the changes that listeners must learn of. */
+export const restoreFixed = (state: MutableLogState, images: FixedImages): ReadonlyArray<LogEffect> =>
+  FIXED.flatMap((section) => (section.restore(state, images.get(section)) ?? []) as ReadonlyArray<LogEffect>)
+
+/** Returns the fixed sections that a version has added, in their stored order. */
+export const fixedSectionsOf = (version: CheckpointVersion): ReadonlyArray<FixedSection> =>
+  FIXED.filter((section) => section.version === version)

@@ -13,15 +13,17 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { CheckpointError, checkpointVersionOf, cutChunks, joinChunks } from "./checkpoint-chunks.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { decodeSlices, encodeBody, type StateImage, captureState, type TopicImage } from "./checkpoint-body.ts"
-import { restoreSections } from "./checkpoint-sections.ts"
+import { restoreFixed, restoreSections } from "./checkpoint-sections.ts"
 import { logLimits } from "../limits.ts"
-import { type ConfigResource, type Configs, SECURITY_TABLES } from "../format/command.ts"
-import { type Configured, type LogEffect, type LogStartMoved } from "../format/effect.ts"
+import { type LogEffect } from "../format/effect.ts"
 import { hasFeature } from "../format/format-level.ts"
 import { type MutableLogState, type AppliedEntry } from "../state/log-state.ts"
 import { TopicLog } from "../state/topic-log.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
 import { areSameConfigs, keyOfResource, sortedConfigs } from "../state/resource-configs.ts"
+import { type Configured } from "#core/log/features/configs/format.ts"
+import { type LogStartMoved } from "#core/log/features/topics/format.ts"
+import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 
 export { CheckpointError } from "./checkpoint-chunks.ts"
 
@@ -73,20 +75,13 @@ export const restoreImage = (state: MutableLogState, image: StateImage): Applied
   state.deletedTopicIds.clear()
   for (const [topicId, seq] of image.deletedTopicIds) state.deletedTopicIds.set(topicId, seq)
   state.segments.replaceWith(image.remembered, image.forgottenMs)
-  state.rewrites = image.rewrites
   state.configs.replaceWith(image.configs)
-  state.groupLogs.replaceWith(image.groups)
-  state.transactions.replaceWith(image.transactionalIds)
-  state.unpacked.replaceWith(image.unpacked)
+  const ofFeatures = restoreFixed(state, image.fixed)
   restoreSections(state, image.sections)
-  const secured = SECURITY_TABLES.flatMap((table): ReadonlyArray<LogEffect> => {
-    const rows = state.security[table].replaceWith(image.security[table])
-    return rows.length === 0 ? [] : [{ kind: "security-changed", table, rows }]
-  })
   const effects = [
     ...gone.map(({ topicId }): LogEffect => ({ kind: "topic-deleted", topicId })),
     ...configured,
-    ...secured,
+    ...ofFeatures,
     ...moved
   ]
   return { seq: state.seq, standing: "valid", effects, grown, isFromCheckpoint: true }

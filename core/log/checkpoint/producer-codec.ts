@@ -1,7 +1,6 @@
 /** Encodes a partition's producers in a checkpoint [pure]. The format is described in checkpoint-body.ts. */
 import { logLimits } from "#core/log/limits.ts"
 import { readEpochAndOwner, writeEpochAndOwner } from "#core/log/format/batch-bytes.ts"
-import { SEQUENCE_MAX } from "#core/log/format/command.ts"
 import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
 import {
   ACCEPTED_COUNT_MAX,
@@ -13,8 +12,9 @@ import {
   sequenceCountOf
 } from "#core/log/state/producer-states.ts"
 import { ProducerTable } from "#core/log/state/producer-table.ts"
-import { type StateScalars } from "#core/log/state/state-scalars.ts"
 import { type CheckpointVersion } from "./checkpoint-chunks.ts"
+import { SEQUENCE_MAX } from "#core/log/format/run.ts"
+import { type StateScalars } from "#core/log/state/base-state.ts"
 
 export const writeProducers = (
   writer: EntryWriter,

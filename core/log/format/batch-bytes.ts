@@ -1,22 +1,32 @@
 /**
  * Encodes the parts that log entries and commands share [pure]: batches, excluded batches, block offsets, configs and
- * config resources.
+ * config resources. These bytes are stored in log entries, so the format must never change. See entry.ts for the
+ * notation.
  *
- * These bytes are stored in log entries, so the format must never change. It is described in entry.ts.
+ *     batch        offset count, max timestamp ms - segment's created at ms (signed), producer id + 1,
+ *                  if producer id >= 0: epoch (plus 2^15 if the owner follows, plus 2^16 if a role follows), owner,
+ *                  role, base sequence (absent for a marker)
+ *     role         u8 (0 records, 1 records that add their partition, 2 commit marker, 3 abort marker),
+ *                  for records: seen seq
+ *     excluded     index - previous index - 1, result u8 (batch-result.ts), base offset + 1, append time ms + 1
+ *     transaction  step u8 (0 begun, 1 committed, 2 aborted), producer id,
+ *                  offset - previous offset (for the first step: offset - expected offset)
+ *     forwarded    producer id, epoch (plus 2^15 if the owner follows), owner, base sequence, offset count,
+ *                  base offset - expected offset (signed), append time ms + 1
  */
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import {
-  type BatchSummary,
-  type ConfigResource,
-  type Configs,
-  type CopiedRun,
-  type ForwardedBatch,
-  type TransactionStep
-} from "./command.ts"
-import { type ExcludedBatch } from "./effect.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "./batch-result.ts"
-import { type TransactionRole } from "../features/transactions/format.ts"
+import {
+  type BatchSummary,
+  type CopiedRun,
+  type ExcludedBatch,
+  type ForwardedBatch,
+  type TransactionRole,
+  type TransactionStep
+} from "./run.ts"
+import { type Field } from "./field.ts"
+import { type ConfigResource, type Configs } from "./resource.ts"
 
 export const writeBatches = (
   writer: EntryWriter,
@@ -214,6 +224,8 @@ export const readBlockOffsets = (reader: EntryReader): ReadonlyArray<number> => 
   return reader.list("block offsets", 1, () => (blockOffset += reader.varint("block offset")))
 }
 
+export const blockOffsetsField: Field<ReadonlyArray<number>> = { write: writeBlockOffsets, read: readBlockOffsets }
+
 /** The array index is the stored number, so an index must never be reused. */
 const RESOURCE_TYPES = ["topic", "broker", "group", "quota"] as const
 
@@ -238,3 +250,6 @@ export const writeConfigs = (writer: EntryWriter, configs: Configs): void => {
 
 export const readConfigs = (reader: EntryReader): Configs =>
   reader.list("configs", 2, () => [reader.string("config key"), reader.string("config value")] as const)
+
+export const resourceField: Field<ConfigResource> = { write: writeResource, read: readResource }
+export const configsField: Field<Configs> = { write: writeConfigs, read: readConfigs }

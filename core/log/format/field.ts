@@ -31,6 +31,11 @@ export const numberOrNone = (name: string): Field<number> => ({
   read: (reader) => reader.varint(name) - 1
 })
 
+export const signed = (name: string): Field<number> => ({
+  write: (writer, value) => writer.signed(value),
+  read: (reader) => reader.signed(name)
+})
+
 export const flag = (name: string): Field<boolean> => ({
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read: (reader) => reader.isSet(name)
@@ -44,6 +49,12 @@ export const text = (name: string): Field<string> => ({
 export const uuid = (name: string): Field<Uuid> => ({
   write: (writer, value) => writer.uuid(value),
   read: (reader) => reader.uuid(name)
+})
+
+/** A length, followed by that many bytes. */
+export const byteArray = (name: string): Field<Uint8Array> => ({
+  write: (writer, value) => writer.bytesOf(value),
+  read: (reader) => reader.bytesOf(name)
 })
 
 /** One of the given words, stored as its index. An index must never be reused. */
@@ -120,3 +131,13 @@ export const readRef = (reader: EntryReader, words: ReadonlyArray<string>, name:
   const index = reader.varint(name)
   return words[index] ?? reader.fail(`${name} refers to word ${index} of ${words.length}`)
 }
+
+/** Turns the codec of a small value into the `write` and `read` of a checkpoint's fixed section, which may yield. */
+export const inOneSlice = <Value>(field: Field<Value>) => ({
+  *write(writer: EntryWriter, value: Value): Generator<void, void> {
+    field.write(writer, value, new Map())
+  },
+  *read(reader: EntryReader): Generator<void, Value> {
+    return field.read(reader, [])
+  }
+})

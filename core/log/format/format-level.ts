@@ -5,14 +5,12 @@
  * the next level (format-raiser.ts). Until then, entries, checkpoints, index pages and tables keep their old formats.
  * An agent that does not report a level is assumed to read level 1.
  *
- * - To add a kind of effect, give it a number in entry.ts and a level here. `decide` may use it only from that level on
- *   (`LogState.formatLevel`).
+ * - A kind of effect states its level in its declaration (features/feature.ts). A rule may emit it only from then on.
  * - To add a checkpoint or page version, select it by level, as `checkpointVersionOf` does.
  * - To add tables, set the migration's `formatLevel`.
  *
  * A released level never changes.
  */
-import { type CommittedRun, type LogEffect } from "./effect.ts"
 
 /** The highest level that this version can read. */
 export const FORMAT_LEVEL = 6
@@ -78,71 +76,3 @@ export const hasFeature = (state: { readonly formatLevel: number }, feature: Fea
 /** Returns the error message for a request that comes too early. `subject` is singular, such as "a snapshot". */
 export const missingFeatureText = (feature: FeatureName, subject: string): string =>
   `${subject} needs format level ${FEATURE_LEVELS[feature]}, which the cluster reaches format.upgrade.delay.ms after its last agent is upgraded`
-
-/** The effect kinds that require more than level 1. */
-const LEVEL_OF_KIND: Partial<Readonly<Record<LogEffect["kind"], number>>> = {
-  "time-passed": 2,
-  "rewrite-stepped": FEATURE_LEVELS.storage,
-  "topic-kept": FEATURE_LEVELS.storage,
-  "topic-restored": FEATURE_LEVELS.storage,
-  "topic-purged": FEATURE_LEVELS.storage,
-  "security-changed": FEATURE_LEVELS.security,
-  "move-ended": FEATURE_LEVELS.placements,
-  "shared-ranges-listed": FEATURE_LEVELS.placements,
-  "producers-claimed": FEATURE_LEVELS.sourceWrites,
-  "feed-advanced": FEATURE_LEVELS.sourceWrites,
-  "jumps-paged": FEATURE_LEVELS.sourceWrites,
-  "late-records-carried": FEATURE_LEVELS.sourceWrites,
-  "runs-inlined": FEATURE_LEVELS.transactions,
-  "runs-packed": FEATURE_LEVELS.transactions,
-  "pack-deferred": FEATURE_LEVELS.transactions,
-  "pack-written": FEATURE_LEVELS.transactions,
-  "inline-committed": FEATURE_LEVELS.transactions,
-  "inline-declined": FEATURE_LEVELS.transactions,
-  "segment-at-risk": FEATURE_LEVELS.risks,
-  "copies-confirmed": FEATURE_LEVELS.risks,
-  "region-abandoned": FEATURE_LEVELS.risks,
-  "snapshot-requested": FEATURE_LEVELS.snapshots,
-  "snapshot-taken": FEATURE_LEVELS.snapshots,
-  "snapshot-removed": FEATURE_LEVELS.snapshots,
-  "producer-initialized": FEATURE_LEVELS.transactions,
-  "transaction-extended": FEATURE_LEVELS.transactions,
-  "transaction-ended": FEATURE_LEVELS.transactions,
-  "transactional-ids-expired": FEATURE_LEVELS.transactions
-}
-
-const levelOf = (effect: LogEffect): number =>
-  effect.kind === "segment-committed"
-    ? effect.runs.reduce((level, run) => Math.max(level, levelOfRun(run)), 1)
-    : (LEVEL_OF_KIND[effect.kind] ?? 1)
-
-const levelOfRun = ({ batches, copied, excluded, carriedSequences }: CommittedRun): number => {
-  if (carriedSequences !== undefined) return FEATURE_LEVELS.switchedProducers
-  if (copied?.forwarded?.some(({ owner }) => owner !== undefined)) return FEATURE_LEVELS.switchedProducers
-  if (excluded.some(({ result }) => result === "unverifiable")) return FEATURE_LEVELS.switchedProducers
-  if (excluded.some(({ result }) => result === "originalAtRisk")) return FEATURE_LEVELS.lostCopies
-  if (copied?.forwarded !== undefined) return FEATURE_LEVELS.sourceWrites
-  let level = copied === undefined ? 1 : FEATURE_LEVELS.mirrors
-  for (const { owner, transaction } of batches) {
-    if (transaction !== undefined) return FEATURE_LEVELS.transactions
-    if (owner !== undefined) level = Math.max(level, FEATURE_LEVELS.security)
-  }
-  for (const { result } of excluded) {
-    if (result === "notInTransaction") return FEATURE_LEVELS.transactions
-    if (result === "mirrored" || result === "notNext") level = Math.max(level, FEATURE_LEVELS.mirrors)
-  }
-  return level
-}
-
-/**
- * Throws if an effect requires a higher format level. A format-raised effect applies to the later effects in the same
- * entry.
- */
-export const checkLevel = (formatLevel: number, effects: ReadonlyArray<LogEffect>): void => {
-  let level = formatLevel
-  for (const effect of effects) {
-    if (effect.kind === "format-raised") level = effect.level
-    const needed = levelOf(effect)
-    if (needed > level) throw new Error(`${effect.kind} needs format level ${needed}, but the log is at level ${level}`)
-  }
-}

@@ -1,6 +1,5 @@
 /** References to stored records, as used by the log state, index pages and joins [pure]. */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type SegmentCommitted } from "./effect.ts"
 
 /**
  * A committed segment. The runs that one entry committed share this object. Compare segments by id, because a pack
@@ -43,15 +42,3 @@ export interface RunRef {
   /** Set for a mirrored run, whose stored batches already contain their offsets. */
   readonly isCopied?: true
 }
-
-/** Returns the reference to the segment that the entry at `seq` commits. */
-export const segmentRefOf = (effect: SegmentCommitted, seq: number): SegmentRef => ({
-  segmentId: effect.segmentId,
-  seq,
-  createdAtMs: effect.createdAtMs,
-  bucketSet: effect.bucketSet,
-  ackedBuckets: effect.ackedBuckets,
-  segmentBytes: effect.segmentBytes,
-  blockOffsets: effect.blockOffsets,
-  appendTimeMs: effect.appendTimeMs
-})

@@ -10,10 +10,16 @@
  */
 import { logLimits } from "#core/log/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type Command, isGroupCommand, mayWriteMarkers } from "#core/log/format/command.ts"
-import { commandBytesMax, entryBytesMaxOf, MARKERS_BYTES_MAX } from "#core/log/format/command-check.ts"
+import {
+  type Command,
+  commandBytesMax,
+  type CommandResult,
+  entryBytesMaxOf,
+  isGroupCommand,
+  MARKERS_BYTES_MAX,
+  mayWriteMarkers
+} from "#core/log/format/command.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type CommandResult } from "./decide.ts"
 import { type SegmentBackPressure } from "./segment-back-pressure.ts"
 
 export type Outcome =

@@ -13,7 +13,6 @@ import { type Clock, Effect, Random } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type EpochHolder } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
@@ -38,6 +37,7 @@ import {
   type Suspicion,
   takeoverRankOf
 } from "./failover.ts"
+import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 interface Parts {
   readonly tail: LogTail

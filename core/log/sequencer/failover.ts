@@ -9,11 +9,11 @@
  * after a random delay. Within a region, agents with the role `sequence` try first.
  */
 import { logLimits } from "#core/log/limits.ts"
-import { type EpochHolder } from "#core/log/format/effect.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
 import { areRolesInEffect, hasRole } from "#core/model/agent-profile.ts"
 import { type LostEpochs } from "./lost-epochs.ts"
 import { agentRankOf, lastRankOf, maySequence, rankOf, type RegionPreference } from "./region-preference.ts"
+import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 /** What an agent observes about the sequencer. */
 export interface Observation {

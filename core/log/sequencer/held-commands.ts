@@ -12,10 +12,11 @@
  * - At most `logLimits.commandsHeld` commands are held, each for about `logLimits.commandHeldMs`. They are only in
  *   memory, and are dropped when their stream closes.
  */
-import { type CommitSegment, type SentCommand } from "../format/command.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type RelayedPuts } from "#core/ports/relayed-puts.ts"
+import { type SentCommand } from "../format/command.ts"
 import { logLimits } from "../limits.ts"
 import { type IncomingStream, type QuorumReport } from "../log-peers.ts"
-import { type RelayedPuts } from "#core/ports/relayed-puts.ts"
 
 export type Arrival = {
   readonly atMs: number

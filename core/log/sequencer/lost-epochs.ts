@@ -8,8 +8,8 @@
  */
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { logLimits } from "../limits.ts"
-import { type EpochHolder } from "../format/effect.ts"
 import { agentRankOf, type RegionPreference } from "./region-preference.ts"
+import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 /** The maximum number of processes whose losses are tracked. */
 const REMEMBERED_MAX = 256

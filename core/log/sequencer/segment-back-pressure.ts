@@ -15,9 +15,10 @@ import { Effect } from "effect"
 import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type Command, isCommitBatches, mayWriteMarkers } from "#core/log/format/command.ts"
+import { type Command, mayWriteMarkers } from "#core/log/format/command.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { isCommitBatches } from "#core/log/features/segments/format.ts"
 
 export class SegmentBackPressure {
   private readonly state: MutableLogState

@@ -1,5 +1,4 @@
 /** Reports how much of its limits the log state uses (core/telemetry/capacity-limits.ts). */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -7,6 +6,7 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** A segment's id must be remembered for this long, which covers its PUT and all retries of its commit. */
 const REMEMBERED_MS_MIN = 60_000

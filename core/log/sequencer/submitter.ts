@@ -23,16 +23,15 @@ import { logLimits } from "#core/log/limits.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
-  type CommitSegment,
-  isCommitBatches,
-  type ResultOf,
+  type CommandResult,
+  deposedResultFor,
   type GroupCommand,
+  type ResultOf,
   type SentCommand
 } from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type Outcome, type Submission } from "./command-queue.ts"
 import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
-import { type CommandResult, deposedResultFor } from "./decide.ts"
 import {
   type LogMember,
   type LogPeerError,
@@ -43,6 +42,7 @@ import {
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type Sequencer } from "./sequencer.ts"
+import { type CommitSegment, isCommitBatches } from "#core/log/features/segments/format.ts"
 
 export type SubmitOutcome =
   /** `isUnapplied` is set if the log state has not reached the command's entry in time. */
@@ -387,7 +387,7 @@ export class Submitter {
 
   private toSend(pending: Pending): SentCommand {
     const { command } = pending
-    if (pending.sends > 0 && (command.kind === "delete-topic" || command.kind === "create-partitions")) {
+    if (pending.sends > 0 && "mayBeDone" in command) {
       pending.command = { ...command, mayBeDone: true }
     }
     pending.sends += 1

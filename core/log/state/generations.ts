@@ -15,7 +15,21 @@
 import { limits } from "#core/model/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type RewritePiece } from "../features/rewrites/format.ts"
+import { type Field, list, number, record, signed } from "#core/log/format/field.ts"
+
+/** Consecutive whole runs of one partition that are rewritten into one run. */
+export interface RewritePiece {
+  readonly topicId: Uuid
+  readonly partition: number
+  /** The generation of the index pages that will hold the piece. */
+  readonly generation: number
+  readonly baseOffset: number
+  readonly nextOffset: number
+  /** The total size of the runs that the piece replaces. */
+  readonly inputBytes: number
+  /** The byte position of `nextOffset` (see PartitionState.bytePositionOf). */
+  readonly position: number
+}
 
 export interface RewrittenRange {
   readonly generation: number
@@ -30,6 +44,21 @@ export interface RewrittenRange {
   /** The parameters of the last plan that extended this range. */
   readonly parameters: ReadonlyArray<number>
 }
+
+export const parametersField = list("parameters", 1, signed("parameter"))
+
+/** The codec of a partition's rewritten ranges in a checkpoint. */
+export const rewrittenRangesField: Field<ReadonlyArray<RewrittenRange>> = list(
+  "rewritten ranges",
+  5,
+  record({
+    generation: number("generation"),
+    nextOffset: number("rewritten range's next offset"),
+    bytes: number("generation's bytes"),
+    position: number("rewritten range's byte position"),
+    parameters: parametersField
+  })
+)
 
 interface HasRewrittenRanges {
   readonly rewrittenRanges: ReadonlyArray<RewrittenRange>

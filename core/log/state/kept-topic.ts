@@ -6,9 +6,8 @@
  * of transactions that were open at its deletion.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type OffsetToCommit } from "../format/command.ts"
-import { type GroupRecord } from "../features/groups/group-log.ts"
-import { type TopicState } from "./log-state.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type TopicState } from "./topic-state.ts"
 
 export interface KeptTopic<Topic = TopicState> {
   readonly topic: Topic
@@ -44,23 +43,4 @@ export const commitKeptOffsets = <Topic>(
     byGroup.set(groupId, { groupId, offsets: [...byPartition.values()] })
     keptTopics.set(topicId, { ...kept, committedOffsets: [...byGroup.values()] })
   }
-}
-
-export const committedOffsetsIn = (
-  groups: Iterable<GroupRecord>,
-  { topicId, partitions }: TopicState
-): KeptGroupOffsets[] => {
-  const topicIds: ReadonlySet<Uuid> = new Set([topicId])
-  const committedOffsets: Array<KeptGroupOffsets> = []
-  for (const group of groups) {
-    if (!group.offsets.hasAnyOf(topicIds)) continue
-    const offsets = partitions.flatMap(({ partition }): ReadonlyArray<OffsetToCommit> => {
-      const known = group.offsets.get(topicId, partition)
-      if (known === undefined) return []
-      const { offset, leaderEpoch, metadata } = known
-      return [{ topicId, partition, offset, leaderEpoch, metadata, expiresAtMs: -1 }]
-    })
-    committedOffsets.push({ groupId: group.groupId, offsets })
-  }
-  return committedOffsets
 }

@@ -10,19 +10,22 @@
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type BatchSummary, type TransactionStep, type ForwardedBatch } from "../format/command.ts"
-import { type CommittedRun } from "../format/effect.ts"
-import { type RewritePiece } from "../features/rewrites/format.ts"
-import { type ProducerClaim } from "../features/ownership/feature.ts"
-import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "./log-state.ts"
-import { expectedSequence, isDeferredFirstBatch } from "./producer-states.ts"
+import { expectedSequence, isDeferredFirstBatch, type ProducerClaim } from "./producer-states.ts"
 import { type Issuer } from "./producer-id-ranges.ts"
 import { withinTrackingLimit } from "./untracked-producers.ts"
 import { ProducerTable } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
-import { NO_REWRITTEN_RANGES, type RewrittenRange, withSpan } from "./generations.ts"
+import { NO_REWRITTEN_RANGES, type RewritePiece, type RewrittenRange, withSpan } from "./generations.ts"
 import { TransactionLog } from "./transaction-log.ts"
+import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import {
+  type BatchSummary,
+  type CommittedRun,
+  type ForwardedBatch,
+  type TransactionStep
+} from "#core/log/format/run.ts"
+import { type PartitionState, type TopicState } from "./topic-state.ts"
 
 const NOTHING_EXCLUDED: ReadonlyArray<number> = []
 

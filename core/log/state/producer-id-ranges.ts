@@ -9,10 +9,7 @@
  * hash of the cluster id. The ids that it has issued before are *ambiguous*, because a source may have issued them too.
  */
 import { hash } from "node:crypto"
-import { type BatchSummary, type ConfigResource } from "#core/log/format/command.ts"
-import { type LogEffect } from "#core/log/format/effect.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type LogState } from "./log-state.ts"
 import {
   endOffsetOf,
   originalOffsetsOf,
@@ -21,6 +18,9 @@ import {
   sequenceResult
 } from "./producer-states.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 
 /** This reserved broker has configs once the ids have moved to the base. */
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
@@ -30,24 +30,17 @@ export const BASE_MIN = 2 ** 37
 /** An agent whose log state lags must recognize the ids that other agents have issued since. */
 const UNSEEN_IDS_MAX = 2 ** 24
 
-export type Issuer = Pick<LogState, "clusterId" | "nextProducerId" | "formatLevel" | "configsOf">
+/** The part of the log state that classifies producer ids. */
+export interface Issuer {
+  readonly clusterId: Uuid | undefined
+  readonly nextProducerId: number
+  readonly formatLevel: number
+  readonly configsOf: (resource: ConfigResource) => ReadonlyMap<string, string>
+}
 
 /** A recovery must get the same base as the log entries that it has lost, so this function must never change. */
-const baseOf = (clusterId = ""): number => BASE_MIN + (hash("sha256", clusterId, "buffer").readUIntBE(8, 6) % BASE_MIN)
-
-/** Returns the effects that move the ids to the base, and the next id after them. */
-export const buildMoveToBase = ({ clusterId, nextProducerId: first }: Pick<Issuer, "clusterId" | "nextProducerId">) => {
-  const base = Math.max(baseOf(clusterId), first + 1)
-  const configs = [
-    ["ambiguous", String(first)],
-    ["base", String(base)]
-  ] as const
-  const effects: ReadonlyArray<LogEffect> = [
-    { kind: "configured", resource: PRODUCER_IDS_RESOURCE, configs },
-    { kind: "producer-ids-allocated", first, count: base - first }
-  ]
-  return { effects, configs, base }
-}
+export const baseOf = (clusterId = ""): number =>
+  BASE_MIN + (hash("sha256", clusterId, "buffer").readUIntBE(8, 6) % BASE_MIN)
 
 export const producerIdKindOf = (issuer: Issuer, producerId: number): "ambiguous" | "own" | "foreign" => {
   const { clusterId, nextProducerId } = issuer

@@ -5,11 +5,11 @@
  */
 import { type SequenceRange } from "#core/records/transaction-marker.ts"
 import { logLimits } from "../limits.ts"
-import { type BatchSummary, SEQUENCE_MAX } from "../format/command.ts"
 import { type BatchResult, isDeferred } from "../format/batch-result.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type OffsetRange } from "../features/risks/format.ts"
+import { type OffsetRange, type TopicPartition } from "#core/log/format/partition.ts"
+import { type BatchSummary, type ProducerIdentity, SEQUENCE_MAX } from "#core/log/format/run.ts"
 
 /**
  * The cap on `acceptedCount`. The cap is half of the sequence space. With a larger count, a future sequence could look
@@ -48,6 +48,11 @@ export interface AcceptedBatch {
   readonly beginsTransaction?: boolean
   /** The append time if the topic uses LogAppendTime, otherwise -1. */
   readonly appendTimeMs: number
+}
+
+/** Gives a forwarded producer its owner. */
+export interface ProducerClaim extends TopicPartition, ProducerIdentity {
+  readonly owner: number
 }
 
 export const lastSequenceOf = (baseSequence: number, offsetCount: number): number =>

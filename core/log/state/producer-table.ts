@@ -10,21 +10,21 @@
  */
 import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type BatchSummary, type ForwardedBatch } from "../format/command.ts"
-import { type ProducerClaim } from "../features/ownership/feature.ts"
 import { logLimits } from "../limits.ts"
-import { type PartitionState } from "./log-state.ts"
 import {
   type AcceptedBatch,
   copyOfProducerState,
-  newProducerState,
-  type ProducerState,
   expectedSequence,
   isAhead,
+  newProducerState,
+  type ProducerClaim,
+  type ProducerState,
   raiseEpoch,
-  startEpoch,
-  rememberBatch
+  rememberBatch,
+  startEpoch
 } from "./producer-states.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/log/format/run.ts"
+import { type TransactionView } from "./transaction-log.ts"
 
 /** A table gets an index when it has more producers than this. */
 const UNINDEXED_MAX = 8
@@ -43,7 +43,7 @@ interface Index {
 /** Methods with a `totals` parameter also update that tally, which counts the producers in all partitions. */
 export class ProducerTable {
   /** The partition that uses this table. The partition sets this field. */
-  partition: Pick<PartitionState, "transactions"> | undefined = undefined
+  partition: { readonly transactions: TransactionView | undefined } | undefined = undefined
   private count = 0
   private oldest: Producer | undefined = undefined
   private newest: Producer | undefined = undefined

@@ -16,8 +16,6 @@ import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogEffect, type CommitEffect } from "#core/log/format/effect.ts"
-import { decodeEntry } from "#core/log/format/entry.ts"
 
 export interface RememberedSegment {
   readonly segmentId: Uuid
@@ -59,29 +57,19 @@ export class RememberedSegments {
     return this.byId.get(segmentId)?.seq
   }
 
-  /** Returns the seq of the entry that must be passed to `get`, or undefined if none is needed. */
+  /** Returns the seq of the segment's entry if that must be read from the database, or undefined otherwise. */
   entryNeeded(segmentId: Uuid): number | undefined {
     const found = this.byId.get(segmentId)
     return found === undefined || this.entries.has(found.seq) ? undefined : found.seq
   }
 
-  /**
-   * Returns the effect that committed the segment, if the segment is remembered. Throws if the entry is missing or does
-   * not contain that effect. Decoded entries are cached in `decoded` for later calls.
-   */
-  get(
-    segmentId: Uuid,
-    entries: ReadonlyMap<number, Uint8Array>,
-    decoded: Map<number, ReadonlyArray<LogEffect>>
-  ): CommitEffect | undefined {
-    const found = this.byId.get(segmentId)
-    if (found === undefined) return undefined
-    const effects = decoded.get(found.seq) ?? this.decode(found, entries)
-    decoded.set(found.seq, effects)
-    const effect = effects[found.effectIndex]
-    const isCommit = effect?.kind === "segment-committed" || effect?.kind === "inline-committed"
-    if (isCommit && effect.segmentId === segmentId) return effect
-    throw new Error(`entry ${found.seq} does not hold segment ${segmentId}`)
+  get(segmentId: Uuid): RememberedSegment | undefined {
+    return this.byId.get(segmentId)
+  }
+
+  /** Returns the bytes of an entry, if they are still in memory. */
+  entryAt(seq: number): Uint8Array | undefined {
+    return this.entries.get(seq)
   }
 
   /** Forgets the segments that are older than `limits.orphanHorizonMs`. `logTimeMs` must never decrease. */
@@ -93,7 +81,7 @@ export class RememberedSegments {
 
   /** Remembers a segment. `entry` contains the effect at `effectIndex`, and must not be modified. */
   add(
-    effect: Pick<CommitEffect, "segmentId" | "createdAtMs">,
+    effect: Pick<RememberedSegment, "segmentId" | "createdAtMs">,
     at: { readonly seq: number; readonly effectIndex: number; readonly entry: Uint8Array }
   ): void {
     const { segmentId, createdAtMs } = effect
@@ -133,15 +121,6 @@ export class RememberedSegments {
     this.seconds.length = 0
     this.forgottenMs = forgottenMs
     for (const each of remembered) this.remember(each)
-  }
-
-  private decode(
-    { seq, segmentId }: RememberedSegment,
-    entries: ReadonlyMap<number, Uint8Array>
-  ): ReadonlyArray<LogEffect> {
-    const entry = this.entries.get(seq) ?? entries.get(seq)
-    if (entry === undefined) throw new Error(`entry ${seq} is needed for the result of segment ${segmentId}`)
-    return decodeEntry(entry)
   }
 
   private remember(segment: RememberedSegment): void {

@@ -1,9 +1,8 @@
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Configs } from "#core/log/format/command.ts"
-import { type TopicCreated } from "#core/log/format/effect.ts"
-import { type TopicState } from "./log-state.ts"
 import { PartitionLog } from "./partition-log.ts"
 import { type Captures } from "./captures.ts"
+import { type Configs } from "#core/log/format/resource.ts"
+import { type NewTopic, type TopicState } from "./topic-state.ts"
 
 /** Shared by all resources that have no configs. */
 export const NO_CONFIGS: ReadonlyMap<string, string> = new Map()
@@ -13,7 +12,7 @@ export const configMapOf = (configs: Configs): ReadonlyMap<string, string> =>
 
 /** A topic's own fields at one seq. The partitions are the live objects, which have images of their own. */
 interface TopicLogImage {
-  readonly created: Omit<TopicCreated, "kind">
+  readonly created: NewTopic
   readonly partitions: ReadonlyArray<PartitionLog>
 }
 
@@ -26,7 +25,7 @@ export class TopicLog implements TopicState {
   private ownConfigs: ReadonlyMap<string, string>
   private logs: ReadonlyArray<PartitionLog> = []
 
-  constructor(created: Omit<TopicCreated, "kind">, captures: Captures) {
+  constructor(created: NewTopic, captures: Captures) {
     this.topicId = created.topicId
     this.captures = captures
     this.ownName = created.name

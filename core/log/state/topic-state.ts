@@ -4,6 +4,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type ProducerTable } from "./producer-table.ts"
 import { type TransactionView } from "./transaction-log.ts"
 import { type RewrittenRange } from "./generations.ts"
+import { type Configs } from "#core/log/format/resource.ts"
 
 export interface PartitionState {
   readonly topic: TopicState
@@ -53,6 +54,15 @@ export interface PartitionState {
   readonly producers: Pick<ProducerTable, "capture" | "entries" | "get"> | undefined
   /** The open and aborted transactions that have records here, or undefined if there are none. */
   readonly transactions: TransactionView | undefined
+}
+
+/** What a topic is created with. */
+export interface NewTopic {
+  readonly topicId: Uuid
+  readonly name: string
+  readonly partitions: number
+  readonly configs: Configs
+  readonly createdAtMs: number
 }
 
 export interface TopicState {

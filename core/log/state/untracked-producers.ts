@@ -4,11 +4,11 @@
  * Beyond the limit, a partition keeps one placeholder for all further producers, which expires when the last of them
  * would have. Until then, the first batch of any producer from another cluster may be a retry, and is refused.
  */
-import { type BatchSummary, type ForwardedBatch } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { collisionKeyOf, type Issuer, producerIdKindOf, producerIdOfKey } from "./producer-id-ranges.ts"
 import { type ProducerState } from "./producer-states.ts"
+import { type BatchSummary, type ForwardedBatch } from "#core/log/format/run.ts"
 
 type ProducerOf = (key: number) => ProducerState | undefined
 

@@ -9,14 +9,15 @@
  */
 import { Effect, Result } from "effect"
 import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
-import { assertCommand } from "#core/log/format/command-check.ts"
-import { type ResultOf, type ChangeSecurity, type RaiseFormat } from "#core/log/format/command.ts"
+import { assertCommand, type ResultOf } from "#core/log/format/command.ts"
 import { FEATURE_LEVELS, FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { backoff } from "#core/log/retry.ts"
-import { decide, timeEffectOf } from "#core/log/sequencer/decide.ts"
+import { decide } from "#core/log/sequencer/decide.ts"
 import { checkedEntry } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
+import { type RaiseFormat, timeEffectOf } from "#core/log/features/control/feature.ts"
+import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
 /** The part of a log that is needed to change credentials and ACLs. */
 export interface SecurityLog extends Pick<CommitLog["Service"], "state" | "barrier"> {

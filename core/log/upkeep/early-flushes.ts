@@ -9,12 +9,12 @@
  */
 import { compactionLimits } from "#core/compaction/limits.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "../format/command.ts"
 import { logLimits } from "../limits.ts"
 import { type MutableLogState, type TopicState } from "../state/log-state.ts"
 import { isMirrored } from "../features/ownership/topic-ownership.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export class EarlyFlushes {
   private readonly budget = new TokenBucket(logLimits.earlyFlushRunsPerSecond, logLimits.earlyFlushRunsBurst)

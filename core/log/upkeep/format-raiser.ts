@@ -16,13 +16,13 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type RaiseFormat, type RaiseFormatResult } from "../format/command.ts"
 import { type CommitLogError } from "../commit-log.ts"
 import { type MutableLogState } from "../state/log-state.ts"
 import { FORMAT_LEVEL } from "../format/format-level.ts"
 import { type LogPeers } from "../log-peers.ts"
 import { untilSuccess } from "../retry.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { type RaiseFormat, type RaiseFormatResult } from "#core/log/features/control/feature.ts"
 
 interface FormatRaiserParts {
   readonly state: () => Pick<MutableLogState, "formatLevel" | "shard">

@@ -12,7 +12,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
@@ -24,6 +23,7 @@ import { LogTrimmer } from "./log-trimmer.ts"
 import { PagePurger } from "./page-purger.ts"
 import { WindowFlusher } from "./window-flusher.ts"
 import { makeInlineRowExpiry } from "./inline-row-expiry.ts"
+import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 
 export interface IndexFlusherOptions {
   /** The sequencer's home region, which is recorded in the `shards` table. */

@@ -23,28 +23,23 @@ import {
   nextGeneration,
   pageKeyOf
 } from "../state/generations.ts"
-import {
-  type BatchSummary,
-  type ResultOf,
-  type Command,
-  type CommitBatches,
-  type CommitSegmentResult,
-  type Configure,
-  type CreatePartitions,
-  type CreateTopic,
-  type RaiseFormat,
-  type RestoreTopic
-} from "../format/command.ts"
+import { type Command, type ResultOf } from "../format/command.ts"
 import { packIdOf } from "../features/inline/format.ts"
 import { type EndRecoveredTransaction } from "../features/transactions/format.ts"
 import { type RewriteStep } from "../features/rewrites/format.ts"
 import { type LogEffect } from "../format/effect.ts"
 import { decide } from "../sequencer/decide.ts"
 import { type LogTail } from "../tail/log-tail.ts"
-import { buildMoveToBase, hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
+import { hasOwnRange, PRODUCER_IDS_RESOURCE } from "../state/producer-id-ranges.ts"
 import { type IndexFlusher, type IndexFlusherOptions, makeIndexFlusher } from "./index-flusher.ts"
 import { buildPack } from "./pack-builder.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { type RaiseFormat } from "#core/log/features/control/feature.ts"
+import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
+import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type CreatePartitions, type CreateTopic, type RestoreTopic } from "#core/log/features/topics/format.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 /** Another process is also appending to the log, the database failed, or a step is not possible. */
 export class RecoveryFailed extends Schema.TaggedError<RecoveryFailed>()("RecoveryFailed", {

@@ -18,9 +18,9 @@ import { logLimits } from "../limits.ts"
 import { atOnce } from "#core/model/at-once.ts"
 import { type Pack } from "../features/inline/format.ts"
 import { type RunRef } from "../format/run-ref.ts"
-import { type TopicPartition } from "../features/transactions/format.ts"
 import { type InlineEntry, inlineRunsIn } from "../features/inline/inline-runs.ts"
 import { type LogState } from "../state/log-state.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 
 export interface BuiltPack {
   readonly pack: Omit<Pack, "ackedBuckets">

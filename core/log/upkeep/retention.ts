@@ -24,7 +24,6 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { ALL_BROKERS, type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../format/command.ts"
 import { type CommitLogError } from "../commit-log.ts"
 import { type LogState, type PartitionState, type RunRef } from "../state/log-state.ts"
 import { bytePositionInPage } from "../checkpoint/index-page.ts"
@@ -34,6 +33,8 @@ import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">

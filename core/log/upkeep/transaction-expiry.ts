@@ -9,7 +9,6 @@
  *
  * Each command has the seq at which it was chosen, so a delayed command never affects a later transaction.
  */
-import { ALL_BROKERS } from "../format/command.ts"
 import { type Clock, Effect } from "effect"
 import { transactionalIdExpirationMsOf } from "#core/config/transaction-configs.ts"
 import { type CommitLog } from "../commit-log.ts"
@@ -19,6 +18,7 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 interface ExpiryParts extends Pick<CommitLog["Service"], "state" | "submit" | "databaseMs"> {
   readonly clock: Clock.Clock

@@ -18,7 +18,6 @@
 import { Effect } from "effect"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { type CommitLog } from "../commit-log.ts"
-import { ALL_BROKERS } from "../format/command.ts"
 import { logLimits } from "../limits.ts"
 import { buildEvictionFence } from "../features/transactions/evicted-producers.ts"
 import { type LogState } from "../state/log-state.ts"
@@ -29,6 +28,7 @@ import { type ProducerOwner } from "#core/security/producer-owner.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { submitExpiry } from "./transaction-expiry.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "steadyMs" | "onApplied">
 type Producers = ReadonlyArray<TransactionalProducer>

@@ -15,7 +15,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type WindowTask } from "#core/log/log-peers.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -30,6 +29,7 @@ import { makeListsWriter } from "./window-lists.ts"
 import { makeShareWriter, planShares } from "./window-pages.ts"
 import { isOvertaken, nextWindowOf, type Window, type WindowParts } from "./window.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 
 interface WindowFlusherParts extends Omit<WindowParts, "window"> {
   readonly submit: (command: NoteIndexFlushed) => Effect.Effect<NoteIndexFlushedResult, CommitLogError>

@@ -6,8 +6,6 @@ import type { Mutable } from "effect/Types"
 import { type Access } from "#core/authorization/access.ts"
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type BatchSummary } from "#core/log/format/command.ts"
-import { type TransactionRole } from "#core/log/features/transactions/format.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { isMirrored, unconfirmedProblem } from "#core/log/features/ownership/topic-ownership.ts"
@@ -38,6 +36,7 @@ import {
 import { admitFollowingTopics, isPinnedElsewhere, ServedTopics } from "#core/agent/topics/replicas.ts"
 import { dynamicConfigsOf } from "#core/agent/topics/resource-configs.ts"
 import { isProducerOf, unknownProducerRefusal } from "./transactional-batches.ts"
+import { type BatchSummary, type TransactionRole } from "#core/log/format/run.ts"
 
 type TopicData = RequestOf<typeof Produce>["topicData"][number]
 

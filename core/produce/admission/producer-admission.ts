@@ -6,7 +6,6 @@
  * comes from the log, so it is the same on all agents and survives restarts. Batches that are still in flight are not
  * counted yet, so the limit can be exceeded by the number of in-flight batches.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
@@ -15,6 +14,7 @@ import { produceLimits } from "../limits.ts"
 import { LostBatches } from "../retries/lost-batches.ts"
 import { type ProducedBatch } from "../produced-batch.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export class ProducerAdmission {
   refusedCount = 0

@@ -6,13 +6,13 @@
  */
 import { Effect } from "effect"
 import { visitRuns } from "#core/fetch/run-lookup.ts"
-import { type PartitionRange } from "#core/log/features/risks/format.ts"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { soleRegionOf } from "#core/log/features/risks/sole-copies.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { agentLimits } from "#core/agent/limits.ts"
+import { type PartitionRange } from "#core/log/format/partition.ts"
 
 const HEADER = { offset: 0, length: SEGMENT_HEADER_BYTES }
 

@@ -8,8 +8,6 @@
  * gets its own result. Outdated knowledge can therefore cost a producer one retry, but cannot block it.
  */
 import { isDuplicate } from "#core/log/format/batch-result.ts"
-import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { type OffsetRange, type PartitionRange } from "#core/log/features/risks/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type ProducerState, rememberedRangesOf, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
@@ -17,6 +15,8 @@ import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { produceLimits } from "../limits.ts"
 import { keyOf, type ProducedBatch } from "../produced-batch.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
 
 /** Describes the batch that directly follows a failed one. */
 interface Successor {

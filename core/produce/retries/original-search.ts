@@ -8,8 +8,6 @@
  *     sequence    6    ?    ?    8    9        sequence 7 is within [11, 13)
  */
 import { Effect } from "effect"
-import { type BatchSummary } from "#core/log/format/command.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
@@ -19,6 +17,8 @@ import { fetchLimits } from "#core/fetch/limits.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { loadRunAt } from "#core/fetch/run-lookup.ts"
 import { type SearchServices } from "#core/fetch/timestamp-search.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 interface SearchScope {
   /** A range that contains the original. */

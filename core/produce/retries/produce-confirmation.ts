@@ -12,7 +12,6 @@
 import { Effect } from "effect"
 import { compareWithStored } from "./original-records.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
-import { type BatchCommitResult } from "#core/log/format/command.ts"
 import { originalOffsetsOf } from "#core/log/state/producer-states.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type Client } from "#core/model/client-libraries.ts"
@@ -21,6 +20,7 @@ import { produceLimits } from "../limits.ts"
 import { isPassed, mayBePassed } from "../write-forwarding.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { type Accepted } from "../produce-response.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 
 type Outcomes = ReadonlyArray<BatchOutcome>
 type Checked<A> = Effect.Effect<A, { readonly message: string }>

@@ -18,8 +18,6 @@ import { Effect } from "effect"
 import { locateOriginal } from "./original-search.ts"
 import { visitRuns } from "#core/fetch/run-lookup.ts"
 import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
-import { type BatchCommitResult } from "#core/log/format/command.ts"
-import { type OffsetRange, type PartitionRange } from "#core/log/features/risks/format.ts"
 import { sequenceExclusion } from "#core/log/features/segments/segment-rules.ts"
 import { type PartitionState, type SegmentRef } from "#core/log/state/log-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
@@ -33,6 +31,8 @@ import { type BatchOutcome } from "../lanes.ts"
 import { probeSoleCopies } from "./copy-probe.ts"
 import { type AgentServices } from "#core/agent/handler.ts"
 import { type Accepted } from "../produce-response.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type OffsetRange, type PartitionRange } from "#core/log/format/partition.ts"
 
 const REFUSALS: ReadonlySet<BatchResult> = new Set(["outOfOrderSequence", "originalAtRisk", "snapshotPending"])
 

@@ -11,7 +11,6 @@
 import { Effect } from "effect"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
-import { type CarryStep } from "#core/log/features/offset-maps/format.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -34,6 +33,7 @@ import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } f
 import { buildLateBatch, type LateBatch, type LateCounts } from "./late-records.ts"
 import { compareLateBatches, forgetScan } from "./retried-batches.ts"
 import { restoredRangesOf, unknownRangesProblem } from "./restored-ranges.ts"
+import { type CarryStep } from "#core/log/format/run.ts"
 
 export interface CarryRequest {
   /** The `nextOffset` of the previous response, or 0. A dry run stores nothing, so it needs this to continue. */

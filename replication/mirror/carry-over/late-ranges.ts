@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
@@ -18,6 +17,7 @@ import { awaitCondition } from "../ownership/holds.ts"
 import { promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
 import { listSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
 import { isSelected } from "../document/topic-patterns.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface LateRange {
   readonly fromOffset: number

@@ -8,7 +8,6 @@
  * cluster has it. The same applies to a batch that a switched producer has sent to both clusters. A retry may also
  * come later, so the log gets the sequences of the carried batches (core/log/features/offset-maps/carried-sequences.ts).
  */
-import { type ForwardedBatch } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -23,6 +22,7 @@ import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source/source-producer-ids.ts"
+import { type ForwardedBatch } from "#core/log/format/run.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"

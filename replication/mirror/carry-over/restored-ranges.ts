@@ -6,11 +6,12 @@
  * offsets, so nothing is carried over into their topic.
  */
 import { sizeProblem } from "#core/log/change-configs.ts"
-import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { mirrorResource } from "../mirrors-in-log.ts"
 import { type LateRange } from "./late-ranges.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 /** The ranges are in ascending order. */
 export const restoredRangesOf = (log: LogState, mirror: string, partition: PartitionState): ReadonlyArray<LateRange> =>

@@ -6,13 +6,13 @@
  * an offset inside a gap receives the records after the gap.
  */
 import { deriveCrcOfBatches } from "#core/records/derived-crc.ts"
-import { type TransactionStep } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
+import { type TransactionStep } from "#core/log/format/run.ts"
 
 export interface CopyPlace {
   readonly topicId: Uuid

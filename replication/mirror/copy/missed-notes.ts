@@ -5,7 +5,6 @@
  * After an outage, many partitions find such ranges at the same time. All ranges that are waiting to be recorded are
  * therefore written together.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect, Semaphore } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
 import { fetchFirstTimestamp, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
@@ -17,6 +16,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type MissedKind, type MissedRange, missedConfigs, missedIn, withMissed } from "./missed-offsets.ts"
 import { missedResource } from "../mirrors-in-log.ts"
 import { changeConfigsWhile, isAnyMirrored } from "../precondition.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "databaseMs">
 

@@ -7,7 +7,6 @@
  * record are older than `delete.retention.ms`. The mark only means that a tombstone may have been missed. `meridian
  * mirror verify` compares the keys (deleted-keys.ts), and then removes the mark or keeps it.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { type Fetched } from "#core/client/reading/reader.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
@@ -19,6 +18,7 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { loadRunAt } from "../verify/verify.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export const isUnverified = (topic: TopicState): boolean =>
   linkOf(topic)?.unverifiedEnds.some((offset) => offset > 0) === true

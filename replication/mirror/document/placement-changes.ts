@@ -5,7 +5,6 @@
  * that the source creates later. A document without a placement changes only the last kind, to the cluster's default.
  */
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { fedBackTopicsOf, holdOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -19,6 +18,7 @@ import { type SourcePreview } from "./preview.ts"
 import { namesText } from "../status/problems.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { isIncluded, renamed } from "./topic-patterns.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface PlacementChange {
   /** Undefined for the topics that the mirror creates from now on, unless they inherit a placement. */

@@ -3,7 +3,6 @@
  * under the clients' producer ids, so that it recognizes a retry after the promotion as a duplicate. That includes the
  * source's own producers, which may be switched to this cluster at any time.
  */
-import { type ForwardedBatch } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { ACCEPTED_COUNT_MAX, isSequenceAfter, sequenceAfter } from "#core/log/state/producer-states.ts"
 import { limits } from "#core/model/limits.ts"
@@ -12,6 +11,7 @@ import { collisionKeyOf, hasOwnRange, type Issuer, producerIdKindOf } from "#cor
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { type Copy } from "../copy/copied-batches.ts"
 import { clientProducerIdOf, IDS_PER_TERM } from "../source/source-producer-ids.ts"
+import { type ForwardedBatch } from "#core/log/format/run.ts"
 
 /** How the log lists a batch. */
 type Listed = Pick<ForwardedBatch, "producerId"> & Partial<ForwardedBatch>

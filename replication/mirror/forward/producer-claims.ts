@@ -4,11 +4,11 @@
  */
 import { Effect, Latch } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type ProducerClaim } from "#core/log/features/ownership/feature.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { keyOf, type ProducedBatch } from "#core/produce/produced-batch.ts"
 import { forwardLimits } from "./limits.ts"
+import { type ProducerClaim } from "#core/log/state/producer-states.ts"
 
 export class ProducerClaims {
   readonly #due = new BoundedMap<string, ProducerClaim>(forwardLimits.forwardClaimsMax)

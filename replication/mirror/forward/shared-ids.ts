@@ -13,7 +13,6 @@ import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { type BatchCommitResult, type ConfigResource } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { isPassed, type SharedIds } from "#core/produce/write-forwarding.ts"
@@ -22,6 +21,8 @@ import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
 import { withPinCheck } from "../pinned-reads.ts"
 import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 /** This reserved broker has configs if a mirror was deleted. */
 const FORMER_SOURCES: ConfigResource = { type: "broker", name: "former-sources" }

@@ -8,7 +8,6 @@
  * - Until the source has acknowledged a batch of an idempotent producer, that producer has one batch in flight. If that
  *   batch fails, the batches behind it fail too, because the source would accept any of them as the first.
  */
-import { type BatchCommitResult, type BatchSummary } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
@@ -37,6 +36,8 @@ import { behindFailure, notSent, unconfirmed } from "./source-errors.ts"
 import { type Route } from "./source-routes.ts"
 import { keepsId } from "./switched-producers.ts"
 import { fateOf, mayOvertakeFirstBatch, resultInLog, sourceOffsetMinOf } from "./write-rules.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 /** What all streams of an agent share. */
 export interface StreamServices extends Pick<WriteForwarding, "isForwarded"> {

@@ -1,5 +1,4 @@
 /** Decides from the log state what happens to a forwarded batch, before it is sent and after the source's response [pure]. */
-import { type BatchCommitResult, type BatchSummary } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import {
   duplicateIndexOf,
@@ -22,6 +21,8 @@ import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type SourceAck } from "./channel.ts"
+import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 /**
  * Returns the result of a batch that the log already has or must refuse, or undefined if the source has to decide. The

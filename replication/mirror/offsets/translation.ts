@@ -10,7 +10,6 @@
  */
 import { Effect } from "effect"
 import { type Jumps } from "#core/log/features/offset-maps/format.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
@@ -18,6 +17,7 @@ import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { findPage, HERE, type MapServices, type Side, SOURCE } from "./map-pages.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface Translated {
   readonly offset: number

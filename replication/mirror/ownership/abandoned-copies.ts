@@ -6,7 +6,6 @@
  */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { type OffsetRange } from "#core/log/features/risks/format.ts"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, linkOf, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -24,6 +23,7 @@ import { findSourceGaps } from "./deleted-at-source.ts"
 import { COPY_ADVICE } from "../status/problems.ts"
 import { findAbsentTopics, listSourceTopics } from "../source/source-cluster.ts"
 import { isIncluded, isSelected } from "../document/topic-patterns.ts"
+import { type OffsetRange } from "#core/log/format/partition.ts"
 
 export interface AbandonedCopy {
   readonly topic: string

@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type Configure } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -25,6 +24,7 @@ import { type Failure, MirrorError } from "../mirror-error.ts"
 import { isSealed, sourceNameOf } from "../mirrored-topic.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
 import { namesText } from "../status/problems.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
 
 type Document = Pick<MirrorDocument, "forward" | "reverse">
 

@@ -6,7 +6,6 @@
 import { Effect } from "effect"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
@@ -24,6 +23,7 @@ import { unfedTopicWarnings } from "./local-topics.ts"
 import { listSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
 import { findUnwritableTopics } from "../source/write-permission.ts"
 import { findDeletedAtSource } from "./deleted-at-source.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Configs = ReadonlyMap<string, string>
 type Lines = ReadonlyArray<string>

@@ -5,8 +5,7 @@
 import { Effect } from "effect"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { commandBytesMax } from "#core/log/format/command-check.ts"
-import { type ConfigureTopics } from "#core/log/format/command.ts"
+import { commandBytesMax } from "#core/log/format/command.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { areSameConfigs, sortedConfigs } from "#core/log/state/resource-configs.ts"
 import { linkOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -14,6 +13,7 @@ import { withOwnership } from "#core/model/mirror-config.ts"
 import { type LinkNotes, type MirrorLink, type OwnershipEvent, transition } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type ConfigureTopics } from "#core/log/features/configs/format.ts"
 
 type Changes = ConfigureTopics["changes"]
 type Log = CommitLog["Service"]

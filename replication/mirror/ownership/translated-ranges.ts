@@ -8,7 +8,6 @@
 import { Effect } from "effect"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
@@ -21,6 +20,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { findPage, HERE, SOURCE } from "../offsets/map-pages.ts"
 import { translateIn } from "../offsets/translation.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** Batches of the source, which contain its records for this cluster's offsets up to `nextOffset`. */
 export interface SourceRead {

@@ -11,7 +11,6 @@ import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { type OffsetPair } from "#core/log/features/feeds/format.ts"
 import { progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
@@ -27,6 +26,7 @@ import { toLocalOffset } from "../offsets/translation.ts"
 import { type PromotedTopic } from "../promotion/promoted-topics.ts"
 import { loadCommitted, readMirrorPartition } from "../verify/verify.ts"
 import { eachCommittedRecord } from "./translated-ranges.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 /** One range that contains all unshared records of a partition. It is empty if there are none. */
 export interface Unshared extends OffsetRange {

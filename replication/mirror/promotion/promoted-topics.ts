@@ -8,7 +8,6 @@
 import { Effect } from "effect"
 import { changeConfigs, sizeProblem } from "#core/log/change-configs.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type ConfigResource, type Configure } from "#core/log/format/command.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -25,6 +24,8 @@ import { MirrorError, requireDone } from "../mirror-error.ts"
 import { mirrorResource } from "../mirrors-in-log.ts"
 import { changeConfigsWhile, isAnyMirrored, type Precondition } from "../precondition.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export interface PromotedTopic {
   readonly topic: string

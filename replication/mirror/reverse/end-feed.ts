@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type Configure } from "#core/log/format/command.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -17,6 +16,7 @@ import {
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
 
 export const endFeeds = (log: CommitLog["Service"], topics: ReadonlyArray<TopicState>): Effect.Effect<void, Failure> =>
   Effect.forEach(topics, (topic) => endFeed(log, topic), {

@@ -6,7 +6,6 @@ import { chunksOf } from "effect/Array"
 import { fullText, rowProblem } from "#core/agent/security/security-tables.ts"
 import { describeAcls } from "#core/client/admin/acls.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type ChangeSecurity } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { aclKey, aclOfKey, decodeAcl } from "#core/security/acl-codes.ts"
@@ -20,6 +19,7 @@ import { mirrorTopicsBySource, topicsOfMirror } from "../mirrors-in-log.ts"
 import { allOf, isRunning, type Precondition, submitWhile } from "../precondition.ts"
 import { namesText } from "../status/problems.ts"
 import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
 /**
  * Reads the source's ACLs and derives the local ACLs from them. `planned` lists the mirror topics that do not exist

@@ -3,7 +3,6 @@
  * (`syncTopics`).
  */
 import { isDeepStrictEqual } from "node:util"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
 import { type ClusterError } from "#core/client/cluster-error.ts"
@@ -42,6 +41,7 @@ import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { readSourceConfigs, type SourceTopic, listSourceTopics } from "../source/source-cluster.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { isIncluded, renamed } from "../document/topic-patterns.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Configs = TopicState["configs"]
 

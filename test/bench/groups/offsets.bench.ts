@@ -12,14 +12,15 @@ import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { Effect } from "effect"
 import { checkpointSlices, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
-import { type Command, type CommitOffsets } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
+import { type CommitOffsets } from "#core/log/features/groups/format.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { agentOf, makeWorld } from "../../unit/log/log-harness.ts"
 import { type Figures, isMet, median, printTable, quantile, rounded } from "../benchmark.ts"
-import { load } from "./groups.bench.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
+import { load } from "./groups.bench.ts"
 
 const startMs = 1_790_000_000_000
 const partitionsPerTopic = 100

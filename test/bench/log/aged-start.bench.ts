@@ -13,7 +13,6 @@ import { join } from "node:path"
 import { Effect } from "effect"
 import * as Sqlite from "#backends/metadata/sqlite/store.ts"
 import * as Directory from "#backends/object/directory/store.ts"
-import { type CommitSegment } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
@@ -38,6 +37,7 @@ import {
   WrittenHistory
 } from "./written-history.ts"
 import { startAgentProcess } from "../../support/agent-process.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 const PARTITIONS = 100
 const HOST = "127.0.0.1"

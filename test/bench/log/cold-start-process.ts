@@ -5,7 +5,6 @@ import { Effect, References, type Scope } from "effect"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
 import { restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
-import { type CommitSegment, type NoteIndexFlushed, type RunSummary } from "#core/log/format/command.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -17,6 +16,9 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { parsePostgresUrl } from "#regions/topology/postgres-url.ts"
 import { type HistoryMade, type Started } from "./cold-start.ts"
+import { type NoteIndexFlushed } from "#core/log/features/control/feature.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 type Store = MetadataStore["Service"]
 

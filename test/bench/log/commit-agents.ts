@@ -12,7 +12,6 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
 import * as tcp from "#backends/network/tcp.ts"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
-import { type CommitSegment } from "#core/log/format/command.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { defaultSettings } from "#core/config/settings.ts"
 import * as followedLog from "#core/log/tail/followed-log.ts"
@@ -29,6 +28,7 @@ import { closedBlockServer, passingWriteCheck, unpublishedMetrics } from "../../
 import { until } from "../../support/until.ts"
 import { commitOf, createTopic, IdempotentLoad } from "./commit-commands.ts"
 import { delayedConnector, delayedStore, roundTripMs, type Wan } from "../wan.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export interface AgentPlace {
   readonly name: string

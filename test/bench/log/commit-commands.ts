@@ -1,6 +1,7 @@
 /** Builds a synthetic load of segment commits for the partitions of one topic. */
 import { randomBytes } from "node:crypto"
-import { type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 export const TOPIC = "70".repeat(16)
 export const PARTITIONS = 200

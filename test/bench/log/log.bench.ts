@@ -24,7 +24,6 @@ import * as membership from "#regions/membership.ts"
 import * as tcp from "#backends/network/tcp.ts"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { freePort } from "../../support/free-ports.ts"
-import { type CommitSegment } from "#core/log/format/command.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -33,6 +32,7 @@ import { DEFAULT_PROFILE } from "../../samples/profiles.ts"
 import { closedBlockServer, passingWriteCheck, unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
 import { type Figures, printTable, quantile, rounded } from "../benchmark.ts"
 import { commitOf, createTopic, PARTITIONS, RECORDS_PER_BATCH, TOPIC } from "./commit-commands.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 /** `sequence` counts the earlier batches of each idempotent producer. A negative value disables idempotence. */
 const commitOfRuns = (runs: number, sequence = -1): CommitSegment =>

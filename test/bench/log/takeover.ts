@@ -15,7 +15,6 @@ import { Layer, Logger, ManagedRuntime } from "effect"
 import * as entropy from "#backends/entropy.ts"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import * as sqlite from "#backends/metadata/sqlite/store.ts"
-import { type EpochHolder } from "#core/log/format/effect.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import * as followedLog from "#core/log/tail/followed-log.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
@@ -35,6 +34,7 @@ import {
   rounded
 } from "../benchmark.ts"
 import { checkProduced, produceFrame, RawConnection } from "../raw-connection.ts"
+import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 const FAULTS = { "kill -9": "SIGKILL", SIGSTOP: "SIGSTOP" } as const
 type Fault = keyof typeof FAULTS

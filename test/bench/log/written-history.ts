@@ -6,7 +6,7 @@ import assert from "node:assert/strict"
 import { randomUUID } from "node:crypto"
 import { DatabaseSync } from "node:sqlite"
 import { Clock, Effect, Semaphore } from "effect"
-import { type Command, type CommitSegment } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
@@ -18,6 +18,7 @@ import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
 import { batchOf, createTopicOf, idOf, rowAfter, runOf } from "../../unit/log/log-builders.ts"
 import { recordBytes } from "../benchmark.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 export const BYTES_PER_SECOND = 100e6
 export const SEGMENT_MS = (1_000 * limits.segmentBytes) / BYTES_PER_SECOND

@@ -5,7 +5,6 @@
  * loaded once in the region, by the block's owner, and the owner sends each other leader the runs that this leader
  * needs. In the author's region, the author is the owner and already has the block in its cache.
  */
-import { type SegmentCommitted } from "#core/log/format/effect.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
 import { authorAmong } from "#core/segment/author-id.ts"
@@ -13,6 +12,7 @@ import { type Agent, type Cluster, PARTITIONS_PER_TOPIC } from "./cluster.ts"
 import { costOf, PEER_COST } from "./costs.ts"
 import { type Region, REGIONS } from "./regions.ts"
 import { type SharedLog } from "./shared-log.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** The assumed size of a fetch response. */
 const FETCH_BYTES = MiB

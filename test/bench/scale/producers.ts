@@ -6,7 +6,6 @@
  * within its limits on segments and bytes in flight. Producers never give up. Batches that an agent cannot accept yet
  * wait, and are the producers' backlog.
  */
-import { type BatchSummary, type CommitSegment, type RunSummary } from "#core/log/format/command.ts"
 import { assert } from "#core/model/assert.ts"
 import { authoredIdOf } from "#core/segment/author-id.ts"
 import { blockOffsetsOf } from "#core/segment/segment-builder.ts"
@@ -16,6 +15,8 @@ import { type Agent, BUCKET_SET, type Cluster, PARTITIONS_PER_TOPIC, SEGMENT_FRA
 import { BUCKET_TIME, costOf } from "./costs.ts"
 import { quorumMs, type Region, REGIONS } from "./regions.ts"
 import { type SharedLog } from "./shared-log.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 const RECORD_BYTES = 1_024
 

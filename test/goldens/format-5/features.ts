@@ -5,11 +5,11 @@ import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
 import { Clock, Effect, Logger } from "effect"
 import * as SqliteStore from "#backends/metadata/sqlite/store.ts"
-import { FEEDS_SECTION } from "#core/log/checkpoint/feeds-section.ts"
-import { LOCAL_SETS_SECTION } from "#core/log/checkpoint/local-sets-section.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { LogTail } from "#core/log/tail/log-tail.ts"
 import { readOn } from "../../../bin/commands/shared/offline-log.ts"
+import { FEEDS_SECTION } from "#core/log/features/feeds/feature.ts"
+import { LOCAL_SETS_SECTION } from "#core/log/features/placement/feature.ts"
 
 type Features = Readonly<Record<string, boolean>>
 

@@ -8,11 +8,11 @@
  */
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
-import { type CommittedRun } from "#core/log/format/effect.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
 import { type Simulation } from "../simulation.ts"
 import { type Transcript } from "../workload/recoverer.ts"
 import { type CommittedBatch, textOf, type Timeline } from "./timeline.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 
 export class Accounting {
   readonly #simulation: Simulation

@@ -5,12 +5,7 @@
  * allowed only if the source has compacted or deleted those offsets. Deleted offsets must be reported as lost, with
  * their exact range. Log start offsets and committed offsets follow those of the source, and are never ahead of them.
  */
-import {
-  type CommittedRun,
-  type LogEffect,
-  type LogStartMoved,
-  type OffsetsCommitted
-} from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -21,6 +16,9 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type SourceCluster } from "../outside/source/source-cluster.ts"
 import { type SourceBatch, type SourceLog } from "../outside/source/source-log.ts"
 import { type CopyChange, type PartitionTruth } from "./truth.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
+import { type LogStartMoved } from "#core/log/features/topics/format.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 
 /** Whether the group belongs to the source cluster. */
 export const isOfSource = (groupId: string): boolean => groupId.startsWith("old-")

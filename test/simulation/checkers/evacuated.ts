@@ -2,7 +2,7 @@
  * Checks that an evacuation completes only when the bucket is no longer needed. At that moment, the members of the
  * quorum must have every earlier segment. At the end, all records must be readable without the bucket.
  */
-import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { type BucketMembers, bucketMembersIn } from "#regions/bucket-members.ts"
 import { drainedRegions, REGIONS_RESOURCE } from "#regions/drained-regions.ts"
@@ -12,6 +12,7 @@ import { type Process } from "../engine/process.ts"
 import { type CopyName } from "../outside/database.ts"
 import { QuorumHistory } from "./quorum-history.ts"
 import { type Simulation } from "../simulation.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** An agent that reaches the database, as repair must, applies an entry within this time. */
 const LEARNED_MS = 5_000

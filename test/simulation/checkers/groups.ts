@@ -6,10 +6,10 @@
  * that were both abandoned, so an acknowledged commit is never undone. Every record before a committed offset must have
  * been processed by some member.
  */
-import { type OffsetsCommitted } from "#core/log/format/effect.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type PartitionTruth } from "./truth.ts"
 import { Memberships } from "./memberships.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
 
 export interface CommitAttempt {
   readonly groupId: string

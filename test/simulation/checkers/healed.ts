@@ -7,7 +7,6 @@
  *   not list the bucket as acknowledged. An author that is still alive must have recorded the copy.
  * - The copy was written to a bucket that has since been replaced.
  */
-import { type SegmentCommitted } from "#core/log/format/effect.ts"
 import { repairLimits } from "#replication/repair/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MissingCopy } from "#core/ports/metadata-store.ts"
@@ -17,6 +16,7 @@ import { type Process } from "../engine/process.ts"
 import { type CopyName } from "../outside/database.ts"
 import { checkScrubbed, type ScrubbedParts } from "./scrubbed.ts"
 import { type Simulation } from "../simulation.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** Allows for repair's backoff from a failed bucket or row: about a minute, and another until it is reset. */
 const HEAL_MS_MAX = 240_000

@@ -5,10 +5,10 @@
  * Each commit increments a counter (workload/direct-commits.ts). An offset in the log therefore never decreases or
  * repeats, and a lost update of the configs is detected.
  */
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 /** Whether the group's offsets are committed directly at the sequencer. groups.ts checks the groups with members. */
 export const isDirect = (groupId: string): boolean => groupId.startsWith("direct-")

@@ -8,7 +8,6 @@
  * In some seeds, an older version without segment lists has flushed the first window. The lists must then never be
  * marked as complete.
  */
-import { type SegmentCommitted } from "#core/log/format/effect.ts"
 import { type LogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { residentSegments } from "#core/log/state/resident-segments.ts"
 import { decodeSegmentList, type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
@@ -22,6 +21,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedSegment } from "./references.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** The index flusher polls every 700 ms, and may be backing off after a failure. */
 const SLACK_MS = 32_000

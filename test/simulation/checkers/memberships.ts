@@ -1,8 +1,8 @@
 /** Checks that no agent keeps accepting the heartbeats of a member that the log has removed from its group. */
 import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/group-record.ts"
-import { type GroupChanged } from "#core/log/format/effect.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
+import { type GroupChanged } from "#core/log/features/groups/format.ts"
 
 /** The documented 7 s, and a margin for clocks that run slow. */
 const STALE_MS_MAX = 7_500

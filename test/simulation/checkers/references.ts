@@ -2,10 +2,12 @@
  * Tracks which segments the log refers to, independently of the product. It keeps a plain list of runs for each
  * partition, which commits and swaps update. Part of truth.ts.
  */
-import { type CommittedRun, type LogEffect, type RunsInlined, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { type RewritePlan, type RewriteStep, type WrittenOutput } from "#core/log/features/rewrites/format.ts"
-import { type InlineCommitted, type Pack } from "#core/log/features/inline/format.ts"
+import { type InlineCommitted, type Pack, type RunsInlined } from "#core/log/features/inline/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 
 /**
  * A segment and the seq of its entry. The output of a rewrite counts as a segment without runs, committed by its seal.

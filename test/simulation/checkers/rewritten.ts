@@ -4,7 +4,7 @@
  * remain. written.ts checks at each PUT that all regions produce the same bytes.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { piecesOf, type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
@@ -14,6 +14,7 @@ import { checkMarker } from "../transactions/read-committed.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { decodePayload, nameText } from "../workload/payload.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 const LOOK_MS = 500
 /** Long enough for hung PUTs and the backoff after dropped plans to elapse in sequence. */

@@ -3,8 +3,8 @@
  * (restored.ts). Unlike truth.ts, this model checks nothing.
  */
 import { type BatchResult } from "#core/log/format/batch-result.ts"
-import { type CommitEffect, type LogEffect, type RunsInlined } from "#core/log/format/effect.ts"
-import { type Pack } from "#core/log/features/inline/format.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { type Pack, type RunsInlined } from "#core/log/features/inline/format.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -16,6 +16,7 @@ import { Spans } from "../transactions/spans.ts"
 import { decodePayload } from "../workload/payload.ts"
 import { isKeyed } from "./compacted.ts"
 import { References } from "./references.ts"
+import { type CommitEffect } from "#core/log/features/segments/format.ts"
 
 export interface Content {
   /** Set only in compacted topics. */

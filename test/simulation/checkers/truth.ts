@@ -5,18 +5,8 @@
  * The model shares only the codecs for entries and batches with the product. It uses neither the code that applies
  * entries nor the code that decides commands.
  */
-import { type BatchSummary } from "#core/log/format/command.ts"
-import {
-  type CommitEffect,
-  type CommittedRun,
-  type LogEffect,
-  type LogStartMoved,
-  type OffsetsCommitted,
-  type RunsInlined,
-  type SegmentCommitted,
-  type TopicCreated
-} from "#core/log/format/effect.ts"
-import { type InlineCommitted } from "#core/log/features/inline/format.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { type InlineCommitted, type RunsInlined } from "#core/log/features/inline/format.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { limits } from "#core/model/limits.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -35,6 +25,10 @@ import { decodePayload, nameText, type RecordName } from "../workload/payload.ts
 import { type CommittedSegment, References, segmentOfPack } from "./references.ts"
 import { type AcceptedBatch, expectedResult } from "./batch-results.ts"
 import { isKeyed, KeyedLog } from "./compacted.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
+import { type CommitEffect, type SegmentCommitted } from "#core/log/features/segments/format.ts"
+import { type LogStartMoved, type TopicCreated } from "#core/log/features/topics/format.ts"
+import { type BatchSummary, type CommittedRun } from "#core/log/format/run.ts"
 
 type Facts = Readonly<Record<string, unknown>>
 

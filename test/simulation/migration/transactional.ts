@@ -3,7 +3,6 @@
  * too early or for too long. It starts again after any error, because transactions/ judges the errors.
  */
 import { Effect } from "effect"
-import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"
@@ -14,6 +13,7 @@ import { type User } from "../workload/actor.ts"
 import { nameText, type RecordName } from "../workload/payload.ts"
 import { type Application, batchOf, recordsOf, writeAtSource } from "./applications.ts"
 import { call } from "./call.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
 
 interface Producer extends Application {
   readonly protocol: 1 | 2

@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { reservationResource } from "#core/log/features/ownership/reserved-names.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
@@ -18,6 +17,7 @@ import { PINNED, settings, restart, recover } from "./name-steps.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { autoCreate, create, remove } from "./topic-requests.ts"
 import { setUp, setUpPromoted } from "./two-way-mirror.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const restartAs = (m: ScriptedMirror, name: string) => {
   m.apply({ topics: { include: ["*"], rename: { orders: name } } })

@@ -4,7 +4,6 @@
  */
 import { assert, describe, it } from "vitest"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { storedDocumentOf } from "#replication/mirror/mirrors-in-log.ts"
 import { deleteMirror } from "../../../bin/commands/mirror/mirror.ts"
@@ -14,6 +13,7 @@ import { holdBack } from "./delayed-commands.ts"
 import { PINNED, restart } from "./name-steps.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { rollBack, setUp, setUpPromoted } from "./two-way-mirror.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const OTHER_PIN = `local:${REGIONS[1]}`
 const placed = (placement: string) => ({ settings: { [PLACEMENT_CONFIG]: placement } })

@@ -3,7 +3,6 @@
  * Method: scripts on simulated agents and a simulated source. Each batch has one record, whose value is its sequence.
  */
 import { assert, describe, it, onTestFinished } from "vitest"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -14,6 +13,7 @@ import { changeLimits } from "../../support/limits.ts"
 import { EPOCH_MS } from "../engine/world.ts"
 import { type ScriptedMirror } from "./scripted-mirror.ts"
 import { promote, record, rollBack, setUp, verify } from "./two-way-mirror.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const REFUSED = "POLICY_VIOLATION"
 const INIT = { transactionalId: null, transactionTimeoutMs: 0 }

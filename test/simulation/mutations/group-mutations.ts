@@ -18,9 +18,9 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "who starts from a checkpoint knows no offset that was committed before it",
     edits: [
       {
-        file: "core/log/checkpoint/checkpoint.ts",
-        find: "  state.groupLogs.replaceWith(image.groups)\n",
-        replace: "  state.groupLogs.replaceWith([])\n"
+        file: "core/log/features/groups/feature.ts",
+        find: "groupLogs.replaceWith(groups)",
+        replace: "groupLogs.replaceWith([])"
       }
     ],
     scenario: "kills",

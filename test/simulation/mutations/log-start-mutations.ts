@@ -7,12 +7,12 @@ export const LOG_START_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a deletion moves the log start to wherever it says",
     edits: [
       {
-        file: "core/log/sequencer/decide.ts",
+        file: "core/log/features/topics/topic-rules.ts",
         find: "if (offset > partition.logStartOffset) {",
         replace: "if (offset > 0) {"
       },
       {
-        file: "core/log/state/effect-check.ts",
+        file: "core/log/features/topics/feature.ts",
         find: "logStartOffset > partition.logStartOffset && logStartOffset <= partition.nextOffset",
         replace: "logStartOffset <= partition.nextOffset"
       },

@@ -278,7 +278,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/log/features/offset-maps/feature.ts",
-        find: "overlay.carriedOffset(place) === step.afterOffset",
+        find: "carriedOffsetOf(overlay, place) === step.afterOffset",
         replace: "true"
       }
     ],

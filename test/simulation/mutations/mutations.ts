@@ -186,9 +186,9 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a run begins one offset too late, and the sequencer does not notice that when it checks its entry",
     edits: [
       {
-        file: "core/log/state/effect-check.ts",
-        find: "if (run.baseOffset < 0) return check(",
-        replace: "if (run.baseOffset >= 0) return\n  return check("
+        file: "core/log/features/segments/segment-check.ts",
+        find: "if (run.baseOffset < 0) return assert(",
+        replace: "if (run.baseOffset >= 0) return\n  return assert("
       },
       {
         file: SEGMENT_RULES,

@@ -32,7 +32,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "deleted-name-forgotten",
     doc: "the deletion of a mirror topic reserves nothing, so the next topic gets the default placement",
-    edits: [{ file: "core/log/sequencer/decide.ts", find: "vacateName(context, topic)", replace: "" }],
+    edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
     firstSeed: 9618,

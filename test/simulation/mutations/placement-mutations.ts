@@ -72,7 +72,7 @@ const INLINE: ReadonlyArray<Mutation> = [
     edits: [
       removal(
         INLINE_RULES,
-        "  if (command.previousId !== undefined && !overlay.hasSegment(command.previousId)) return false\n"
+        "  if (command.previousId !== undefined && !overlay.commits.has(command.previousId)) return false\n"
       )
     ],
     scenario: "placements",

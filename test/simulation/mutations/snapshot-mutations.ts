@@ -25,7 +25,7 @@ export const SNAPSHOT_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "the sequencer accepts a log start above the start of a snapshot",
     edits: [
       {
-        file: "core/log/sequencer/decide.ts",
+        file: "core/log/features/topics/topic-rules.ts",
         find: "offset > overlay.snapshots.logStartMaxOf(topicId, index)",
         replace: "false"
       }

@@ -2,7 +2,6 @@
 import { type Edit, type Mutation } from "./mutation.ts"
 
 const RULES = "core/log/features/transactions/transaction-rules.ts"
-const INLINE_RULES = "core/log/features/inline/feature.ts"
 const REPLAY = "replication/recovery/transaction-replay.ts"
 const LATE = "core/agent/late-requests/transactions.ts"
 const ABORTED = "core/fetch/aborted-transactions.ts"
@@ -125,7 +124,7 @@ const STATES: ReadonlyArray<Mutation> = [
     doc: "a deleted topic that can still be restored gets no marker",
     edits: [
       {
-        file: INLINE_RULES,
+        file: RULES,
         find: "overlay.storedPartition(topicId, index)",
         replace: "overlay.topic(topicId)?.partition(index)"
       }
@@ -137,7 +136,7 @@ const STATES: ReadonlyArray<Mutation> = [
   {
     name: "aborted-offsets-committed",
     doc: "an aborted transaction commits its staged offsets",
-    edits: [removal("core/log/state/apply-transaction.ts", ' || effect.outcome === "aborted"')],
+    edits: [removal("core/log/features/transactions/transaction-table.ts", ' || effect.outcome === "aborted"')],
     scenario: "transactions",
     caughtBy: ["offsets-in-step"]
   },

@@ -3,11 +3,12 @@
  * risk by the entry that commits it, and may lose the mark only when a quorum of buckets has it. Until then, only
  * a retry in the same region may be acknowledged as a duplicate of one of its batches.
  */
-import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 /** Agents back off from a failed bucket for a minute, and a hung PUT times out after a minute. */
 const DRAIN_MS_MAX = 240_000

@@ -4,9 +4,9 @@
  * An agent chooses how to store a batch by its own log state, which may be behind the log. After a change, the former
  * placement therefore remains valid for each batch that was created before every agent had applied the change.
  */
-import { type Configs } from "#core/log/format/command.ts"
 import { INLINE_CONFIG, localSetOf, PLACEMENT_CONFIG, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
+import { type Configs } from "#core/log/format/resource.ts"
 
 export interface Period {
   /** The value of the topic config. */

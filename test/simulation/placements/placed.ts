@@ -4,9 +4,9 @@
  *
  * The rules of docs/topics.md are restated here, independently of the product.
  */
-import { type CommittedRun, type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { type InlineCommitted } from "#core/log/features/inline/format.ts"
-import { type RewritePiece, type RewritePlan } from "#core/log/features/rewrites/format.ts"
+import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -18,6 +18,9 @@ import { type Simulation } from "../simulation.ts"
 import { bucketSetOf, type Period } from "./history.ts"
 import { OldCopies } from "./old-copies.ts"
 import { watchResidency } from "./residency.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 const LOOK_MS = 250
 /** Long enough for hung PUTs, the backoff after dropped plans, and the plans themselves to elapse in sequence. */

@@ -1,6 +1,5 @@
 /** The applications of `swarm`. After a fatal error or a delivery timeout, an application restarts its client and continues. */
 import { Effect } from "effect"
-import { type ProducerIdentity } from "#core/log/features/transactions/format.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -11,6 +10,7 @@ import { GROUP_AGENT } from "./plan.ts"
 import { encodeRecord, type Place, type SentTransaction } from "./records.ts"
 import { within, write, writePipelined } from "./requests.ts"
 import { type Swarm, type SwarmUser } from "./swarm.ts"
+import { type ProducerIdentity } from "#core/log/format/run.ts"
 
 const REQUEST_TIMEOUT_MS = 3_000
 const DELIVERY_TIMEOUTS_MS = [5_000, 120_000, 120_000]

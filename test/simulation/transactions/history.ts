@@ -7,17 +7,17 @@
  *
  * Every check runs at the moment at which an entry appears in the database, or a response reaches its client.
  */
-import { type LogEffect, type RunsInlined } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import {
-  type ProducerIdentity,
   type ProducerInitialized,
-  type TopicPartition,
   type TransactionEnded,
-  type TransactionExtended,
-  type TransactionOutcome
+  type TransactionExtended
 } from "#core/log/features/transactions/format.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed, type CheckName } from "../engine/check-failed.ts"
+import { type RunsInlined } from "#core/log/features/inline/format.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 
 /** One life of a producer, from its first InitProducerId request until it dies or is fenced. */
 export interface Incarnation {

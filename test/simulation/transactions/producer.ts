@@ -3,7 +3,6 @@
  * Each step returns false if it has failed, and the application must then abort the transaction.
  */
 import { Effect } from "effect"
-import { type ProducerIdentity, type TransactionOutcome } from "#core/log/features/transactions/format.ts"
 import { Produce } from "#core/protocol/api/00-produce.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { AddPartitionsToTxn } from "#core/protocol/api/24-add-partitions-to-txn.ts"
@@ -21,6 +20,7 @@ import { encodePayload } from "../workload/payload.ts"
 import { type Incarnation, type SentBatch, type Transaction } from "./history.ts"
 import { INPUT_TOPIC } from "./plan.ts"
 import { call, type Request, sendAndAbandon, type Sender, worstError } from "./requests.ts"
+import { type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 
 export interface Producer extends Sender {
   readonly incarnation: Incarnation

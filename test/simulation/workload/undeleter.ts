@@ -1,11 +1,11 @@
 /** Sets a short grace period for deleted topics, and undeletes some of them through a random agent. */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { undelete } from "#replication/garbage-collection/storage-command.ts"
 import { streamOf } from "../engine/prng.ts"
 import { type Simulation } from "../simulation.ts"
 import { guarded } from "./actor.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export const DELETE_GRACE_MS = 5_000
 const GRACE_CONFIG = "meridian.delete.grace.ms"

@@ -20,7 +20,6 @@ interface Version {
 }
 
 const released = `
-import { encodeCheckpoint } from "#core/log/checkpoint.ts"
 import { foldOf, historyOf } from "./test/unit/log/log-history.ts"
 export { historyOf }
 export const checkpointOf = (rows) => encodeCheckpoint(foldOf(rows))

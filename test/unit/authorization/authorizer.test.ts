@@ -10,12 +10,12 @@ import { changeAcls } from "#core/authorization/acl-store.ts"
 import { Authorizer } from "#core/authorization/authorizer.ts"
 import { authorizationLimits } from "#core/authorization/limits.ts"
 import { parseSettings } from "#core/config/settings.ts"
-import { type ChangeSecurity } from "#core/log/format/command.ts"
 import { aclKey, aclOfKey } from "#core/security/acl-codes.ts"
 import { canonicalHost } from "#core/model/host.ts"
 import { type Acl, CLUSTER, type Operation, OPERATIONS, type Resource, topicResource } from "#core/security/acl.ts"
 import { aclOf, authorizerOf } from "../../samples/acls.ts"
 import { scaled, testSeed } from "../../support/random-runs.ts"
+import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
 /** Each list is one address. */
 const ADDRESSES = [

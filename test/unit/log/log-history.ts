@@ -1,5 +1,5 @@
 /** Seeded random log histories that use a wide range of effects. */
-import { type Command, SEQUENCE_MAX } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -19,6 +19,7 @@ import {
   rowAfter,
   runOf
 } from "./log-builders.ts"
+import { SEQUENCE_MAX } from "#core/log/format/run.ts"
 
 export interface History {
   /** The rows, starting at seq 1. */

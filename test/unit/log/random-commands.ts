@@ -1,7 +1,8 @@
 /** Seeded random commands for the tests of their encoding. */
-import { type BatchSummary, type SentCommand } from "#core/log/format/command.ts"
+import { type SentCommand } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, idOf, NOW_MS, runOf } from "./log-builders.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
 
 const wholeOf =
   (random: () => number) =>

@@ -8,15 +8,15 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Random, Scope } from "effect"
 import { type Fault, type FaultPlan } from "../../fakes/faulty-metadata-store.ts"
-import { type BatchCommitResult, type BatchSummary, type CommitSegment } from "#core/log/format/command.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { digest } from "../../support/log-digest.ts"
-import { type CommittedRun } from "#core/log/format/effect.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, randomOf, runOf } from "./log-builders.ts"
 import { agentOf, allRows, inTime, makeWorld, setClock } from "./log-harness.ts"
+import { type BatchCommitResult, type CommitSegment } from "#core/log/features/segments/format.ts"
+import { type BatchSummary, type CommittedRun } from "#core/log/format/run.ts"
 
 type Log = CommitLog["Service"]
 const AGENTS = 3

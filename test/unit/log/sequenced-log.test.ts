@@ -9,7 +9,6 @@ import { Cause, Deferred, Effect, Exit, Fiber, Scope } from "effect"
 import { chunksOf } from "effect/Array"
 import { TestClock } from "effect/testing"
 import { type Fault, type FaultPlan } from "../../fakes/faulty-metadata-store.ts"
-import { type CommitSegmentResult } from "#core/log/format/command.ts"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { withLimits } from "../../support/limits.ts"
 import { digest } from "../../support/log-digest.ts"
@@ -32,6 +31,7 @@ import {
   setClock,
   type Store
 } from "./log-harness.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 type Log = CommitLog["Service"]
 

@@ -1,7 +1,6 @@
 /** A commit log with one agent in each of three regions, for the tests of failover. */
 import { assert } from "@effect/vitest"
 import { Effect, type Latch, Scope } from "effect"
-import { type CommitSegmentResult } from "#core/log/format/command.ts"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { digest } from "../../support/log-digest.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
@@ -18,6 +17,7 @@ import {
   setClock,
   type Store
 } from "./log-harness.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 export type Log = CommitLog["Service"]
 

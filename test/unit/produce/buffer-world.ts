@@ -7,7 +7,6 @@ import { type BatchOutcome } from "#core/produce/lanes.ts"
 import { type InlineOptions } from "#core/produce/inline-route.ts"
 import { SegmentBuffer } from "#core/produce/segment-buffer.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type CommitSegment } from "#core/log/format/command.ts"
 import { CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
@@ -15,6 +14,7 @@ import { Entropy } from "#core/ports/entropy.ts"
 import { QuorumNotReached, SegmentStore, type SegmentWritten } from "#core/ports/segment-store.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 const LOG_TIME_MS = 1_750_000_000_000
 export const TOPIC = "a".repeat(32)

@@ -2,7 +2,6 @@
  * Sends principals' batches through an agent's admission control, the sequencer's decisions and the log state, on a
  * clock that the test advances.
  */
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
@@ -19,6 +18,7 @@ import {
   settle,
   TOPIC
 } from "../log/log-builders.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface Sent {
   readonly id: number

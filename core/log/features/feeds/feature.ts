@@ -1,24 +1,122 @@
 /**
- * Decides which progress of a reverse feed is stored [pure]. Several agents may feed one partition, and any of them
- * may be frozen, so an update must continue the stored revision of the current term.
+ * Declares and decides the command that stores the progress of a reverse feed [pure]. Several agents may feed one
+ * partition, and any of them may be frozen, so an update must continue the stored revision of the current term.
  */
-import { type AdvanceFeed, type AdvanceFeedResult, type FeedUpdate } from "./format.ts"
-import { logLimits } from "../../limits.ts"
-import { type StateOverlay } from "../../state/state-overlay.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
+import { residentJumpsOf } from "#core/log/features/offset-maps/offset-maps.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { assertCounts, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
+import { flag, list, number, oneOf, optional, record, text, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { resultCodec } from "#core/log/format/result-bytes.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { assert } from "#core/model/assert.ts"
+import { isUuid } from "#core/model/uuid.ts"
+import { feedProgressInEntry, Feeds, type FeedsOverlay, type FeedsState, type FeedsView } from "./feed-progress.ts"
+import {
+  type AdvanceFeed,
+  type AdvanceFeedResult,
+  type FeedAdvanced,
+  type FeedProgress,
+  type FeedUpdate,
+  type PartitionFeed,
+  STOP_KINDS
+} from "./format.ts"
 
-export const advanceFeed = ({ overlay, effects }: DecideContext, { updates }: AdvanceFeed): AdvanceFeedResult => {
-  const areStored = updates.map((update) => {
-    const isStored = isNext(overlay, update) && overlay.residentJumps(update) <= logLimits.residentJumpsMax
-    if (isStored) overlay.advanceFeed(update)
-    return isStored
-  })
-  const stored = updates.filter((_, index) => areStored[index])
-  if (stored.length > 0) effects.push({ kind: "feed-advanced", updates: stored })
-  return { areStored }
+const isDue = (overlay: SharedOverlay, update: FeedUpdate): boolean => {
+  const { topicId, partition, progress } = update
+  const current = feedProgressInEntry(overlay, update)
+  if (current?.term !== progress.term || progress.revision !== current.revision + 1) return false
+  return residentJumpsOf(overlay.applied.offsetMaps.get(topicId, partition)) <= logLimits.residentJumpsMax
 }
 
-const isNext = (overlay: StateOverlay, { topicId, partition, progress }: FeedUpdate): boolean => {
-  const current = overlay.feedProgress(topicId, partition)
-  return current?.term === progress.term && progress.revision === current.revision + 1
+/** Returns an upper bound for the encoded size of an update. */
+export const updateBytesMax = ({ progress: { stop, foreign }, jumps }: FeedUpdate): number =>
+  112 + 3 * (stop?.detail.length ?? 0) + 24 * foreign.length + 16 * jumps.length
+
+/** Throws AssertionFailed unless the update is well formed. */
+const assertFeedUpdate = ({ topicId, partition, progress, jumps, bytes }: FeedUpdate): void => {
+  const { stop, foreign, ...position } = progress
+  assert(isUuid(topicId), "topicId must be a UUID")
+  for (const numbers of [{ partition, bytes }, position, ...foreign, ...jumps]) assertCounts(numbers)
+  assert(foreign.length <= logLimits.feedForeignRangesMax, "a feed has too many foreign ranges")
+  assert((stop?.detail.length ?? 0) <= logLimits.feedStopLengthMax, "the detail of a feed's stop is too long")
+}
+
+const offsets = { offset: number("feed's offset"), sourceOffset: number("feed's source offset") }
+
+const PARTITION_FEED_FIELDS = {
+  topicId: uuid("feed's topic"),
+  partition: number("feed's partition"),
+  progress: record<FeedProgress>({
+    term: number("feed's term"),
+    revision: number("feed's revision"),
+    ...offsets,
+    records: number("feed's records"),
+    stop: optional("feed's stop", record({ kind: oneOf("kind of stop", STOP_KINDS), detail: text("stop's detail") })),
+    foreign: list("foreign ranges", 3, record({ ...offsets, count: number("foreign offsets") }))
+  })
+}
+
+const updateField = record<FeedUpdate>({
+  ...PARTITION_FEED_FIELDS,
+  jumps: list("feed's jumps", 2, record(offsets)),
+  bytes: number("feed's bytes")
+})
+
+const updatesField = record({ updates: list("feed's updates", 26, updateField) })
+
+export const FEEDS_SECTION: Section<PartitionFeed, FeedsState> = {
+  tag: 16,
+  items: list("feeds", 24, record<PartitionFeed>(PARTITION_FEED_FIELDS)),
+  capture: (state) => state.feeds.capture(),
+  restore: (state, feeds) => state.feeds.replaceWith(feeds)
+}
+
+export const FEEDS: LogFeature<{
+  commands: Sent<AdvanceFeed, AdvanceFeedResult>
+  effects: FeedAdvanced
+  state: FeedsState
+  view: FeedsView
+  overlay: FeedsOverlay
+}> = {
+  commands: {
+    "advance-feed": {
+      number: 67,
+      fields: updatesField,
+      result: resultCodec(record({ areStored: list("results of a feed's updates", 1, flag("update's result")) })),
+      check: ({ updates }) => updates.forEach(assertFeedUpdate),
+      bytesMax: ({ updates }) => updates.reduce((bytes, update) => bytes + updateBytesMax(update), EFFECT_BYTES_MAX),
+      decide: ({ overlay, emit }, { updates }) => {
+        const areStored = updates.map((update) => {
+          const isStored = isDue(overlay, update)
+          if (isStored) overlay.advancedFeeds.set(partitionKeyOf(update), update.progress)
+          return isStored
+        })
+        const stored = updates.filter((_, index) => areStored[index])
+        if (stored.length > 0) emit({ kind: "feed-advanced", updates: stored })
+        return { areStored }
+      }
+    }
+  },
+  effects: {
+    "feed-advanced": {
+      number: 67,
+      level: FEATURE_LEVELS.sourceWrites,
+      fields: updatesField,
+      check: nothingToCheck,
+      apply: ({ feeds, offsetMaps }, effect) => {
+        feeds.advance(effect)
+        offsetMaps.noteFed(effect)
+      }
+    }
+  },
+  createState: (base) => {
+    const feeds = new Feeds()
+    base.onPurged((topicId) => feeds.notePurged(topicId))
+    return { feeds }
+  },
+  createOverlay: () => ({ advancedFeeds: new Map() }),
+  sections: [FEEDS_SECTION]
 }

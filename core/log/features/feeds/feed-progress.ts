@@ -7,8 +7,11 @@
  */
 import { type FeedAdvanced, type FeedProgress, type PartitionFeed } from "./format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogState, type PartitionState } from "../../state/log-state.ts"
-import { promotionOf, type PromotionRecord } from "../ownership/topic-ownership.ts"
+import { type OwnershipOverlay, promotionOf, type PromotionRecord } from "../ownership/topic-ownership.ts"
+import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { type BaseOverlay } from "#core/log/state/base-overlay.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
+import { type PartitionState } from "#core/log/state/topic-state.ts"
 
 /** The last stored progress of each partition, which may belong to a feed that has ended. */
 export class Feeds {
@@ -42,7 +45,21 @@ export class Feeds {
   }
 }
 
-type State = Pick<LogState, "configsOf" | "feeds">
+export interface FeedsView {
+  /** The stored progress of reverse feeds. Read it with `feedProgressOf`. */
+  readonly feeds: Pick<Feeds, "get">
+}
+
+export interface FeedsState extends FeedsView {
+  readonly feeds: Feeds
+}
+
+export interface FeedsOverlay {
+  /** The progress that the entry has stored, by `partitionKeyOf`. */
+  readonly advancedFeeds: Map<string, FeedProgress>
+}
+
+type State = Pick<BaseView, "configsOf"> & FeedsView
 
 /** Returns the progress of a partition's feed, or undefined if the partition is not fed back. */
 export const feedProgressOf = (
@@ -53,9 +70,20 @@ export const feedProgressOf = (
   return promotion?.isFedBack === true ? progressSince(state, promotion, partition) : undefined
 }
 
+/** Works like `feedProgressOf` for the entry that is being decided. A topic that it promotes has no progress yet. */
+export const feedProgressInEntry = (
+  overlay: BaseOverlay & OwnershipOverlay & FeedsOverlay & { readonly applied: FeedsView },
+  place: TopicPartition
+): FeedProgress | undefined => {
+  const { topicId } = place
+  const partition = overlay.applied.topicById(topicId)?.partitions[place.partition]
+  if (partition === undefined || overlay.topic(topicId) === undefined || overlay.isMirrored(topicId)) return undefined
+  return overlay.advancedFeeds.get(partitionKeyOf(place)) ?? feedProgressOf(overlay.applied, partition)
+}
+
 /** Returns how far the partition was fed after this promotion. The feed may have ended since. */
 export const progressSince = (
-  { feeds }: Pick<LogState, "feeds">,
+  { feeds }: FeedsView,
   { topicId, term, offsets, sourceOffsets }: PromotionRecord,
   partition: number
 ): FeedProgress => {

@@ -1,16 +1,8 @@
 /**
- * The command and the effect that store the progress of a mirror's reverse feed, and their encoding [pure]. They
- * require format level 5. See docs/internals/decisions/0045-reverse-feed.md, and entry.ts for the notation.
- *
- *     advance-feed, feed-advanced  [topic id (16 bytes), partition, progress, [offset, source offset], bytes]
- *     progress                     term, revision, offset, source offset, records, optional stop (kind u8, detail),
- *                                  [offset, source offset, count]
- *     result                       [is stored u8]
+ * The command and the effect that store the progress of a mirror's reverse feed [pure types]. See
+ * docs/internals/decisions/0045-reverse-feed.md.
  */
-import { logLimits } from "../../limits.ts"
-import { assert, assertCount } from "#core/model/assert.ts"
-import { isUuid, type Uuid } from "#core/model/uuid.ts"
-import { flag, list, number, oneOf, optional, record, text, uuid } from "../../format/field.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 
 /** An offset in this cluster, and the offset at the source that corresponds to it. */
 export interface OffsetPair {
@@ -83,44 +75,4 @@ export interface AdvanceFeedResult {
 export interface FeedAdvanced {
   readonly kind: "feed-advanced"
   readonly updates: ReadonlyArray<FeedUpdate>
-}
-
-const offsets = { offset: number("feed's offset"), sourceOffset: number("feed's source offset") }
-
-export const PARTITION_FEED_FIELDS = {
-  topicId: uuid("feed's topic"),
-  partition: number("feed's partition"),
-  progress: record<FeedProgress>({
-    term: number("feed's term"),
-    revision: number("feed's revision"),
-    ...offsets,
-    records: number("feed's records"),
-    stop: optional("feed's stop", record({ kind: oneOf("kind of stop", STOP_KINDS), detail: text("stop's detail") })),
-    foreign: list("foreign ranges", 3, record({ ...offsets, count: number("foreign offsets") }))
-  })
-}
-
-const update = record<FeedUpdate>({
-  ...PARTITION_FEED_FIELDS,
-  jumps: list("feed's jumps", 2, record(offsets)),
-  bytes: number("feed's bytes")
-})
-
-export const feedUpdatesField = record({ updates: list("feed's updates", 26, update) })
-
-export const feedResultField = record({ areStored: list("results of a feed's updates", 1, flag("update's result")) })
-
-/** Returns an upper bound for the encoded size of an update. */
-export const updateBytesMax = ({ progress: { stop, foreign }, jumps }: FeedUpdate): number =>
-  112 + 3 * (stop?.detail.length ?? 0) + 24 * foreign.length + 16 * jumps.length
-
-/** Throws AssertionFailed unless the update is well formed. */
-export const assertFeedUpdate = ({ topicId, partition, progress, jumps, bytes }: FeedUpdate): void => {
-  const { stop, foreign, ...position } = progress
-  assert(isUuid(topicId), "topicId must be a UUID")
-  for (const numbers of [{ partition, bytes }, position, ...foreign, ...jumps]) {
-    for (const [name, value] of Object.entries(numbers)) assertCount(value, name)
-  }
-  assert(foreign.length <= logLimits.feedForeignRangesMax, "a feed has too many foreign ranges")
-  assert((stop?.detail.length ?? 0) <= logLimits.feedStopLengthMax, "the detail of a feed's stop is too long")
 }

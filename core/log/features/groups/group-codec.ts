@@ -1,11 +1,9 @@
 /**
- * Encodes the groups and configs in a checkpoint body, from version 4 on [pure]. See checkpoint-body.ts for the
- * notation.
+ * Encodes the groups in a checkpoint, from version 4 on [pure]. See checkpoint/checkpoint-body.ts for the notation.
  *
  * Invariant: decoding throws EntryError unless the data is consistent, both internally and with the checkpoint's
  * topics. Items keep the order of the log state, which is the same on all agents.
  *
- *     configs  [resource: type u8, name, [config: key, value]]
  *     groups   [group: id, time ms - changed at ms + 1 (0: never changed), [record: key, value], [topic] by topic id]
  *     topic    index among the checkpoint's topics,
  *              [offset: partition - previous partition - 1, offset + 1, leader epoch + 1, time ms - committed at ms],
@@ -14,11 +12,11 @@
  * A committed offset takes about 9 bytes.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { readConfigs, readResource, writeConfigs, writeResource } from "../../format/batch-bytes.ts"
 import { type EntryReader, type EntryWriter } from "../../format/entry-bytes.ts"
 import { GroupLog } from "./group-log.ts"
 import { NUMBERS_PER_OFFSET, type TopicOffsets } from "./group-offsets.ts"
-import { keyOfResource, type ResourceConfig } from "../../state/resource-configs.ts"
+import { type BodyHead } from "#core/log/features/feature.ts"
+import { type NewTopic } from "#core/log/state/topic-state.ts"
 
 /** The number of offsets and groups that are processed between yields. This takes a few milliseconds. */
 const SLICE_ITEMS = 8_192
@@ -28,40 +26,10 @@ const LEADER_EPOCH_MAX = 0x7fffffff
 /** No `GroupLogs` instance has this copy-on-write generation, so a restored group is copied before it is changed. */
 const RESTORED = -1
 
-interface TopicOfBody {
-  readonly created: { readonly topicId: Uuid; readonly partitions: number }
-}
-
-interface Around {
-  readonly topics: ReadonlyArray<TopicOfBody>
-  /** The log state's time. */
-  readonly timeMs: number
-}
-
-export const writeResourceConfigs = (writer: EntryWriter, all: ReadonlyArray<ResourceConfig>): void => {
-  writer.varint(all.length)
-  for (const { resource, configs } of all) {
-    writeResource(writer, resource)
-    writeConfigs(writer, [...configs])
-  }
-}
-
-export const readResourceConfigs = (reader: EntryReader): ReadonlyArray<ResourceConfig> => {
-  const all = new Map<string, ResourceConfig>()
-  for (let left = reader.count("configured resources", 5); left > 0; left -= 1) {
-    const resource = readResource(reader)
-    const configs = new Map(readConfigs(reader))
-    const key = keyOfResource(resource)
-    if (resource.type === "topic" || configs.size === 0 || all.has(key)) reader.fail(`invalid configs for ${key}`)
-    all.set(key, { resource, configs })
-  }
-  return [...all.values()]
-}
-
 export const writeGroups = function* (
   writer: EntryWriter,
   groups: ReadonlyArray<GroupLog>,
-  { topics, timeMs }: { readonly topics: ReadonlyArray<{ readonly topicId: Uuid }>; readonly timeMs: number }
+  { topics, timeMs }: BodyHead<{ readonly topicId: Uuid }>
 ): Generator<void, void> {
   const numberOf = new Map<Uuid, number>()
   for (const { topicId } of topics) if (numberOf.set(topicId, numberOf.size).size % SLICE_ITEMS === 0) yield
@@ -109,7 +77,7 @@ const writeOffsets = (writer: EntryWriter, { numbers, notes }: TopicOffsets, tim
   }
 }
 
-export const readGroups = function* (reader: EntryReader, around: Around): Generator<void, ReadonlyArray<GroupLog>> {
+export const readGroups = function* (reader: EntryReader, around: BodyHead): Generator<void, ReadonlyArray<GroupLog>> {
   const groups: Array<GroupLog> = []
   const groupIds = new Set<string>()
   let items = 0
@@ -127,7 +95,7 @@ export const readGroups = function* (reader: EntryReader, around: Around): Gener
   return groups
 }
 
-const readGroup = function* (reader: EntryReader, { topics, timeMs }: Around): Generator<void, GroupLog> {
+const readGroup = function* (reader: EntryReader, { topics, timeMs }: BodyHead): Generator<void, GroupLog> {
   const groupId = reader.string("group id")
   const age = reader.varint("age of a group's change")
   if (age > timeMs + 1) reader.fail(`group ${groupId} changed before 1970`)
@@ -152,7 +120,7 @@ const readGroup = function* (reader: EntryReader, { topics, timeMs }: Around): G
   return group
 }
 
-const readOffsets = (reader: EntryReader, topic: TopicOfBody["created"], timeMs: number): TopicOffsets => {
+const readOffsets = (reader: EntryReader, topic: NewTopic, timeMs: number): TopicOffsets => {
   const numbers: Array<number> = []
   let partition = -1
   for (let left = reader.count("committed offsets", NUMBERS_PER_OFFSET); left > 0; left -= 1) {

@@ -8,8 +8,9 @@
 import { GiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../../limits.ts"
-import { type ChangeGroup, type OffsetToCommit } from "../../format/command.ts"
 import { bytesOfRecord, type GroupLogs } from "./group-log.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type ChangeGroup } from "./format.ts"
 
 export const hasRoomForRecords = (groups: GroupLogs, { groupId, records, ends }: ChangeGroup): boolean => {
   if (ends) return true

@@ -9,8 +9,8 @@
  */
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type GroupChanged, type OffsetsCommitted, type OffsetsRemoved } from "#core/log/format/effect.ts"
 import { type GroupOffsets, OffsetTable } from "./group-offsets.ts"
+import { type GroupChanged, type OffsetsCommitted, type OffsetsRemoved } from "./format.ts"
 
 export interface GroupRecord {
   readonly groupId: string
@@ -177,4 +177,14 @@ export class GroupLogs {
     this.offsetCount += sign * offsets.size
     this.bytes += sign * (groupId.length + recordBytes + offsets.metadataLength)
   }
+}
+
+export interface GroupsView {
+  readonly group: (groupId: string) => GroupRecord | undefined
+  /** Returns all groups, in no particular order. */
+  readonly groups: () => Iterable<GroupRecord>
+}
+
+export interface GroupsState extends GroupsView {
+  readonly groupLogs: GroupLogs
 }

@@ -9,7 +9,7 @@
  * and copies an array before it changes it.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type TopicPartition, type OffsetToCommit } from "#core/log/format/command.ts"
+import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 
 export interface CommittedOffset {
   readonly offset: number

@@ -1,93 +1,334 @@
-/**
- * Writes transaction markers as inline runs, and decides packs [pure]. It is part of decide.ts. See format.ts.
- */
+/** The commands, effects and checkpoint sections of inline runs and their packs [pure]. format.ts explains them. */
+import {
+  type Applying,
+  type FixedSection,
+  type Local,
+  type LogFeature,
+  type Section,
+  type Sent
+} from "#core/log/features/feature.ts"
+import { readRunSummaries, writeRunSummaries } from "#core/log/features/segments/commit-bytes.ts"
+import { readCommittedRuns, writeCommittedRuns } from "#core/log/features/segments/committed-bytes.ts"
+import { commitRuns, rememberCommit } from "#core/log/features/segments/feature.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { commitResult } from "#core/log/features/segments/run-results.ts"
+import {
+  addressBytesMax,
+  assertSegment,
+  checkCommit,
+  checkRun,
+  RUN_BYTES_MAX,
+  runsBytesMax
+} from "#core/log/features/segments/segment-check.ts"
+import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
+import { assertPartition, EFFECT_BYTES_MAX, isTime, nothingToCheck, stringsBytesMax } from "#core/log/format/checks.ts"
+import {
+  byteArray,
+  type Field,
+  inOneSlice,
+  list,
+  number,
+  optional,
+  record,
+  text,
+  topic,
+  uuid
+} from "#core/log/format/field.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { type Verdict } from "#core/log/format/result-bytes.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
+import { isUuid } from "#core/model/uuid.ts"
 import { crc32c } from "#core/records/crc32c.ts"
-import { buildMarker, markReplicated, writeSequenceRange } from "#core/records/transaction-marker.ts"
-import { logLimits } from "../../limits.ts"
-import { type BatchSummary } from "../../format/command.ts"
-import { type CommittedRun } from "../../format/effect.ts"
-import { type ConfirmPack, type PackRuns, type PackRunsResult } from "./format.ts"
-import { type ProducerIdentity, type TopicPartition, type TransactionOutcome } from "../transactions/format.ts"
-import { transactionRangeOf } from "../../state/producer-states.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
+import {
+  type CommitInline,
+  type ConfirmPack,
+  type InlineCommitted,
+  type InlineDeclined,
+  type Pack,
+  type PackDeferred,
+  type PackedPartition,
+  type PackRuns,
+  type PackRunsResult,
+  type PackWritten,
+  type RunsInlined,
+  type RunsPacked
+} from "./format.ts"
+import { assertInline, commitInline } from "./inline-commit-rules.ts"
+import { type InlineIdentity } from "./inline-id.ts"
+import {
+  applyPack,
+  type HeldPack,
+  type InlineEffect,
+  type InlineEntry,
+  InlineOverlay,
+  inlineSegmentOf,
+  type InlineState,
+  type InlineView,
+  placeInPack,
+  UnpackedEntries
+} from "./inline-runs.ts"
 
-export interface Marker extends ProducerIdentity {
-  readonly outcome: TransactionOutcome
-  /** The default is the database's time. */
-  readonly timestampMs?: number
+const identityField = record<InlineIdentity>({
+  segmentId: uuid("inline commit's id"),
+  createdAtMs: number("creation time")
+})
+const previousIdField = optional("previous commit", uuid("previous commit's id"))
+
+const commitField: Field<Omit<CommitInline, "kind">> = {
+  write: (writer, command, topicIds) => {
+    identityField.write(writer, command, topicIds)
+    previousIdField.write(writer, command.previousId, topicIds)
+    writer.bytesOf(command.bytes)
+    writeRunSummaries(writer, command)
+  },
+  read: (reader, topicIds) => {
+    const { segmentId, createdAtMs } = identityField.read(reader, topicIds)
+    const previousId = previousIdField.read(reader, topicIds)
+    const bytes = Buffer.from(reader.bytesOf("inline bytes").buffer)
+    return { segmentId, createdAtMs, previousId, bytes, runs: readRunSummaries(reader, createdAtMs) }
+  }
 }
 
-/** Returns whether this entry, and the memory for inline runs, have room for this many more markers. */
-export const hasRoomForMarkers = ({ overlay, markerCount }: DecideContext, count: number): boolean =>
-  count === 0 ||
-  (markerCount + count <= logLimits.markersPerEntry && overlay.unwrittenBytes < logLimits.unpackedBytesMax)
-
-/**
- * Appends the marker to each partition, as one `runs-inlined` effect. A deleted topic that can still be restored gets
- * the marker too, so that a restore brings back the transaction's real outcome.
- *
- * Each stored marker states the sequences of the transaction's batches, from which a recovery restores the transaction.
- * A recovery's own abort markers state none, because they do not show how the transaction really ended.
- */
-export const writeMarkers = (context: DecideContext, marker: Marker, places: ReadonlyArray<TopicPartition>): void => {
-  const { overlay, databaseMs } = context
-  const { producerId, producerEpoch, outcome, timestampMs = databaseMs } = marker
-  const template = buildMarker({ producerId, producerEpoch, outcome, timestampMs })
-  const hasRanges = !context.isRecovery || outcome === "committed"
-  const transaction = { kind: "marker", outcome } as const
-  const batches: ReadonlyArray<BatchSummary> = [
-    { offsetCount: 1, maxTimestampMs: timestampMs, producerId, producerEpoch, baseSequence: -1, transaction }
-  ]
-  const bytes = Buffer.alloc(places.length * template.length)
-  const runs: Array<CommittedRun> = []
-  for (const { topicId, partition: index } of places) {
-    const partition = overlay.storedPartition(topicId, index)
-    // A marker would shift the offsets of a mirror topic, which must equal those of its source.
-    if (partition === undefined || overlay.isMirrored(topicId)) continue
-    const byteOffset = runs.length * template.length
-    const stored = bytes.subarray(byteOffset, byteOffset + template.length)
-    const baseOffset = partition.nextOffset
-    template.copy(stored)
-    const startOffset = partition.transactionStartOf(producerId)
-    const hasRange = hasRanges && startOffset !== undefined
-    writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
-    if (hasRange && outcome === "committed" && hasFeature(overlay, "lostCopies")) {
-      const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
-      // The log state no longer shows where deleted batches were stored.
-      if (startOffset >= partition.logStartOffset && overlay.soleRegionsOf(range).length === 0) markReplicated(stored)
+const runsField: Field<Omit<RunsInlined, "kind">> = {
+  write: (writer, { appendTimeMs, bytes, runs }, topicIds) => {
+    writer.varint(appendTimeMs)
+    writer.bytesOf(bytes)
+    writeCommittedRuns(writer, runs, appendTimeMs, topicIds)
+  },
+  read: (reader, topicIds) => {
+    const appendTimeMs = reader.varint("append time")
+    return {
+      appendTimeMs,
+      bytes: reader.bytesOf("inline bytes"),
+      runs: readCommittedRuns(reader, appendTimeMs, topicIds)
     }
-    partition.addMarker(marker)
-    const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
-    runs.push({ ...place, timestampType: "create", batches, baseOffset, excluded: [] })
   }
-  if (runs.length === 0) return
-  const used = bytes.subarray(0, runs.length * template.length)
-  context.markerCount += runs.length
-  overlay.addInlineBytes(used.length)
-  context.effects.push({ kind: "runs-inlined", appendTimeMs: databaseMs, bytes: used, runs })
 }
 
-export const packRuns = ({ overlay, effects, nowMs }: DecideContext, command: PackRuns): PackRunsResult => {
-  const { pack, deferredBytes: bytes } = command
-  if (pack.firstSeq !== overlay.firstUnpackedSeq || pack.throughSeq > overlay.appliedSeq) return { result: "overtaken" }
-  const isInHorizon =
-    pack.createdAtMs + limits.orphanHorizonMs >= nowMs &&
-    pack.createdAtMs <= nowMs + logLimits.segmentAheadMaxMs &&
-    overlay.isCommittable(pack.createdAtMs)
-  if (!isInHorizon) return { result: "too-late" }
-  overlay.pack(pack)
-  effects.push({ kind: "runs-packed", pack })
-  if (bytes !== undefined) {
-    const deferred = { segmentId: pack.segmentId, createdAtMs: pack.createdAtMs, bucketSet: pack.bucketSet, bytes }
-    overlay.deferPack(deferred)
-    effects.push({ kind: "pack-deferred", ...deferred })
-  }
-  return { result: "packed" }
+const address = {
+  segmentId: uuid("segment id"),
+  createdAtMs: number("segment's creation time"),
+  bucketSet: text("bucket set")
+}
+const ackedBucketsField = list("acked buckets", 1, text("acked bucket"))
+const deferredPack = { ...address, bytes: byteArray("deferred pack") }
+
+const packedPartitionField = record<PackedPartition>({
+  topicId: topic("packed topic"),
+  partition: number("packed partition"),
+  byteOffset: number("packed partition's byte offset"),
+  byteLength: number("packed partition's byte length")
+})
+
+const packField = record<Pack>({
+  firstSeq: number("pack's first seq"),
+  throughSeq: number("pack's last seq"),
+  ...address,
+  ackedBuckets: ackedBucketsField,
+  segmentBytes: number("segment bytes"),
+  blockOffsets: blockOffsetsField,
+  partitions: list("packed partitions", 4, packedPartitionField)
+})
+
+const unpackedField = list(
+  "entries with inline runs",
+  2,
+  record<InlineEntry>({
+    seq: number("seq of inline runs"),
+    appendTimeMs: number("append time of inline runs"),
+    byteLength: number("size of inline runs")
+  })
+)
+
+const UNPACKED_SECTION: FixedSection<ReadonlyArray<InlineEntry>, InlineState> = {
+  version: 8,
+  position: 2,
+  capture: ({ unpacked }) => [...unpacked.entries],
+  ...inOneSlice(unpackedField),
+  restore: ({ unpacked }, entries = []) => unpacked.replaceWith(entries)
 }
 
-export const confirmPack = ({ overlay, effects }: DecideContext, command: ConfirmPack): { result: "confirmed" } => {
-  if (overlay.isDeferred(command.segmentId)) effects.push({ ...command, kind: "pack-written" })
-  return { result: "confirmed" }
+const DEFERRED_PACKS_SECTION: Section<HeldPack, InlineState> = {
+  tag: 3,
+  items: list("deferred packs", 20, record<HeldPack>({ seq: number("pack's seq"), ...deferredPack })),
+  capture: (state) => [...state.unpacked.deferred.values()],
+  restore: ({ unpacked }, packs) => {
+    unpacked.deferred.clear()
+    for (const pack of packs) unpacked.deferred.set(pack.segmentId, { ...pack, bytes: Buffer.from(pack.bytes) })
+  }
+}
+
+const INLINE_RECORDS_SECTION: Section<number, InlineState> = {
+  tag: 4,
+  items: list("seqs of inline records", 1, number("seq of the last inline records")),
+  capture: ({ unpacked: { lastRecordsSeq } }) => (lastRecordsSeq === 0 ? [] : [lastRecordsSeq]),
+  restore: ({ unpacked }, [seq = 0]) => {
+    unpacked.lastRecordsSeq = seq
+  }
+}
+
+const assertPack = (pack: Pack): void => {
+  assertSegment(pack)
+  assertCount(pack.firstSeq, "firstSeq")
+  assert(Number.isSafeInteger(pack.throughSeq) && pack.throughSeq >= pack.firstSeq, "a pack must cover an entry")
+  for (const place of pack.partitions) {
+    assertPartition(place)
+    assertCount(place.byteOffset, "byteOffset")
+    assertCount(place.byteLength, "byteLength")
+  }
+}
+
+const checkInlineBytes = (overlay: SharedOverlay, { bytes, runs }: Pick<RunsInlined, "bytes" | "runs">): void => {
+  overlay.inline.addBytes(bytes.length)
+  for (const run of runs) {
+    const stored = bytes.subarray(run.byteOffset, run.byteOffset + run.byteLength)
+    assert(stored.length === run.byteLength && crc32c(stored) === run.crc, "an inline run does not match its bytes")
+  }
+}
+
+const appendInline = (state: SharedState, effect: InlineEffect, { grown }: Applying): void => {
+  state.unpacked.add(state.seq, effect)
+  commitRuns(state, inlineSegmentOf(effect, state.seq), effect.runs, grown)
+}
+
+const level = FEATURE_LEVELS.transactions
+
+export const INLINE: LogFeature<{
+  commands:
+    | Sent<CommitInline, CommitSegmentResult>
+    | Local<PackRuns, PackRunsResult>
+    | Local<ConfirmPack, Verdict<"confirmed">>
+  effects: RunsInlined | InlineCommitted | InlineDeclined | RunsPacked | PackDeferred | PackWritten
+  state: InlineState
+  view: InlineView
+  overlay: Pick<SharedOverlay, "inline">
+}> = {
+  commands: {
+    "commit-inline": {
+      number: 40,
+      fields: commitField,
+      result: commitResult,
+      check: assertInline,
+      bytesMax: ({ bytes, runs }) => EFFECT_BYTES_MAX + bytes.length + runsBytesMax(runs),
+      decide: commitInline
+    },
+    "pack-runs": {
+      route: "local",
+      check: ({ pack }) => assertPack(pack),
+      bytesMax: ({ pack, deferredBytes }) =>
+        addressBytesMax(pack) +
+        pack.partitions.length * RUN_BYTES_MAX +
+        (deferredBytes === undefined ? 0 : addressBytesMax(pack) + deferredBytes.length),
+      decide: ({ overlay, emit, nowMs }, { pack, deferredBytes: bytes }) => {
+        if (pack.firstSeq !== overlay.inline.firstUnpackedSeq || pack.throughSeq >= overlay.seq)
+          return { result: "overtaken" }
+        const isInHorizon =
+          pack.createdAtMs + limits.orphanHorizonMs >= nowMs &&
+          pack.createdAtMs <= nowMs + logLimits.segmentAheadMaxMs &&
+          overlay.isCommittable(pack.createdAtMs)
+        if (!isInHorizon) return { result: "too-late" }
+        overlay.inline.pack(pack)
+        emit({ kind: "runs-packed", pack })
+        if (bytes !== undefined) {
+          const deferred = {
+            segmentId: pack.segmentId,
+            createdAtMs: pack.createdAtMs,
+            bucketSet: pack.bucketSet,
+            bytes
+          }
+          overlay.inline.defer(deferred)
+          emit({ kind: "pack-deferred", ...deferred })
+        }
+        return { result: "packed" }
+      }
+    },
+    "confirm-pack": {
+      route: "local",
+      check: ({ segmentId }) => assert(isUuid(segmentId), "segmentId must be a UUID"),
+      bytesMax: ({ ackedBuckets }) => EFFECT_BYTES_MAX + stringsBytesMax(ackedBuckets),
+      decide: ({ overlay, emit }, command) => {
+        if (overlay.applied.unpacked.deferred.has(command.segmentId)) emit({ ...command, kind: "pack-written" })
+        return { result: "confirmed" }
+      }
+    }
+  },
+  effects: {
+    "runs-inlined": {
+      number: 30,
+      level,
+      fields: runsField,
+      check: (overlay, effect) => {
+        assert(
+          isTime(effect.appendTimeMs) && effect.bytes.length > 0,
+          "inline runs have no bytes, or their time is out of range"
+        )
+        checkInlineBytes(overlay, effect)
+        for (const run of effect.runs) checkRun(overlay.storedPartition(run.topicId, run.partition), run)
+      },
+      apply: appendInline
+    },
+    "runs-packed": {
+      number: 31,
+      level,
+      fields: record({ pack: packField }),
+      check: (overlay, { pack }) => {
+        placeInPack(overlay.applied, pack)
+        const [{ firstSeq, throughSeq }, { firstUnpackedSeq }] = [pack, overlay.inline]
+        const isNext = firstSeq === firstUnpackedSeq && firstSeq <= throughSeq && throughSeq < overlay.seq
+        assert(isNext, `a pack of seq ${firstSeq} to ${throughSeq}, but the inline runs start at ${firstUnpackedSeq}`)
+        assert(overlay.isCommittable(pack.createdAtMs), "a pack is too old to be committed")
+        overlay.inline.pack(pack)
+      },
+      apply: (state, { pack }) => applyPack(state, pack)
+    },
+    "inline-committed": {
+      number: 40,
+      level,
+      fields: {
+        write: (writer, effect, topicIds) => {
+          identityField.write(writer, effect, topicIds)
+          runsField.write(writer, effect, topicIds)
+        },
+        read: (reader, topicIds) => ({ ...identityField.read(reader, topicIds), ...runsField.read(reader, topicIds) })
+      },
+      check: (overlay, effect) => {
+        checkCommit(overlay, effect)
+        checkInlineBytes(overlay, effect)
+      },
+      apply: (state, effect, at) => {
+        appendInline(state, effect, at)
+        rememberCommit(state, effect, at)
+      }
+    },
+    "inline-declined": {
+      number: 41,
+      level,
+      fields: identityField,
+      check: ({ commits }, { segmentId }) => {
+        assert(!commits.has(segmentId), `inline commit ${segmentId} is declined again`)
+        commits.declined.add(segmentId)
+      },
+      apply: rememberCommit
+    },
+    "pack-deferred": {
+      number: 55,
+      level,
+      fields: record(deferredPack),
+      check: nothingToCheck,
+      apply: ({ unpacked, seq }, pack) => unpacked.defer(seq, pack)
+    },
+    "pack-written": {
+      number: 56,
+      level,
+      fields: record({ segmentId: address.segmentId, ackedBuckets: ackedBucketsField }),
+      check: nothingToCheck,
+      apply: ({ unpacked }, { segmentId }) => void unpacked.deferred.delete(segmentId)
+    }
+  },
+  createState: () => ({ unpacked: new UnpackedEntries() }),
+  createOverlay: ({ unpacked }, { seq }) => ({ inline: new InlineOverlay(unpacked, seq) }),
+  sections: [UNPACKED_SECTION, DEFERRED_PACKS_SECTION, INLINE_RECORDS_SECTION]
 }

@@ -15,10 +15,9 @@
  */
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type RunSummary } from "../../format/command.ts"
-import { type RunsInlined } from "../../format/effect.ts"
 import { type InlineIdentity } from "./inline-id.ts"
-import { type TopicPartition } from "../transactions/format.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
 
 export { isPackId, packIdOf } from "#core/segment/pack-id.ts"
 
@@ -33,6 +32,15 @@ export interface CommitInline extends InlineIdentity {
   /** The runs cover these bytes, which must not be a pooled buffer. */
   readonly bytes: Buffer
   readonly runs: ReadonlyArray<RunSummary>
+}
+
+/** Commits transaction markers, whose bytes are in the entry itself. */
+export interface RunsInlined {
+  readonly kind: "runs-inlined"
+  readonly appendTimeMs: number
+  /** The byte offsets of the runs refer to these bytes. */
+  readonly bytes: Uint8Array
+  readonly runs: ReadonlyArray<CommittedRun>
 }
 
 /** The runs list all batches of the command, but `bytes` has only the accepted ones, so it may be empty. */
@@ -102,5 +110,3 @@ export interface ConfirmPack {
 export interface PackWritten extends Omit<ConfirmPack, "kind"> {
   readonly kind: "pack-written"
 }
-
-export type PackEffect = RunsPacked | PackDeferred | PackWritten

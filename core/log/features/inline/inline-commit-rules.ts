@@ -1,5 +1,5 @@
 /**
- * Decides a commit whose records travel in the log entry [pure]. It is part of decide.ts. See format.ts.
+ * Checks and decides a commit whose records travel in the log entry [pure]. See format.ts.
  *
  * The batches pass the same checks as those of a segment (segment-rules.ts). The sequencer may also decline the whole
  * commit, and its agent then writes the batches to a segment.
@@ -15,27 +15,75 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { setTimestamps } from "#core/records/stamp-batch.ts"
 import { logLimits } from "../../limits.ts"
-import { batchCountOf, type CommitSegmentResult } from "../../format/command.ts"
-import { type CommittedRun } from "../../format/effect.ts"
-import { declinedIdOf, writeInlineId } from "./inline-id.ts"
-import { type CommitInline, type InlineCommitted } from "./format.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
-import { decideRuns, isAheadOfClock, isTooLate, refuseAll, resultOfCommit } from "../segments/segment-rules.ts"
+import { declinedIdOf, inlineIdOf, writeInlineId } from "./inline-id.ts"
+import { type CommitInline, type InlineCommitted, type InlineDeclined } from "./format.ts"
+import {
+  decideRuns,
+  firstCommitOf,
+  isAheadOfClock,
+  isTooLate,
+  refuseAll,
+  resultOfCommit
+} from "../segments/segment-rules.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
+import { batchCountOf, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { assertRuns } from "#core/log/features/segments/segment-check.ts"
+import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
+import { isUuid } from "#core/model/uuid.ts"
 
-export const commitInline = (context: DecideContext, command: CommitInline): CommitSegmentResult => {
-  const { overlay, effects, entries, databaseMs } = context
+export const assertInline = (command: CommitInline): void => {
+  const { segmentId, createdAtMs, previousId, bytes, runs } = command
+  assertRuns(runs)
+  assertCount(createdAtMs, "createdAtMs")
+  assert(isUuid(segmentId) && segmentId === inlineIdOf(segmentId, createdAtMs), "segmentId must be an inline id")
+  assert(previousId === undefined || isUuid(previousId), "previousId must be a UUID")
+  assert(runs.length > 0, "an inline commit must have runs")
+  assert(
+    bytes.length <= logLimits.inlineCommitBytesMax && batchCountOf(command) <= logLimits.inlineCommitBatchesMax,
+    "an inline commit is too large"
+  )
+  let end = 0
+  for (const run of runs) {
+    assert(run.byteOffset === end && run.copied === undefined, "inline runs must be contiguous, and not mirrored")
+    end += run.byteLength
+    const stored = bytes.subarray(run.byteOffset, end)
+    assert(crc32c(stored) === run.crc && hasBatchesOf(stored, run), "an inline run must match its bytes")
+  }
+  assert(end === bytes.length, "the inline runs must cover all bytes")
+}
+
+/** Returns whether the bytes are exactly the run's batches of records. The packer relies on their headers. */
+const hasBatchesOf = (bytes: Buffer, { batches }: RunSummary): boolean => {
+  let at = 0
+  for (const { offsetCount } of batches) {
+    if (bytes.length - at < batchHeader.BATCH_HEADER_BYTES) return false
+    const length = batchHeader.batchBytes(bytes, at)
+    const isRecords = batchHeader.magic(bytes, at) === batchHeader.MAGIC_V2 && !batchHeader.isControl(bytes, at)
+    if (!isRecords || length < batchHeader.BATCH_HEADER_BYTES) return false
+    if (batchHeader.offsetCount(bytes, at) !== offsetCount) return false
+    at += length
+  }
+  return at === bytes.length
+}
+
+export const commitInline = (
+  context: DecideContext<InlineCommitted | InlineDeclined>,
+  command: CommitInline
+): CommitSegmentResult => {
+  const { overlay, emit, databaseMs } = context
   const { segmentId, createdAtMs } = command
-  const first = overlay.segment(segmentId, entries)
+  const first = firstCommitOf(context, command)
   if (first !== undefined) return resultOfCommit(first)
   const declined = { segmentId: declinedIdOf(segmentId), createdAtMs }
-  if (!hasFeature(overlay, "transactions") || overlay.hasSegment(declined.segmentId)) {
+  if (!hasFeature(overlay, "transactions") || overlay.commits.has(declined.segmentId)) {
     return refuseAll(command, "declined")
   }
   if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")
   if (!isTooLate(context, command) && !isAdmitted(context, command)) {
-    overlay.decline(declined.segmentId)
-    effects.push({ kind: "inline-declined", ...declined })
+    overlay.commits.declined.add(declined.segmentId)
+    emit({ kind: "inline-declined", ...declined })
     return refuseAll(command, "declined")
   }
   const stored = storeAccepted(command, decideRuns(context, command), databaseMs)
@@ -46,11 +94,11 @@ export const commitInline = (context: DecideContext, command: CommitInline): Com
     appendTimeMs: databaseMs,
     ...stored
   }
-  context.inlineBytes += stored.bytes.length
-  context.inlineBatches += batchCountOf(command)
-  overlay.addInlineBytes(stored.bytes.length)
-  overlay.addSegment(effect)
-  effects.push(effect)
+  overlay.inline.commitBytes += stored.bytes.length
+  overlay.inline.commitBatches += batchCountOf(command)
+  overlay.inline.addBytes(stored.bytes.length)
+  overlay.commits.add(effect)
+  emit(effect)
   return resultOfCommit(effect)
 }
 
@@ -58,20 +106,19 @@ export const commitInline = (context: DecideContext, command: CommitInline): Com
 const isAdmitted = (context: DecideContext, command: CommitInline): boolean => {
   const { overlay, isRecovery } = context
   if (isRecovery) return true
-  if (command.previousId !== undefined && !overlay.hasSegment(command.previousId)) return false
+  if (command.previousId !== undefined && !overlay.commits.has(command.previousId)) return false
   return (
     hasRoom(context, command) &&
     command.runs.every(({ topicId }) => isInlineValue(overlay.topicConfig(topicId, INLINE_CONFIG)))
   )
 }
 
-const hasRoom = (context: DecideContext, command: CommitInline): boolean => {
-  const { overlay, inlineBytes, inlineBatches, nowMs } = context
+const hasRoom = ({ overlay: { inline, commits }, nowMs }: DecideContext, command: CommitInline): boolean => {
   return (
-    inlineBytes + command.bytes.length <= logLimits.inlineBytesPerEntry &&
-    inlineBatches + batchCountOf(command) <= logLimits.inlineBatchesPerEntry &&
-    overlay.unwrittenBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
-    overlay.countCommitsSince(nowMs - logLimits.inlineCommitsSpanMs) < logLimits.inlineCommitsMax
+    inline.commitBytes + command.bytes.length <= logLimits.inlineBytesPerEntry &&
+    inline.commitBatches + batchCountOf(command) <= logLimits.inlineBatchesPerEntry &&
+    inline.unwrittenBytes + command.bytes.length <= logLimits.unpackedRecordBytesMax &&
+    commits.countSince(nowMs - logLimits.inlineCommitsSpanMs) < logLimits.inlineCommitsMax
   )
 }
 

@@ -2,12 +2,12 @@
 import { assert } from "#core/model/assert.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
-import { type RunsInlined } from "../../format/effect.ts"
-import { type InlineCommitted, type Pack, type DeferredPack, type PackEffect } from "./format.ts"
-import { partitionKeyOf } from "../rewrites/format.ts"
+import { type DeferredPack, type InlineCommitted, type Pack, type RunsInlined } from "./format.ts"
 import { type RunRef, type SegmentRef } from "../../format/run-ref.ts"
-import { type LogState, type PartitionState } from "../../state/log-state.ts"
 import { type PartitionLog } from "../../state/partition-log.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type BaseState, type BaseView } from "#core/log/state/base-state.ts"
+import { type PartitionState } from "#core/log/state/topic-state.ts"
 
 export type InlineEffect = RunsInlined | InlineCommitted
 
@@ -75,6 +75,60 @@ export interface UnpackedView extends Readonly<Omit<UnpackedEntries, "add" | "de
   readonly deferred: ReadonlyMap<Uuid, HeldPack>
 }
 
+export interface InlineView {
+  /** The entries whose inline runs have not been packed yet, and the deferred packs. */
+  readonly unpacked: UnpackedView
+}
+
+export interface InlineState extends InlineView {
+  readonly unpacked: UnpackedEntries
+}
+
+/** The inline runs as they would be after one more entry (state/base-overlay.ts). */
+export class InlineOverlay {
+  /** The seq of the oldest entry whose inline runs have not been packed, or Infinity. */
+  firstUnpackedSeq: number
+  /** The number of transaction markers in the entry, and the size and the number of the batches of its inline commits. */
+  markerCount = 0
+  commitBytes = 0
+  commitBatches = 0
+  readonly #unpacked: UnpackedEntries
+  readonly #seq: number
+  #unpackedBytes: number
+  /** The size of the deferred packs. It is computed on first use. */
+  #deferredBytes: number | undefined = undefined
+
+  constructor(unpacked: UnpackedEntries, seq: number) {
+    this.#unpacked = unpacked
+    this.#seq = seq
+    this.#unpackedBytes = unpacked.byteLength
+    this.firstUnpackedSeq = unpacked.firstSeq
+  }
+
+  /** The size of the inline runs and the deferred packs, which every agent holds in memory. */
+  get unwrittenBytes(): number {
+    return this.#unpackedBytes + (this.#deferredBytes ??= this.#unpacked.deferredBytes)
+  }
+
+  addBytes(byteLength: number): void {
+    if (byteLength === 0) return
+    this.#unpackedBytes += byteLength
+    this.firstUnpackedSeq = Math.min(this.firstUnpackedSeq, this.#seq)
+  }
+
+  defer({ bytes }: DeferredPack): void {
+    this.#deferredBytes = this.unwrittenBytes - this.#unpackedBytes + bytes.length
+  }
+
+  pack({ firstSeq, throughSeq }: Pack): void {
+    const { entries } = this.#unpacked
+    for (const { seq, byteLength } of entries)
+      if (seq >= firstSeq && seq <= throughSeq) this.#unpackedBytes -= byteLength
+    const next = entries.find(({ seq }) => seq > throughSeq)
+    this.firstUnpackedSeq = next?.seq ?? (this.#unpackedBytes > 0 ? this.#seq : Infinity)
+  }
+}
+
 /**
  * Returns the stand-in for a segment that the runs of this effect refer to until they are packed. The stand-in of
  * transaction markers has the id zero.
@@ -136,7 +190,7 @@ export const inlineRunsIn = <Partition extends PartitionState>(
 }
 
 /** Returns the stand-in segment of each transaction marker that is not packed yet. */
-export const unpackedMarkersOf = (state: LogState): ReadonlyArray<SegmentRef> =>
+export const unpackedMarkersOf = (state: BaseView & InlineView): ReadonlyArray<SegmentRef> =>
   inlineRunsIn(state, { firstSeq: state.unpacked.firstSeq, throughSeq: state.seq })
     .flatMap(({ runs }) => runs.map(({ segment }) => segment))
     .filter(({ segmentId }) => segmentId === UUID_ZERO)
@@ -145,7 +199,7 @@ export const unpackedMarkersOf = (state: LogState): ReadonlyArray<SegmentRef> =>
  * Returns the start of each partition's runs in the pack. Throws unless the pack has room for exactly those runs. The
  * pack may also contain partitions whose topic has been purged since it was written.
  */
-const placeInPack = (
+export const placeInPack = (
   state: StoredTopics,
   pack: Pack
 ): ReadonlyArray<InlineRunsOfPartition & { byteOffset: number }> => {
@@ -159,25 +213,11 @@ const placeInPack = (
   })
 }
 
-export const checkPack = (state: StoredTopics, pack: Pack): void => void placeInPack(state, pack)
-
-interface PackedState extends StoredTopics {
-  readonly seq: number
-  readonly unpacked: UnpackedEntries
-  residentRuns: number
-}
-
-export const applyPackEffect = (state: PackedState, effect: PackEffect): void => {
-  if (effect.kind === "runs-packed") applyPack(state, effect.pack)
-  else if (effect.kind === "pack-deferred") state.unpacked.defer(state.seq, effect)
-  else state.unpacked.deferred.delete(effect.segmentId)
-}
-
 /**
  * Points the inline runs at the pack. Each produce request has added a run, so consecutive runs of a partition become
  * one run, with the seq and the append time of the last. If the pack has only markers for a partition, they stay apart.
  */
-const applyPack = (state: PackedState, pack: Pack): void => {
+export const applyPack = (state: BaseState & InlineState, pack: Pack): void => {
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, blockOffsets } = pack
   const segments = new Map<number, SegmentRef>()
   const packedSegment = ({ seq, appendTimeMs }: SegmentRef): SegmentRef => {

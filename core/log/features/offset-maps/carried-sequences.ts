@@ -2,10 +2,10 @@
  * The rules for the sequences of late records that are carried over [pure]. Their producer may have been switched to
  * this cluster, and may retry them before or after the step. Whichever comes second is not appended.
  */
-import { type ForwardedBatch, type RunSummary } from "#core/log/format/command.ts"
 import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
 import { producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
 import { isAhead, type ProducerState, sequenceResult } from "#core/log/state/producer-states.ts"
+import { type ForwardedBatch, type RunSummary } from "#core/log/format/run.ts"
 
 /** Returns whether the producer has had these sequences accepted, or has left their epoch, which hides whether it has. */
 export const mayHaveRetried = (

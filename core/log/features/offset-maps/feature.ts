@@ -1,52 +1,59 @@
 /**
- * Decides the commands that maintain the offset maps of mirrors, and the steps of a carry-over [pure]. Several agents
- * may do the same work, and any of them may be frozen, so each command states what it expects to find.
+ * Declares and decides the commands that maintain the offset maps of mirrors, and the steps of a carry-over [pure].
+ * Several agents may do the same work, and any of them may be frozen, so each command states what it expects to find.
  */
-import { type CarryStep, type MarkFedOffsets, type OffsetMapCommand, type OffsetMapResults } from "./format.ts"
-import { type TopicPartition } from "../../format/command.ts"
-import { type StateOverlay } from "../../state/state-overlay.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/checks.ts"
+import { list, number, record, text, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
+import { type CarryStep } from "#core/log/format/run.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import {
+  assertCarryStep,
+  CARRY_STEP_BYTES_MAX,
+  carryStepField,
+  type FedOffset,
+  ITEM_BYTES_MAX,
+  jumpsField,
+  type JumpsPaged,
+  type LateRecordsCarried,
+  type MarkFedOffsets,
+  type PagedRange,
+  type PageJumps,
+  type SkipLateRecords
+} from "./format.ts"
+import { type OffsetMap, OffsetMaps, type OffsetMapsState, type OffsetMapsView } from "./offset-maps.ts"
 
-export const decideOffsetMapCommand = (
-  context: DecideContext,
-  command: OffsetMapCommand
-): OffsetMapResults[keyof OffsetMapResults] => {
-  switch (command.kind) {
-    case "page-jumps":
-      context.effects.push({ kind: "jumps-paged", ranges: command.ranges })
-      return { result: "done" }
-    case "mark-fed-offsets":
-      for (const group of command.groups) markFedOffsets(context, group)
-      return { result: "done" }
-    case "skip-late-records":
-      if (!isNextCarryStep(context.overlay, command, command.step)) return { result: "notNext" }
-      takeCarryStep(context, command, command.step, 0)
-      return { result: "skipped" }
-  }
-}
+/** Returns the source offset at which the last step of a partition's carry-over ended. */
+const carriedOffsetOf = ({ carriedOffsets, applied }: SharedOverlay, place: TopicPartition): number =>
+  carriedOffsets.get(partitionKeyOf(place)) ?? applied.offsetMaps.get(place.topicId, place.partition).carriedOffset
 
-export const isNextCarryStep = (overlay: StateOverlay, place: TopicPartition, step: CarryStep): boolean =>
-  overlay.hasPartition(place) && !overlay.isMirrored(place.topicId) && overlay.carriedOffset(place) === step.afterOffset
+export const isNextCarryStep = (overlay: SharedOverlay, place: TopicPartition, step: CarryStep): boolean =>
+  overlay.hasPartition(place) &&
+  !overlay.isMirrored(place.topicId) &&
+  carriedOffsetOf(overlay, place) === step.afterOffset
 
 export const takeCarryStep = (
-  { overlay, effects }: DecideContext,
+  { overlay, emit }: DecideContext,
   { topicId, partition }: TopicPartition,
   { afterOffset, fromOffset, nextOffset }: CarryStep,
   endOffset: number
 ): void => {
   const step = { afterOffset, fromOffset, nextOffset }
-  overlay.carryTo({ topicId, partition }, step.nextOffset)
-  effects.push({ kind: "late-records-carried", topicId, partition, step, endOffset })
+  overlay.carriedOffsets.set(partitionKeyOf({ topicId, partition }), step.nextOffset)
+  emit({ kind: "late-records-carried", topicId, partition, step, endOffset })
 }
 
 /** A commit discards the offset that an open transaction has staged, so such a partition is not marked. */
 const markFedOffsets = (
-  { overlay, effects, databaseMs }: DecideContext,
+  { overlay, emit, databaseMs }: DecideContext,
   { groupId, offsets: fed }: MarkFedOffsets["groups"][number]
 ): void => {
   const isStaged = overlay.transactions.findStaged(groupId, fed)
-  const expiresAtMs = copiedMarkOf(overlay.appliedSeq + 1)
+  const expiresAtMs = copiedMarkOf(overlay.seq)
   const offsets = fed.flatMap(({ topicId, partition, offset, committedAtMs }) => {
     const current = overlay.groups.get(groupId)?.offsets.get(topicId, partition)
     if (current?.offset !== offset || current.committedAtMs !== committedAtMs) return []
@@ -57,5 +64,113 @@ const markFedOffsets = (
   if (offsets.length === 0) return
   const effect = { kind: "offsets-committed", groupId, offsets, committedAtMs: databaseMs } as const
   overlay.groups.commit(effect)
-  effects.push(effect)
+  emit(effect)
+}
+
+const assertItem = ({ topicId, ...numbers }: TopicPartition): void => {
+  assertTopicId({ topicId })
+  assertCounts(numbers)
+}
+
+const place = { topicId: uuid("topic id"), partition: number("partition") }
+const pagedRange = { ...place, firstPage: number("first page"), nextPage: number("next page") }
+const pagedRanges = record({ ranges: list("paged ranges", 19, record<PagedRange>(pagedRange)) })
+const fedOffset = record<FedOffset>({ ...place, offset: number("offset"), committedAtMs: number("commit time") })
+const detour = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })
+
+const OFFSET_MAPS_SECTION: Section<OffsetMap, OffsetMapsState> = {
+  tag: 18,
+  items: list(
+    "offset maps",
+    24,
+    record<OffsetMap>({
+      ...pagedRange,
+      jumps: jumpsField,
+      carriedOffset: number("carried offset"),
+      detours: list("detours", 2, detour)
+    })
+  ),
+  capture: (state) => state.offsetMaps.capture(),
+  restore: (state, maps) => state.offsetMaps.replaceWith(maps)
+}
+
+export const OFFSET_MAPS: LogFeature<{
+  commands:
+    | Sent<PageJumps, Verdict<"done">>
+    | Sent<MarkFedOffsets, Verdict<"done">>
+    | Sent<SkipLateRecords, Verdict<"skipped" | "notNext">>
+  effects: JumpsPaged | LateRecordsCarried
+  state: OffsetMapsState
+  view: OffsetMapsView
+  overlay: Pick<SharedOverlay, "carriedOffsets">
+}> = {
+  commands: {
+    "page-jumps": {
+      number: 70,
+      fields: pagedRanges,
+      result: verdict("done"),
+      check: ({ ranges }) => ranges.forEach(assertItem),
+      bytesMax: ({ ranges }) => ITEM_BYTES_MAX * (1 + ranges.length),
+      decide: ({ emit }, { ranges }) => {
+        emit({ kind: "jumps-paged", ranges })
+        return { result: "done" }
+      }
+    },
+    "mark-fed-offsets": {
+      number: 71,
+      fields: record({
+        groups: list("groups", 2, record({ groupId: text("group id"), offsets: list("offsets", 19, fedOffset) }))
+      }),
+      result: verdict("done"),
+      check: ({ groups }) => groups.flatMap(({ offsets }) => offsets).forEach(assertItem),
+      // The effects repeat the offsets' metadata, so the sender limits the number of offsets.
+      bytesMax: ({ groups }) =>
+        groups.reduce(
+          (bytes, { groupId, offsets }) => bytes + 3 * groupId.length + ITEM_BYTES_MAX * (1 + offsets.length),
+          ITEM_BYTES_MAX
+        ),
+      decide: (context, { groups }) => {
+        for (const group of groups) markFedOffsets(context, group)
+        return { result: "done" }
+      }
+    },
+    "skip-late-records": {
+      number: 72,
+      fields: record({ ...place, step: carryStepField }),
+      result: verdict("skipped", "notNext"),
+      check: ({ topicId, partition, step }) => {
+        assertItem({ topicId, partition })
+        assertCarryStep(step)
+      },
+      bytesMax: () => CARRY_STEP_BYTES_MAX,
+      decide: (context, command) => {
+        if (!isNextCarryStep(context.overlay, command, command.step)) return { result: "notNext" }
+        takeCarryStep(context, command, command.step, 0)
+        return { result: "skipped" }
+      }
+    }
+  },
+  effects: {
+    "jumps-paged": {
+      number: 70,
+      level: FEATURE_LEVELS.sourceWrites,
+      fields: pagedRanges,
+      check: nothingToCheck,
+      apply: ({ offsetMaps }, { ranges }) => ranges.forEach((range) => offsetMaps.page(range))
+    },
+    "late-records-carried": {
+      number: 72,
+      level: FEATURE_LEVELS.sourceWrites,
+      fields: record({ ...place, step: carryStepField, endOffset: number("end offset") }),
+      check: nothingToCheck,
+      apply: ({ offsetMaps }, effect) => offsetMaps.carry(effect)
+    }
+  },
+  createState: (base) => {
+    const offsetMaps = new OffsetMaps()
+    base.onPurged((topicId) => offsetMaps.notePurged(topicId))
+    return { offsetMaps }
+  },
+  createOverlay: () => ({ carriedOffsets: new Map() }),
+  sections: [OFFSET_MAPS_SECTION]
 }

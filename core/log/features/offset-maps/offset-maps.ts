@@ -15,7 +15,7 @@
  * Invariant: a jump is recorded in the same entry as the change that causes it, and never changes afterwards.
  */
 import { type FeedAdvanced, type OffsetPair } from "../feeds/format.ts"
-import { type Jumps, type LateRecordsCarried, type OffsetMapEffect, type PagedRange } from "./format.ts"
+import { type Jumps, type LateRecordsCarried, type PagedRange } from "./format.ts"
 import { logLimits } from "../../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type PromotionRecord, shiftOf, termOf, termStartOf } from "../ownership/topic-ownership.ts"
@@ -46,6 +46,15 @@ export const residentJumpsOf = ({ jumps }: OffsetMap): number => jumps.length / 
 /** Returns the number of pages that could be written. A page ends with the first jump of the next page. */
 export const fullPagesOf = (map: OffsetMap): number => Math.floor((residentJumpsOf(map) - 1) / JUMPS_PER_PAGE)
 
+export interface OffsetMapsView {
+  /** How the offsets of promoted topics correspond to those at their mirrors' sources. */
+  readonly offsetMaps: Pick<OffsetMaps, "get">
+}
+
+export interface OffsetMapsState extends OffsetMapsView {
+  readonly offsetMaps: OffsetMaps
+}
+
 /** Maps are replaced instead of modified, so a reader can keep one while it waits for a page. */
 export class OffsetMaps {
   readonly #byTopic = new Map<Uuid, Map<number, OffsetMap>>()
@@ -54,7 +63,7 @@ export class OffsetMaps {
     return this.#byTopic.get(topicId)?.get(partition) ?? { topicId, partition, ...IDENTICAL }
   }
 
-  #noteFed({ updates }: FeedAdvanced): void {
+  noteFed({ updates }: FeedAdvanced): void {
     for (const { topicId, partition, jumps, progress } of updates)
       this.#extend(topicId, partition, [...jumps, progress])
   }
@@ -73,12 +82,6 @@ export class OffsetMaps {
       const offset = termStartOf(each)
       this.#extend(topic.topicId, each.partition, [{ offset, sourceOffset: offset - shiftOf(each) }])
     }
-  }
-
-  apply(effect: OffsetMapEffect | FeedAdvanced): void {
-    if (effect.kind === "feed-advanced") return this.#noteFed(effect)
-    if (effect.kind === "late-records-carried") return this.#carry(effect)
-    for (const range of effect.ranges) this.#page(range)
   }
 
   notePurged(topicId: Uuid): void {
@@ -106,7 +109,7 @@ export class OffsetMaps {
     if (added.length > 2) this.#set({ ...map, jumps: map.jumps.concat(added.slice(2)) })
   }
 
-  #page({ topicId, partition, firstPage, nextPage }: PagedRange): void {
+  page({ topicId, partition, firstPage, nextPage }: PagedRange): void {
     const map = this.get(topicId, partition)
     const pages = Math.min(nextPage - map.nextPage, fullPagesOf(map))
     if (pages <= 0) return
@@ -118,7 +121,7 @@ export class OffsetMaps {
     })
   }
 
-  #carry({ topicId, partition, step, endOffset }: LateRecordsCarried): void {
+  carry({ topicId, partition, step, endOffset }: LateRecordsCarried): void {
     const map = this.get(topicId, partition)
     const detours =
       endOffset === 0 ? map.detours : withDetour(map, { offset: endOffset, sourceOffset: step.fromOffset })

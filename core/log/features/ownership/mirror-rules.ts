@@ -2,18 +2,19 @@
  * The sequencer's rules for commands from mirrors [pure]. A mirror may act on a stale log state, and several agents may
  * do the same work, so only the sequencer can enforce these rules.
  */
-import { type Configure, type OffsetToCommit, type ResultOf, type RunSummary } from "../../format/command.ts"
-import { type ClaimProducers } from "./feature.ts"
-import { type StateOverlay } from "../../state/state-overlay.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { isSuspended, linkIn } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { feedProgressInEntry } from "#core/log/features/feeds/feed-progress.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 /** Returns the reason for rejecting the run, or undefined if it may be appended at `nextOffset`. */
 export const mirrorRefusal = (
-  overlay: StateOverlay,
+  overlay: SharedOverlay,
   { topicId, copied, batches }: RunSummary,
   nextOffset: number
 ): "mirrored" | "held" | "notNext" | undefined => {
@@ -28,10 +29,10 @@ export const mirrorRefusal = (
   return aborts === offsets ? undefined : "notNext"
 }
 
-const wasRolledBack = (overlay: StateOverlay, topicId: Uuid): boolean =>
+const wasRolledBack = (overlay: SharedOverlay, topicId: Uuid): boolean =>
   (linkIn(overlay.ownershipOf(topicId))?.term ?? 0) > 0
 
-const isHeld = (overlay: StateOverlay, { topicId }: { readonly topicId: Uuid }): boolean =>
+const isHeld = (overlay: SharedOverlay, { topicId }: { readonly topicId: Uuid }): boolean =>
   isSuspended(overlay.ownershipOf(topicId))
 
 /**
@@ -39,7 +40,7 @@ const isHeld = (overlay: StateOverlay, { topicId }: { readonly topicId: Uuid }):
  * partition may write to all topics, because the rollback waits for it to end.
  */
 export const isHeldByRollback = (
-  overlay: StateOverlay,
+  overlay: SharedOverlay,
   place: { readonly topicId: Uuid },
   producerId: number
 ): boolean =>
@@ -53,7 +54,7 @@ export const isHeldByRollback = (
  * Returns whether a change of a topic's configs is a rollback that does not state the topic's current end offsets. Its
  * shifts would then be wrong, and the source would lack records.
  */
-export const isOutdatedRollback = (overlay: StateOverlay, { resource, after }: Configure): boolean => {
+export const isOutdatedRollback = (overlay: SharedOverlay, { resource, after }: Configure): boolean => {
   const resumed = linkIn(decodeOwnership(new Map(after)))?.termStarts ?? []
   if (resumed.length === 0 || overlay.isMirrored(resource.name)) return false
   const topic = overlay.topic(resource.name)!
@@ -73,14 +74,14 @@ export const isOutdatedRollback = (overlay: StateOverlay, { resource, after }: C
  * offset never replaces it (replication/mirror/offsets/two-way-topics.ts).
  */
 export const dueCopiedOffsets = (
-  overlay: StateOverlay,
+  overlay: SharedOverlay,
   { groupId, readAtSeq }: { readonly groupId: string; readonly readAtSeq: number | undefined },
   offsets: ReadonlyArray<OffsetToCommit>
 ): ReadonlyArray<OffsetToCommit> => {
-  const mark = copiedMarkOf(overlay.appliedSeq + 1)
+  const mark = copiedMarkOf(overlay.seq)
   return offsets.flatMap((copy) => {
     const { topicId, partition, offset } = copy
-    const isFedBack = overlay.feedProgress(topicId, partition) !== undefined
+    const isFedBack = feedProgressInEntry(overlay, copy) !== undefined
     if (!overlay.isMirrored(topicId) && !(isFedBack && readAtSeq !== undefined)) return []
     const current = overlay.groups.get(groupId)?.offsets.get(topicId, partition)
     const currentOffset = current?.offset ?? -1
@@ -94,17 +95,4 @@ export const dueCopiedOffsets = (
     if (offset === currentOffset) return [copy]
     return offset > currentOffset ? [marked] : []
   })
-}
-
-/** Drops the claims for promoted topics, in which a producer state without batches would demand sequence 0. */
-export const claimProducers = (
-  { overlay, effects }: DecideContext,
-  command: ClaimProducers
-): ResultOf<ClaimProducers> => {
-  const claims = command.claims.filter(
-    ({ topicId, partition }) =>
-      overlay.topic(topicId)?.partition(partition) !== undefined && overlay.isMirrored(topicId)
-  )
-  if (claims.length > 0) effects.push({ kind: "producers-claimed", claims })
-  return { result: "claimed" }
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps the owner of a name while it has no topic [pure]. It is part of decide.ts.
+ * Keeps the owner of a name while it has no topic [pure].
  *
  * Invariant: the entry that deletes a topic which the source may own also reserves its name, and the entry that gives
  * the name a topic ends the reservation. No command can therefore find the name free in between.
@@ -9,7 +9,7 @@ import { areSameConfigs } from "../../state/resource-configs.ts"
 import { admits, afterDeletion, FREE, type TopicOwnership, type Vacancy } from "#core/model/ownership.ts"
 import { placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
 
 /** Returns whether a new or undeleted topic gets the name. If so, the caller must add the topic in this entry. */
 export const takeName = (context: DecideContext, name: string, first: TopicOwnership): boolean => {
@@ -28,9 +28,9 @@ export const vacateName = (
   store(context, name, afterDeletion(overlay.ownershipOf(topicId), { name, placement }))
 }
 
-const store = ({ overlay, effects }: DecideContext, name: string, vacancy: Vacancy): void => {
+const store = ({ overlay, emit }: DecideContext, name: string, vacancy: Vacancy): void => {
   const [resource, configs] = [reservationResource(name), encodeVacancy(vacancy)]
   if (areSameConfigs(overlay.configsOf(resource), configs)) return
   overlay.configure(resource, configs)
-  effects.push({ kind: "configured", resource, configs })
+  emit({ kind: "configured", resource, configs })
 }

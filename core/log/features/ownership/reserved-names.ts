@@ -6,11 +6,12 @@
  * Older agents preserve reservations but never remove them. A reservation therefore applies only while its mirror
  * exists and the name has no topic. Without its mirror, it counts as a retired name.
  */
-import { type ConfigResource, type Configs, type Configure } from "../../format/command.ts"
 import { asRetired, FREE, type Reservation, type RetiredName, type Vacancy } from "#core/model/ownership.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
-import { type LogState } from "../../state/log-state.ts"
 import { isReservationResource, RESERVATION_PREFIX, sortedConfigs } from "../../state/resource-configs.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
 
 /** The log state, or the sequencer's overlay. */
 interface ConfigReader {
@@ -45,7 +46,7 @@ export const encodeVacancy = (vacancy: Vacancy): Configs => {
 }
 
 /** Builds a command that takes effect only if the name's reservation is still as it is in this log state. */
-export const buildVacancyChange = (state: Pick<LogState, "configsOf">, name: string, vacancy: Vacancy): Configure => {
+export const buildVacancyChange = (state: Pick<BaseView, "configsOf">, name: string, vacancy: Vacancy): Configure => {
   const resource = reservationResource(name)
   return {
     kind: "configure",
@@ -68,7 +69,7 @@ export const inheritedPlacementOf = (state: ConfigReader, name: string): string 
   return vacancy.kind === "free" ? undefined : vacancy.placement
 }
 
-type ConfigLister = Pick<LogState, "configured" | "configsOf">
+type ConfigLister = Pick<BaseView, "configured" | "configsOf">
 
 /** Returns the reservations and the retired names, oldest first. */
 export const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
@@ -78,7 +79,7 @@ export const vacanciesOf = (state: ConfigLister): ReadonlyArray<Vacancy> =>
     .map((resource) => vacancyIn(state, resource))
 
 /** Works like `vacanciesOf`, but decodes only the vacancies of one source topic, or of its mirror topic's name. */
-export const vacanciesOfTopic = (state: LogState, sourceTopic: string, name: string): ReadonlyArray<Vacancy> => {
+export const vacanciesOfTopic = (state: BaseView, sourceTopic: string, name: string): ReadonlyArray<Vacancy> => {
   const found: Array<Vacancy> = []
   for (const { resource, configs } of state.configs.values()) {
     const key = configs.get("sourceTopic") ?? configs.get("name")

@@ -5,13 +5,13 @@
  * A topic's state (core/model/ownership.ts) is stored in its configs. Clients replace the configs of a promoted topic,
  * so the record of its promotion is stored as configs of a reserved broker, `promoted/TOPIC_ID`.
  */
-import { type ConfigResource } from "../../format/command.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { numbersIn, numbersText } from "#core/model/number-list.ts"
 import { type Hold, isSuspended, linkIn, type MirrorLink, type TopicOwnership } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogState } from "../../state/log-state.ts"
 import { type TopicState } from "../../state/topic-state.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
 
 type Configs = ReadonlyMap<string, string>
 type Topic = Pick<TopicState, "configs">
@@ -33,6 +33,12 @@ const cached = <A>(decode: (configs: Configs) => A): ((configs: Configs) => A) =
 const ownershipIn = cached(decodeOwnership)
 
 export const ownershipOf = ({ configs }: Topic): TopicOwnership => ownershipIn(configs)
+
+/** The owners of topics as they would be after one more entry. A topic that does not exist counts as local. */
+export interface OwnershipOverlay {
+  readonly ownershipOf: (topicId: Uuid) => TopicOwnership
+  readonly isMirrored: (topicId: Uuid) => boolean
+}
 
 /** Returns undefined unless the topic is a mirror topic. */
 export const linkOf = (topic: Topic | undefined): MirrorLink | undefined => topic && linkIn(ownershipOf(topic))
@@ -120,24 +126,24 @@ export const isPromotionResource = ({ type, name }: ConfigResource): boolean =>
  * outlives a rollback, so it does not apply while the topic is a mirror topic.
  */
 export const promotionOf = (
-  state: Pick<LogState, "configsOf">,
+  state: Pick<BaseView, "configsOf">,
   topic: Pick<TopicState, "topicId" | "configs">
 ): PromotionRecord | undefined => (isMirrored(topic) ? undefined : lastPromotionOf(state, topic.topicId))
 
 /** Returns the record of the topic's last promotion, even if the topic has been rolled back or deleted since. */
-export const lastPromotionOf = (state: Pick<LogState, "configsOf">, topicId: Uuid): PromotionRecord | undefined =>
+export const lastPromotionOf = (state: Pick<BaseView, "configsOf">, topicId: Uuid): PromotionRecord | undefined =>
   decodePromotion(state.configsOf(promotionResourceOf(topicId)))
 
 /** Returns the record that the resource holds, or undefined if it holds none. */
 export const promotionIn = (
-  state: Pick<LogState, "configsOf">,
+  state: Pick<BaseView, "configsOf">,
   resource: ConfigResource
 ): PromotionRecord | undefined =>
   isPromotionResource(resource) ? decodePromotion(state.configsOf(resource)) : undefined
 
 /** Returns `lastPromotionOf` for all topics of the mirror that have a record. */
 export const lastPromotionsOf = (
-  state: Pick<LogState, "configured" | "configsOf">,
+  state: Pick<BaseView, "configured" | "configsOf">,
   mirror: string
 ): ReadonlyArray<PromotionRecord> =>
   state
@@ -147,7 +153,7 @@ export const lastPromotionsOf = (
 
 /** Returns the promoted topics whose new records the mirror writes to its source. */
 export const fedBackTopicsOf = (
-  state: Pick<LogState, "configured" | "configsOf" | "topicById">,
+  state: Pick<BaseView, "configured" | "configsOf" | "topicById">,
   mirror: string
 ): ReadonlyArray<{ readonly topic: TopicState; readonly promotion: PromotionRecord }> =>
   lastPromotionsOf(state, mirror).flatMap((promotion) => {

@@ -3,7 +3,6 @@
  * move follow from other effects (topic-moves.ts). Requires format level 5.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { number, record, uuid, list } from "../../format/field.ts"
 
 /** Identifies one state of a move. */
 export interface MoveVersion {
@@ -26,11 +25,6 @@ export interface MoveEnded extends MoveVersion {
   readonly kind: "move-ended"
 }
 
-export const moveVersionField = record<MoveVersion>({
-  topicId: uuid("moved topic"),
-  changedSeq: number("seq of a move")
-})
-
 /** Offsets of a partition that are in the same segments as another topic's old copies, and their byte positions. */
 export interface SharedRange {
   readonly topicId: Uuid
@@ -50,20 +44,3 @@ export interface ListSharedRanges {
 export interface SharedRangesListed extends Omit<ListSharedRanges, "kind"> {
   readonly kind: "shared-ranges-listed"
 }
-
-export const SHARED_RANGE_BYTES_MAX = 56
-
-export const sharedRangesField = record({
-  ranges: list(
-    "shared ranges",
-    21,
-    record<SharedRange>({
-      topicId: uuid("shared range's topic"),
-      partition: number("shared range's partition"),
-      baseOffset: number("shared range's base offset"),
-      nextOffset: number("shared range's next offset"),
-      basePosition: number("shared range's base position"),
-      nextPosition: number("shared range's next position")
-    })
-  )
-})

@@ -1,27 +1,17 @@
 /**
- * Decides the commands that complete moves, and keeps topics and evacuations apart [pure]. It is part of decide.ts.
+ * Keeps topics and evacuations apart [pure].
  *
  * Invariant: no topic is pinned to an evacuated region. Agents check this before they submit a command, and explain the
  * refusal. The rules here catch the commands that an agent has checked against an outdated log state.
  */
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
-import { ALL_BROKERS, type ConfigResource, type Configs, type Configure, type ResultOf } from "../../format/command.ts"
-import { type LogEffect } from "../../format/effect.ts"
-import { type EndMove, type ListSharedRanges } from "./format.ts"
 import { bucketMembersIn, evacuatedRegionsOf, REGIONS_RESOURCE } from "./quorum-members.ts"
-import { localSetOf, parsePlacement, pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
-
-export const endMove = ({ overlay, effects }: DecideContext, command: EndMove): ResultOf<EndMove> => {
-  if (!overlay.moves.canEnd(command)) return { result: "outdated" }
-  effects.push({ ...command, kind: "move-ended" })
-  return { result: "ended" }
-}
-
-export const listSharedRanges = ({ effects }: DecideContext, command: ListSharedRanges): ResultOf<ListSharedRanges> => {
-  effects.push({ ...command, kind: "shared-ranges-listed" })
-  return { result: "listed" }
-}
+import { bucketSetOfTopic, localSetOf, parsePlacement, pinnedRegionOf } from "#core/model/topic-placement.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
+import { type Configure } from "#core/log/features/configs/format.ts"
+import { isWrittenOff } from "#core/log/features/risks/sole-copies.ts"
+import { type SharedEffect, type SharedView } from "#core/log/features/shared.ts"
+import { ALL_BROKERS, type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 
 /** A recovery must pin a topic whatever the state of its region, or agents would copy its records to all regions. */
 export const isEvacuated = ({ overlay, isRecovery }: DecideContext, region: string | undefined): boolean =>
@@ -52,10 +42,19 @@ const regionPinnedBy = (resource: ConfigResource, configs: Configs): string | un
 
 const isNeeded = ({ overlay, effects }: DecideContext, region: string): boolean =>
   regionPinnedBy(ALL_BROKERS, overlay.configsOf(ALL_BROKERS)) === region ||
-  overlay.mayHaveRecordsIn(localSetOf(region)) ||
+  mayHaveRecordsIn(overlay.applied, localSetOf(region)) ||
   effects.some((effect) => regionPinnedIn(effect) === region)
 
-const regionPinnedIn = (effect: LogEffect): string | undefined => {
+const regionPinnedIn = (effect: SharedEffect): string | undefined => {
   if (effect.kind === "topic-created") return pinnedRegionOf(new Map(effect.configs))
   return effect.kind === "configured" ? regionPinnedBy(effect.resource, effect.configs) : undefined
 }
+
+/** Returns whether a topic is placed in the bucket set, or has misplaced records there. */
+export const mayHaveRecordsIn = (state: SharedView, bucketSet: string): boolean =>
+  state.storedTopics().some((topic) => {
+    if (isWrittenOff(state, topic, bucketSet)) return false
+    const { topicId, configs } = topic
+    const ranges = [...(state.moves.get(topicId)?.misplaced.values() ?? [])].flat()
+    return bucketSetOfTopic(configs) === bucketSet || ranges.some(({ bucketSets }) => bucketSets.includes(bucketSet))
+  })

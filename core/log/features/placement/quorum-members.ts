@@ -5,7 +5,7 @@
  *
  *     bucket/NAME   STATE SINCE_MS REGION/ZONE SET,SET
  */
-import { type ConfigResource } from "#core/log/format/command.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export const REGIONS_RESOURCE: ConfigResource = { type: "broker", name: "regions" }
 

@@ -8,12 +8,10 @@
  *
  * A topic that shares segments with old copies is rewritten in the same way. Its move has no sources.
  */
-import { type CommittedRun, type LogEffect } from "../../format/effect.ts"
-import { type MoveVersion, type MoveEnded, type SharedRange, type SharedRangesListed } from "./format.ts"
+import { type MoveVersion, type SharedRange } from "./format.ts"
 import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogState, type PartitionState, type SegmentRef, type TopicState } from "../../state/log-state.ts"
 import {
   bytesOfRanges,
   type MisplacedRanges,
@@ -23,6 +21,11 @@ import {
   withStoredSpan,
   withSharedSpan
 } from "./misplaced-ranges.ts"
+import { type Configured } from "#core/log/features/configs/format.ts"
+import { type SegmentRef } from "#core/log/format/run-ref.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 
 export interface TopicMove extends MoveVersion {
   /** The log's time when the placement last changed, or when misplaced records appeared. */
@@ -46,7 +49,21 @@ interface MutableMove extends TopicMove {
   readonly misplaced: Map<number, MisplacedRanges>
 }
 
-export type TopicMovesView = Pick<TopicMoves, "get" | "values" | "misplacedOf">
+export interface PlacementView {
+  /** The local bucket sets that any topic has ever used. They may hold garbage long after their last topic is gone. */
+  readonly usedLocalSets: ReadonlySet<string>
+  /** The topics that have records, or old copies of records, outside the bucket set of their placement. */
+  readonly moves: Pick<TopicMoves, "get" | "values" | "misplacedOf" | "canEnd">
+}
+
+export interface PlacementState extends PlacementView {
+  usedLocalSets: Set<string>
+  readonly moves: TopicMoves
+}
+
+export const noteUseOf = ({ usedLocalSets }: PlacementState, bucketSet: string): void => {
+  if (regionOfLocalSet(bucketSet) !== undefined) usedLocalSets.add(bucketSet)
+}
 
 /**
  * Returns whether records in this bucket set must be moved for a topic with these configs. Only a placement chooses
@@ -55,8 +72,8 @@ export type TopicMovesView = Pick<TopicMoves, "get" | "values" | "misplacedOf">
 export const isMisplaced = (bucketSet: string, configs: TopicState["configs"]): boolean =>
   regionOfLocalSet(bucketSet) !== regionOfLocalSet(bucketSetOfTopic(configs))
 
-export const changesBucketSet = (state: Pick<LogState, "storedTopicById">, effect: LogEffect): boolean => {
-  if (effect.kind !== "configured" || effect.resource.type !== "topic") return false
+export const changesBucketSet = (state: Pick<BaseView, "storedTopicById">, effect: Configured): boolean => {
+  if (effect.resource.type !== "topic") return false
   const topic = state.storedTopicById(effect.resource.name)
   return topic !== undefined && bucketSetOfTopic(topic.configs) !== bucketSetOfTopic(new Map(effect.configs))
 }
@@ -64,10 +81,10 @@ export const changesBucketSet = (state: Pick<LogState, "storedTopicById">, effec
 const NONE: MisplacedRanges = []
 
 export class TopicMoves {
-  readonly #state: Pick<LogState, "seq" | "timeMs" | "storedTopicById">
+  readonly #state: Pick<BaseView, "seq" | "timeMs" | "storedTopicById">
   readonly #moves = new Map<Uuid, MutableMove>()
 
-  constructor(state: Pick<LogState, "seq" | "timeMs" | "storedTopicById">) {
+  constructor(state: Pick<BaseView, "seq" | "timeMs" | "storedTopicById">) {
     this.#state = state
   }
 
@@ -131,10 +148,9 @@ export class TopicMoves {
     return move?.changedSeq === changedSeq && move.misplaced.size === 0
   }
 
-  apply(effect: MoveEnded | SharedRangesListed): void {
-    if (effect.kind === "shared-ranges-listed") return effect.ranges.forEach((range) => this.#addShared(range))
+  end(version: MoveVersion): void {
     // An earlier effect of the same entry may have changed the move, which then continues.
-    if (this.canEnd(effect)) this.#moves.delete(effect.topicId)
+    if (this.canEnd(version)) this.#moves.delete(version.topicId)
   }
 
   notePurged(topicId: Uuid): void {
@@ -171,7 +187,7 @@ export class TopicMoves {
   }
 
   /** Ignores a range that the log does not have. */
-  #addShared({ topicId, partition: index, ...span }: SharedRange): void {
+  addShared({ topicId, partition: index, ...span }: SharedRange): void {
     const partition = this.#state.storedTopicById(topicId)?.partitions[index]
     if (partition === undefined || span.nextOffset > partition.highWatermark) return
     const { topic } = partition

@@ -1,30 +1,26 @@
-/** Expires the idle producers in the log state, and gives forwarded producers their owners [pure]. */
+/** Expires the idle producers in the log state [pure]. */
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { producerExpirationMsOf } from "#core/config/broker-config.ts"
-import { ALL_BROKERS } from "../../format/command.ts"
-import { type ProducersClaimed } from "../ownership/feature.ts"
 import { logLimits } from "../../limits.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type MutableLogState } from "../../state/log-state.ts"
-import { NO_CONFIGS, type TopicLog } from "../../state/topic-log.ts"
+import { NO_CONFIGS } from "../../state/topic-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-
-type State = Pick<MutableLogState, "formatLevel" | "configsOf" | "producerTimeMs" | "producersByOwner">
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type BaseState } from "#core/log/state/base-state.ts"
 
 /**
  * Returns the idle time after which producers expire. At format level 1 it is always the default, because some agents
  * may ignore the setting and all agents must expire the same producers.
  */
-export const expirationMsOf = (state: State): number =>
+export const expirationMsOf = (state: BaseState): number =>
   producerExpirationMsOf(hasFeature(state, "producerClock") ? state.configsOf(ALL_BROKERS) : NO_CONFIGS)
 
 export const expireProducers = (
-  state: State,
-  topics: Iterable<TopicLog>,
+  state: BaseState,
   expirationMs = expirationMsOf(state),
   owners?: ReadonlySet<ProducerOwner>
 ): void => {
-  for (const topic of topics) {
+  for (const topic of state.liveTopics()) {
     for (const partition of topic.partitions) {
       partition.expireProducers(state.producerTimeMs, expirationMs, state.producersByOwner, owners)
     }
@@ -35,23 +31,12 @@ export const expireProducers = (
  * Advances the producer clock. If a principal uses more than half of its producer limit, its producers expire early to
  * make room for new ones.
  */
-export const passProducerTime = (state: State, topics: Iterable<TopicLog>, elapsedMs: number): void => {
+export const passProducerTime = (state: BaseState, elapsedMs: number): void => {
   const isSweepDue = (state.producerTimeMs % logLimits.producerSweepMs) + elapsedMs >= logLimits.producerSweepMs
   state.producerTimeMs += elapsedMs
   if (!isSweepDue || !hasFeature(state, "security")) return
   const { producersMax } = principalLimitsOf(state.configsOf(ALL_BROKERS))
   const owners = new Set<ProducerOwner>()
   for (const [owner, count] of state.producersByOwner.entries()) if (count > producersMax(owner) / 2) owners.add(owner)
-  if (owners.size > 0) expireProducers(state, topics, logLimits.producerEarlyExpirationMs, owners)
-}
-
-export const claimProducers = (
-  state: State,
-  topics: ReadonlyMap<string, TopicLog>,
-  { claims }: ProducersClaimed
-): void => {
-  for (const claim of claims) {
-    const partition = topics.get(claim.topicId)?.partitions[claim.partition]
-    partition?.claimProducer(claim, state.producerTimeMs, state.producersByOwner)
-  }
+  if (owners.size > 0) expireProducers(state, logLimits.producerEarlyExpirationMs, owners)
 }

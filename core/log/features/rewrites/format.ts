@@ -5,20 +5,8 @@
  */
 import { type RunRef } from "../../format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"
-
-/** Consecutive whole runs of one partition that are rewritten into one run. */
-export interface RewritePiece {
-  readonly topicId: Uuid
-  readonly partition: number
-  /** The generation of the index pages that will hold the piece (generations.ts). */
-  readonly generation: number
-  readonly baseOffset: number
-  readonly nextOffset: number
-  /** The total size of the runs that the piece replaces. */
-  readonly inputBytes: number
-  /** The byte position of `nextOffset` (see PartitionState.bytePositionOf). */
-  readonly position: number
-}
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 
 export interface PlannedOutput {
   readonly segmentId: Uuid
@@ -89,6 +77,12 @@ export interface Rewrite {
   readonly step: RewriteStep
 }
 
+/** Records one step of a rewrite. */
+export interface RewriteStepped {
+  readonly kind: "rewrite-stepped"
+  readonly step: RewriteStep
+}
+
 export const REWRITE_RESULTS = ["done", "later", "refused", "differs"] as const
 
 export interface RewriteResult {
@@ -102,9 +96,6 @@ export interface RewriteResult {
 
 export const piecesOf = ({ outputs, joined }: RewritePlan): ReadonlyArray<RewritePiece> =>
   joined ?? outputs.flatMap(({ pieces }) => pieces)
-
-export const partitionKeyOf = ({ topicId, partition }: Pick<RewritePiece, "topicId" | "partition">): string =>
-  `${topicId}/${partition}`
 
 /** What is derived from a plan's pieces. A plan is immutable, and is consulted at every step of every other plan. */
 interface PlanSpans {

@@ -16,24 +16,17 @@
  */
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "../../format/run-codec.ts"
 import { type RunRef } from "../../format/run-ref.ts"
-import { readBlockOffsets, writeBlockOffsets } from "../../format/batch-bytes.ts"
-import { type Field, list, number, oneOf, record, text, uuid } from "../../format/field.ts"
+import { blockOffsetsField } from "../../format/batch-bytes.ts"
+import { type Field, list, number, oneOf, record, signed, text, uuid } from "../../format/field.ts"
 import {
   type JoinedPiece,
   REWRITE_KINDS,
-  type RewritePiece,
   type RewritePlan,
   type RewriteStep,
   type WrittenOutput,
   type WrittenRun
 } from "./format.ts"
-
-const signed = (name: string): Field<number> => ({
-  write: (writer, value) => writer.signed(value),
-  read: (reader) => reader.signed(name)
-})
-
-export const parametersField = list("parameters", 1, signed("parameter"))
+import { parametersField, type RewritePiece } from "#core/log/state/generations.ts"
 
 const pieceField = record<RewritePiece>({
   topicId: uuid("piece's topic"),
@@ -81,8 +74,6 @@ export const planField: Field<RewritePlan> = {
     return plan.outputs.length > 0 ? plan : { ...plan, joined: joinedField.read(reader, topicIds) }
   }
 }
-
-export const blockOffsetsField: Field<ReadonlyArray<number>> = { write: writeBlockOffsets, read: readBlockOffsets }
 
 export const writtenField: Field<ReadonlyArray<WrittenOutput>> = list(
   "written outputs",

@@ -1,19 +1,14 @@
-/** Validates one step of a rewrite, without reference to the log state [pure]. See command-check.ts. */
-import { assert, assertCount } from "#core/model/assert.ts"
+/** Validates one step of a rewrite, without reference to the log state [pure]. */
+import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { logLimits } from "../../limits.ts"
 import { type RunRef } from "../../format/run-ref.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import {
-  type JoinedPiece,
-  partitionKeyOf,
-  piecesOf,
-  type RewritePiece,
-  type RewritePlan,
-  type RewriteStep,
-  type WrittenOutput
-} from "./format.ts"
+import { type JoinedPiece, piecesOf, type RewritePlan, type RewriteStep, type WrittenOutput } from "./format.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
+import { assertCounts, assertTopicId, isTime } from "#core/log/format/checks.ts"
 
 const NUMBER_BYTES_MAX = 8
 
@@ -49,12 +44,12 @@ export const assertStep = (step: RewriteStep): void => {
   if (step.name === "written") step.outputs.forEach(assertWritten)
 }
 
-const isTime = (timeMs: number): boolean => Number.isSafeInteger(timeMs) && Math.abs(timeMs) <= limits.timestampMsMax
+const isWholeTime = (timeMs: number): boolean => Number.isSafeInteger(timeMs) && isTime(timeMs)
 
 const assertPlan = (plan: RewritePlan): void => {
-  assert(isTime(plan.createdAtMs) && plan.createdAtMs >= 0, "a plan's time is out of range")
+  assert(isWholeTime(plan.createdAtMs) && plan.createdAtMs >= 0, "a plan's time is out of range")
   assert(
-    plan.parameters.length <= logLimits.rewriteParametersMax && plan.parameters.every(isTime),
+    plan.parameters.length <= logLimits.rewriteParametersMax && plan.parameters.every(isWholeTime),
     "a plan has invalid parameters"
   )
   if (plan.joined === undefined) assert(plan.outputs.length > 0, "a plan must have outputs")
@@ -71,9 +66,8 @@ const assertPlan = (plan: RewritePlan): void => {
   const last = new Map<string, RewritePiece>()
   for (const piece of pieces) {
     const { topicId, partition, generation, baseOffset, nextOffset, inputBytes, position } = piece
-    const numbers = { partition, generation, baseOffset, nextOffset, inputBytes, position }
-    assert(isUuid(topicId), "topicId must be a UUID")
-    for (const [name, value] of Object.entries(numbers)) assertCount(value, name)
+    assertTopicId({ topicId })
+    assertCounts({ partition, generation, baseOffset, nextOffset, inputBytes, position })
     assert(piece.generation > 0 && piece.nextOffset > piece.baseOffset, "a piece must have a generation and offsets")
     const before = last.get(partitionKeyOf(piece))
     const isNext =
@@ -99,12 +93,12 @@ const assertJoined = ({ baseOffset, nextOffset, inputBytes, runs }: JoinedPiece)
 }
 
 const assertWritten = ({ segmentBytes, appendTimeMs, blockOffsets, runs }: WrittenOutput): void => {
-  assert(isTime(appendTimeMs) && appendTimeMs >= 0, "an output's time is out of range")
+  assert(isWholeTime(appendTimeMs) && appendTimeMs >= 0, "an output's time is out of range")
   const ends = new Set([SEGMENT_HEADER_BYTES])
   let end = SEGMENT_HEADER_BYTES
   for (const { byteLength, crc, maxTimestampMs } of runs) {
     assert(
-      Number.isSafeInteger(byteLength) && byteLength > 0 && crc >>> 0 === crc && isTime(maxTimestampMs),
+      Number.isSafeInteger(byteLength) && byteLength > 0 && crc >>> 0 === crc && isWholeTime(maxTimestampMs),
       "an output has an invalid run"
     )
     ends.add((end += byteLength))

@@ -17,9 +17,7 @@ import { passOf } from "#core/compaction/pass.ts"
 import { logLimits } from "../../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
-  partitionKeyOf,
   piecesOf,
-  type RewritePiece,
   type RewritePlan,
   type RewriteStep,
   sharePartition,
@@ -28,11 +26,13 @@ import {
   type WrittenOutput
 } from "./format.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { type PartitionState, type RunRef, type SegmentRef, type TopicState } from "../../state/log-state.ts"
 import { type PartitionLog } from "../../state/partition-log.ts"
-import { isNextSpan } from "../../state/generations.ts"
+import { isNextSpan, type RewritePiece } from "../../state/generations.ts"
 import { isMisplaced, type TopicMoves } from "../placement/topic-moves.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 
 /** A rewrite whose new segments have not yet replaced the old ones. The object is replaced, never modified. */
 export interface OpenRewrite {
@@ -64,6 +64,11 @@ export interface RewritesImage {
    * list yet.
    */
   readonly unlisted: ReadonlyArray<SegmentRef>
+}
+
+export interface RewritesState {
+  /** The rewrites in progress. The object is replaced, never modified. */
+  rewrites: RewritesImage
 }
 
 export const NO_REWRITES: RewritesImage = { open: [], swapped: [], unlisted: [] }

@@ -1,28 +1,47 @@
 /**
- * Decides the commands that end a segment's risk [pure]. It is part of decide.ts. See format.ts.
+ * Declares and decides the commands that end a segment's risk [pure]. See format.ts.
  *
  * Invariant: an abandonment is accepted only if its list of lost offsets is still exact, and it stays exact. No later
  * entry commits an abandoned segment, or swaps in a rewrite that has read one: unsealed plans are dropped, and a sealed
  * plan that would bring listed offsets back makes the list outdated. A move can save lost offsets, so the list
  * is also outdated if the move of one of its topics has advanced since `seenSeq`. The sender checks for earlier swaps.
  */
-import { type AbandonRegion, type AbandonRegionResult, type ConfirmCopies, type ConfirmCopiesResult } from "./format.ts"
-import { logLimits } from "../../limits.ts"
-import { outputsOf } from "../rewrites/rewrites.ts"
-import { Abandoned, coversLostOffsets, itemsOfAbandonment } from "./segment-risks.ts"
-import { isOutputId } from "../rewrites/format.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
+import { isOutputId } from "#core/log/features/rewrites/format.ts"
+import { outputsOf } from "#core/log/features/rewrites/rewrites.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { assertTopicId } from "#core/log/format/checks.ts"
+import { type Field, flag, list, number, numberOrNone, record, text, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { assert, isCount } from "#core/model/assert.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
+import { isUuid, type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import {
+  type Abandonment,
+  type AbandonRegion,
+  type AbandonRegionResult,
+  type ConfirmCopies,
+  type LostOffsets,
+  type LostRange,
+  type PagedRisk,
+  type RiskEffect,
+  type SegmentAtRisk
+} from "./format.ts"
+import {
+  Abandoned,
+  coversLostOffsets,
+  itemsOfAbandonment,
+  NOTHING_ABANDONED,
+  RisksOverlay,
+  type RisksState,
+  type RisksView
+} from "./segment-risks.ts"
 
-export const confirmCopies = ({ overlay, effects }: DecideContext, command: ConfirmCopies): ConfirmCopiesResult => {
-  const segmentIds = command.segmentIds.filter((segmentId) => overlay.risks.end(segmentId))
-  if (segmentIds.length > 0) effects.push({ kind: "copies-confirmed", segmentIds })
-  return { result: "confirmed" }
-}
-
-export const abandonRegion = (
-  { overlay, effects }: DecideContext,
+const abandonRegion = (
+  { overlay, emit }: DecideContext<RiskEffect>,
   { abandonment, seenSeq, seenCount, localIdCount = 0 }: AbandonRegion
 ): AbandonRegionResult => {
   const { risks, rewrites } = overlay
@@ -33,22 +52,214 @@ export const abandonRegion = (
   const isOutdated =
     risks.abandoned.all.length !== seenCount ||
     !idsAtRisk.every((segmentId) => risks.isAtRisk(segmentId)) ||
-    abandonment.topics.some(({ topicId }) => (overlay.moves.get(topicId)?.changedSeq ?? 0) > seenSeq) ||
+    abandonment.topics.some(({ topicId }) => (overlay.applied.moves.get(topicId)?.changedSeq ?? 0) > seenSeq) ||
     [...rewrites.open, ...rewrites.swapped].some(
       (rewrite) =>
         outputsOf(rewrite).some((output) => !lost.has(output)) && coversLostOffsets(rewrite.plan, abandonment)
     ) ||
     // The region still runs, so a merge may have read a segment just before it was lost.
-    (localIdCount > 0 && overlay.mayHaveAddedSince(seenSeq, isLocalOutput)) ||
-    (abandonment.localThroughMs >= 0 && overlay.mayHaveAddedSince(seenSeq, (segment) => lost.has(segment)))
+    (localIdCount > 0 && mayHaveAddedSince(overlay, seenSeq, isLocalOutput)) ||
+    (abandonment.localThroughMs >= 0 && mayHaveAddedSince(overlay, seenSeq, (segment) => lost.has(segment)))
   if (isOutdated) return { result: "changed" }
   const items = [...risks.abandoned.all, abandonment].reduce((sum, each) => sum + itemsOfAbandonment(each), 0)
   if (items > logLimits.abandonedItemsMax) return { result: "full" }
   for (const { planId } of rewrites.open) {
     const step = { name: "dropped", planId } as const
-    if (rewrites.take(step) === "due") effects.push({ kind: "rewrite-stepped", step })
+    if (rewrites.take(step) === "due") emit({ kind: "rewrite-stepped", step })
   }
   risks.abandon(abandonment)
-  effects.push({ kind: "region-abandoned", abandonment })
+  emit({ kind: "region-abandoned", abandonment })
   return { result: "abandoned" }
+}
+
+/**
+ * Returns false if no matching segment has been committed after this seq, or is about to be swapped in. It visits all
+ * partitions, so it is only for rare commands.
+ */
+const mayHaveAddedSince = (
+  overlay: SharedOverlay,
+  seq: number,
+  isMatch: (segment: SegmentAddress) => boolean
+): boolean => {
+  if (overlay.indexedSeq > seq) return true
+  const committed = overlay.commits.committed.values().filter((effect) => effect.kind === "segment-committed")
+  if ([...committed, ...overlay.rewrites.open.flatMap(outputsOf)].some(isMatch)) return true
+  if (overlay.applied.rewrites.unlisted.some((segment) => segment.seq > seq && isMatch(segment))) return true
+  for (const partition of overlay.applied.storedTopics().flatMap(({ partitions }) => partitions)) {
+    for (let index = partition.countThrough(seq); index < partition.runCount; index++) {
+      if (isMatch(partition.run(index).segment)) return true
+    }
+  }
+  return false
+}
+
+const assertSegmentIds = (ids: ReadonlyArray<Uuid>): void => assert(ids.every(isUuid), "segmentIds must be UUIDs")
+
+const assertAbandonRegion = ({ abandonment, seenSeq, seenCount, localIdCount = 0 }: AbandonRegion): void => {
+  const { segmentIds, abandonedAtMs, localThroughMs, topics } = abandonment
+  assertSegmentIds(segmentIds)
+  assert([seenSeq, seenCount, abandonedAtMs, localThroughMs + 1].every(isCount), "a number is invalid")
+  assert(localIdCount <= segmentIds.length, "localIdCount must not exceed the number of segment ids")
+  for (const lost of topics) {
+    assertTopicId(lost)
+    assert(lost.ranges.every(isValidRange), "a range of lost offsets is invalid")
+  }
+}
+
+const isValidRange = ({ partition, baseOffset, nextOffset, offsetCount }: LostRange): boolean =>
+  partition >>> 0 === partition &&
+  [baseOffset, nextOffset, offsetCount - 1].every(isCount) &&
+  offsetCount <= nextOffset - baseOffset
+
+/** The room for an abandonment's scalar fields, and for the steps that drop the open rewrite plans. */
+const ABANDONMENT_BYTES_MAX = 64 * 1024
+const TOPIC_BYTES_MAX = 24
+const RANGE_BYTES_MAX = 28
+
+const segmentIdsField = list("segment ids", 16, uuid("segment id"))
+
+const segmentAtRiskField: Field<SegmentAtRisk> = record({
+  segmentId: uuid("segment id"),
+  createdAtMs: number("segment's creation time"),
+  bucketSet: text("bucket set"),
+  segmentBytes: number("segment bytes"),
+  ackedBuckets: list("acked buckets", 1, text("acked bucket")),
+  region: text("segment's region")
+})
+
+const lostRange: Field<LostRange> = record({
+  partition: number("lost partition"),
+  baseOffset: number("first lost offset"),
+  nextOffset: number("end of the lost offsets"),
+  offsetCount: number("number of lost offsets")
+})
+
+const lostOffsets: Field<LostOffsets> = record({
+  topicId: uuid("topic id"),
+  name: text("topic name"),
+  ranges: list("lost ranges", 4, lostRange)
+})
+
+const abandonmentField: Field<Abandonment> = record({
+  region: text("abandoned region"),
+  abandonedAtMs: number("time of an abandonment"),
+  segmentIds: segmentIdsField,
+  localThroughMs: numberOrNone("time of the last abandoned segment"),
+  isJoined: flag("joined ranges"),
+  topics: list("topics with lost offsets", 18, lostOffsets)
+})
+
+const AT_RISK_SECTION: Section<SegmentAtRisk, RisksState> = {
+  tag: 1,
+  items: list("segments at risk", 21, segmentAtRiskField),
+  capture: (state) => [...state.atRisk.values()],
+  restore: ({ atRisk }, segments) => {
+    atRisk.clear()
+    for (const segment of segments) atRisk.set(segment.segmentId, segment)
+  }
+}
+
+const ABANDONED_SECTION: Section<Abandonment, RisksState> = {
+  tag: 2,
+  items: list("abandonments", 6, abandonmentField),
+  capture: (state) => state.abandoned.all,
+  restore: (state, abandonments) => {
+    state.abandoned = new Abandoned(abandonments)
+  }
+}
+
+const pagedRisk = record<PagedRisk>({
+  topicId: uuid("topic id"),
+  partition: number("partition at risk"),
+  baseOffset: number("first offset at risk"),
+  nextOffset: number("end of the offsets at risk"),
+  region: text("region of the offsets at risk"),
+  newestMs: number("time of the newest segment at risk")
+})
+
+const PAGED_RISKS_SECTION: Section<PagedRisk, RisksState> = {
+  tag: 19,
+  items: list("offsets at risk", 21, pagedRisk),
+  capture: (state) => state.pagedRisks,
+  restore: (state, risks) => {
+    state.pagedRisks = risks
+  }
+}
+
+export const RISKS: LogFeature<{
+  commands: Sent<ConfirmCopies, Verdict<"confirmed">> | Sent<AbandonRegion, AbandonRegionResult>
+  effects: RiskEffect
+  state: RisksState
+  view: RisksView
+  overlay: Pick<SharedOverlay, "risks">
+}> = {
+  commands: {
+    "confirm-copies": {
+      number: 44,
+      fields: record({ segmentIds: segmentIdsField }),
+      result: verdict("confirmed"),
+      check: ({ segmentIds }) => assertSegmentIds(segmentIds),
+      bytesMax: ({ segmentIds }) => 16 + 16 * segmentIds.length,
+      decide: ({ overlay, emit }, command) => {
+        const segmentIds = command.segmentIds.filter((segmentId) => overlay.risks.end(segmentId))
+        if (segmentIds.length > 0) emit({ kind: "copies-confirmed", segmentIds })
+        return { result: "confirmed" }
+      }
+    },
+    "abandon-region": {
+      number: 45,
+      fields: record({
+        seenSeq: number("seen seq"),
+        seenCount: number("seen abandonments"),
+        abandonment: abandonmentField
+      }),
+      extension: { number: 46, name: "localIdCount", field: number("number of local segment ids") },
+      result: verdict("abandoned", "changed", "full"),
+      check: assertAbandonRegion,
+      bytesMax: ({ abandonment: { topics, segmentIds } }) =>
+        topics.reduce(
+          (bytes, { name, ranges }) =>
+            bytes + TOPIC_BYTES_MAX + Buffer.byteLength(name) + RANGE_BYTES_MAX * ranges.length,
+          ABANDONMENT_BYTES_MAX + 16 * segmentIds.length
+        ),
+      decide: abandonRegion
+    }
+  },
+  effects: {
+    "segment-at-risk": {
+      number: 43,
+      level: FEATURE_LEVELS.risks,
+      fields: record({ segment: segmentAtRiskField }),
+      check: ({ commits, risks }, { segment: { segmentId } }) => {
+        assert(commits.has(segmentId), `segment ${segmentId} is at risk, but is not committed`)
+        risks.add(segmentId)
+      },
+      apply: ({ atRisk }, { segment }) => void atRisk.set(segment.segmentId, segment)
+    },
+    "copies-confirmed": {
+      number: 44,
+      level: FEATURE_LEVELS.risks,
+      fields: record({ segmentIds: segmentIdsField }),
+      check: ({ risks }, { segmentIds }) =>
+        segmentIds.forEach((id) => assert(risks.end(id), `segment ${id} is not at risk`)),
+      apply: ({ atRisk }, { segmentIds }) => segmentIds.forEach((id) => atRisk.delete(id))
+    },
+    "region-abandoned": {
+      number: 45,
+      level: FEATURE_LEVELS.risks,
+      fields: record({ abandonment: abandonmentField }),
+      check: (overlay, { abandonment }) => {
+        const mayBeLocal = hasFeature(overlay, "lostCopies")
+        for (const id of abandonment.segmentIds)
+          assert(overlay.risks.end(id) || mayBeLocal, `segment ${id} is not at risk`)
+      },
+      apply: (state, { abandonment }) => {
+        for (const id of abandonment.segmentIds) state.atRisk.delete(id)
+        state.abandoned = new Abandoned([...state.abandoned.all, abandonment])
+      }
+    }
+  },
+  createState: () => ({ atRisk: new Map(), pagedRisks: [], abandoned: NOTHING_ABANDONED }),
+  createOverlay: (state) => ({ risks: new RisksOverlay(state) }),
+  sections: [AT_RISK_SECTION, ABANDONED_SECTION, PAGED_RISKS_SECTION]
 }

@@ -9,23 +9,13 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type PartitionRange } from "#core/log/format/partition.ts"
 
 export interface SegmentAtRisk extends SegmentAddress {
   readonly segmentBytes: number
   readonly ackedBuckets: ReadonlyArray<string>
   /** The only region that is known to have the segment. */
   readonly region: string
-}
-
-/** The offsets [baseOffset, nextOffset). */
-export interface OffsetRange {
-  readonly baseOffset: number
-  readonly nextOffset: number
-}
-
-export interface PartitionRange extends OffsetRange {
-  readonly topicId: Uuid
-  readonly partition: number
 }
 
 /**
@@ -51,10 +41,6 @@ export interface PutAtRisk {
 export interface ConfirmCopies {
   readonly kind: "confirm-copies"
   readonly segmentIds: ReadonlyArray<Uuid>
-}
-
-export interface ConfirmCopiesResult {
-  readonly result: "confirmed"
 }
 
 export interface CopiesConfirmed {
@@ -115,7 +101,5 @@ export interface RegionAbandoned {
   readonly kind: "region-abandoned"
   readonly abandonment: Abandonment
 }
-
-export type RiskCommand = ConfirmCopies | AbandonRegion
 
 export type RiskEffect = PutAtRisk | CopiesConfirmed | RegionAbandoned

@@ -1,6 +1,6 @@
 /**
- * Keeps the sequencer from acknowledging anything on the strength of a copy that may be lost [pure]. It is part of
- * decide.ts (docs/internals/decisions/0056).
+ * Keeps the sequencer from acknowledging anything on the strength of a copy that may be lost [pure].
+ * See docs/internals/decisions/0056-lost-copies.md.
  *
  * A duplicate appends nothing, so its acknowledgement vouches for the original's bytes. The sequencer cannot know
  * whether a region is lost, so it requires that the original is as durable as the retry:
@@ -14,16 +14,18 @@
  * (core/produce/retries/retry-review.ts). The agent also checks that its own region still has an original.
  */
 import { type BatchResult } from "../../format/batch-result.ts"
-import { type BatchSummary, type CommitBatches, type TopicPartition } from "../../format/command.ts"
-import { type PartitionRange } from "./format.ts"
 import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
 import { endOffsetOf, originalOffsetsOf } from "../../state/producer-states.ts"
 import { overlaps } from "./segment-risks.ts"
-import { type StateOverlay } from "../../state/state-overlay.ts"
 import { type TransactionalProducer } from "../transactions/transaction-table.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
+import { type SharedOverlay, type SharedView } from "#core/log/features/shared.ts"
+import { type PartitionRange, type TopicPartition } from "#core/log/format/partition.ts"
+import { type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type BatchSummary } from "#core/log/format/run.ts"
+import { soleRegionsOf } from "./sole-copies.ts"
 
 /** Returns the reason why a duplicate must not be acknowledged, or undefined if it may be. */
 export const duplicateRefusal = (
@@ -40,7 +42,7 @@ export const duplicateRefusal = (
   const original = { topicId, partition: index, ...offsets }
   if (overlay.risks.abandoned.lastRangeIn(original) !== undefined) return "outOfOrderSequence"
   const own = retry.kind === "commit-segment" ? (retry.atRiskIn ?? regionOfLocalSet(retry.bucketSet)) : undefined
-  const regions = [...overlay.soleRegionsOf(original), ...soleRegionsInEntry(context, original)]
+  const regions = [...soleRegionsOf(overlay.applied, original), ...soleRegionsInEntry(context, original)]
   if (regions.every((region) => region === own)) return undefined
   // Older agents do not know the exact result. They also return a retriable error for the other one.
   return hasFeature(overlay, "lostCopies") ? "originalAtRisk" : "snapshotPending"
@@ -60,7 +62,7 @@ const soleRegionsInEntry = ({ effects }: DecideContext, range: PartitionRange): 
   })
 
 /** Returns whether offsets were abandoned between the first and the last record of the open transaction in a partition. */
-export const mayHaveLostRecords = (overlay: StateOverlay, producer: TransactionalProducer): boolean => {
+export const mayHaveLostRecords = (overlay: SharedOverlay, producer: TransactionalProducer): boolean => {
   const { abandoned } = overlay.risks
   if (abandoned.all.length === 0) return false
   return spansOf(overlay, producer).some((span) => abandoned.lastRangeIn(span) !== undefined)
@@ -74,17 +76,25 @@ export const hasUncheckedRecords = (
 ): boolean => {
   const { overlay } = context
   return spansOf(overlay, producer).some((span) => {
-    const unchecked = { ...span, baseOffset: Math.max(span.baseOffset, overlay.endOffsetAt(span, checkedSeq)) }
+    const unchecked = { ...span, baseOffset: Math.max(span.baseOffset, endOffsetAt(overlay.applied, span, checkedSeq)) }
     if (unchecked.baseOffset >= unchecked.nextOffset) return false
-    return overlay.soleRegionsOf(unchecked).length + soleRegionsInEntry(context, unchecked).length > 0
+    return soleRegionsOf(overlay.applied, unchecked).length + soleRegionsInEntry(context, unchecked).length > 0
   })
 }
 
 /** Returns the offsets from the first to the last record of the open transaction, for each partition. */
-const spansOf = (overlay: StateOverlay, { producerId, open }: TransactionalProducer): ReadonlyArray<PartitionRange> =>
+const spansOf = (overlay: SharedOverlay, { producerId, open }: TransactionalProducer): ReadonlyArray<PartitionRange> =>
   (open?.partitions() ?? []).flatMap((place) => {
     const partition = overlay.storedPartition(place.topicId, place.partition)
     const baseOffset = partition?.transactionStartOf(producerId)
     const nextOffset = endOffsetOf(partition?.producer(producerId))
     return baseOffset === undefined ? [] : [{ ...place, baseOffset, nextOffset }]
   })
+
+/** Returns the partition's high watermark after an earlier entry, or 0 if the runs in memory do not show it. */
+const endOffsetAt = (state: SharedView, { topicId, partition: index }: TopicPartition, seq: number): number => {
+  const partition = state.storedTopicById(topicId)?.partitions[index]
+  if (partition === undefined || seq < state.indexedSeq) return 0
+  const count = partition.countThrough(seq)
+  return count < partition.runCount ? partition.run(count).baseOffset : partition.highWatermark
+}

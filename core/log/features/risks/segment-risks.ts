@@ -1,22 +1,18 @@
 /** The part of the log state that knows which segments are at risk, and which are abandoned [pure]. See format.ts. */
-import {
-  type Abandonment,
-  type LostRange,
-  type OffsetRange,
-  type PartitionRange,
-  type RiskEffect,
-  type SegmentAtRisk
-} from "./format.ts"
-import { partitionKeyOf, type RewritePlan, spansOf } from "../rewrites/format.ts"
+import { type Abandonment, type LostRange, type PagedRisk, type SegmentAtRisk } from "./format.ts"
+import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
+import { type OffsetRange, partitionKeyOf, type PartitionRange } from "#core/log/format/partition.ts"
 
 /** A partition of the log state, as far as this file needs it. */
 interface Partition {
   readonly topic: { readonly topicId: Uuid }
   readonly partition: number
 }
+
+const keyOf = ({ topic, partition }: Partition): string => partitionKeyOf({ topicId: topic.topicId, partition })
 
 export const overlaps = (left: OffsetRange, right: OffsetRange): boolean =>
   Math.max(left.baseOffset, right.baseOffset) < Math.min(left.nextOffset, right.nextOffset)
@@ -40,7 +36,7 @@ export class Abandoned {
       this.#throughMs.set(set, Math.max(localThroughMs, this.#throughMs.get(set) ?? -1))
       for (const { topicId, ranges } of topics) {
         for (const range of ranges) {
-          const key = `${topicId}/${range.partition}`
+          const key = partitionKeyOf({ topicId, partition: range.partition })
           if (!this.#ranges.has(key)) this.#ranges.set(key, [])
           this.#ranges.get(key)!.push(range)
           if (isJoined) this.#joined.add(range)
@@ -61,13 +57,13 @@ export class Abandoned {
   }
 
   /** Returns whether the partition has lost offsets. It stays true after their runs have been rewritten. */
-  affects({ topic, partition }: Partition): boolean {
-    return this.all.length > 0 && this.#ranges.has(`${topic.topicId}/${partition}`)
+  affects(partition: Partition): boolean {
+    return this.all.length > 0 && this.#ranges.has(keyOf(partition))
   }
 
   /** Returns a recorded range without intact records that contains the offset. */
-  gapAt({ topic, partition }: Partition, offset: number): LostRange | undefined {
-    const ranges = this.#ranges.get(`${topic.topicId}/${partition}`)
+  gapAt(partition: Partition, offset: number): LostRange | undefined {
+    const ranges = this.#ranges.get(keyOf(partition))
     return ranges?.find((range) => range.baseOffset <= offset && offset < range.nextOffset && !this.#joined.has(range))
   }
 
@@ -88,8 +84,8 @@ export class Abandoned {
   }
 
   /** Returns the parts of the recorded ranges that lie within these offsets. */
-  rangesIn({ topic, partition }: Partition, within: OffsetRange): ReadonlyArray<OffsetRange> {
-    return (this.#ranges.get(`${topic.topicId}/${partition}`) ?? [])
+  rangesIn(partition: Partition, within: OffsetRange): ReadonlyArray<OffsetRange> {
+    return (this.#ranges.get(keyOf(partition)) ?? [])
       .filter((range) => overlaps(range, within))
       .map(({ baseOffset, nextOffset }) => ({
         baseOffset: Math.max(baseOffset, within.baseOffset),
@@ -118,17 +114,18 @@ export const coversLostOffsets = (plan: RewritePlan, { topics }: Pick<Abandonmen
     })
   )
 
-export interface SegmentRisks {
-  /** The segments at risk by id, in commit order. */
-  readonly atRisk: Map<Uuid, SegmentAtRisk>
-  abandoned: Abandoned
+export interface RisksView {
+  /** The committed segments that are not known to have a quorum, by id, in commit order. */
+  readonly atRisk: ReadonlyMap<Uuid, SegmentAtRisk>
+  /** The offsets at risk that are in index pages, with at most one range for each partition and region. */
+  readonly pagedRisks: ReadonlyArray<PagedRisk>
+  readonly abandoned: Abandoned
 }
 
-export const applyRiskEffect = (state: SegmentRisks, effect: RiskEffect): void => {
-  if (effect.kind === "segment-at-risk") return void state.atRisk.set(effect.segment.segmentId, effect.segment)
-  const { segmentIds } = effect.kind === "copies-confirmed" ? effect : effect.abandonment
-  for (const segmentId of segmentIds) state.atRisk.delete(segmentId)
-  if (effect.kind === "region-abandoned") state.abandoned = new Abandoned([...state.abandoned.all, effect.abandonment])
+export interface RisksState extends RisksView {
+  readonly atRisk: Map<Uuid, SegmentAtRisk>
+  pagedRisks: ReadonlyArray<PagedRisk>
+  abandoned: Abandoned
 }
 
 /** What would be lost with a region, apart from the topics that are pinned to it. */
@@ -162,7 +159,7 @@ export class RisksOverlay {
   /** Whether a segment is at risk, for the segments whose state the entry has changed. */
   readonly #changed = new Map<Uuid, boolean>()
 
-  constructor({ atRisk, abandoned }: SegmentRisks) {
+  constructor({ atRisk, abandoned }: RisksView) {
     this.#atRisk = atRisk
     this.abandoned = abandoned
   }

@@ -2,7 +2,10 @@
  * The credentials and ACLs in the log state [pure]. They are two key-value tables, which core/security writes and the
  * log treats as opaque. They are not configs, so the config APIs can neither show nor change them.
  */
-import { type SecurityTableName } from "#core/log/format/command.ts"
+
+/** The array index is the stored number, so an index must never be reused. */
+export const SECURITY_TABLES = ["credentials", "acls"] as const
+export type SecurityTableName = (typeof SECURITY_TABLES)[number]
 
 /** A key without a value is deleted. */
 export type SecurityRow = readonly [key: string, value: string | undefined]
@@ -46,7 +49,7 @@ export class SecurityTable implements SecurityTableView {
   }
 }
 
-/** A table as it would be after further changes. See StateOverlay. */
+/** A table as it would be after further changes. See state/base-overlay.ts. */
 export class SecurityTableOverlay {
   count: number
   bytes: number

@@ -1,36 +1,37 @@
 /**
  * Decides the commit of a segment [pure]: it assigns offsets, detects the duplicates of idempotent producers, and
- * admits batches to their transactions. It is part of decide.ts.
+ * admits batches to their transactions.
  */
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../../limits.ts"
 import { type BatchResult, isDuplicate } from "../../format/batch-result.ts"
-import {
-  type BatchSummary,
-  type CommitBatches,
-  type CommitSegment,
-  type ResultOf,
-  type RunSummary
-} from "../../format/command.ts"
-import { type CommitEffect, type CommittedRun, type ExcludedBatch, type SegmentCommitted } from "../../format/effect.ts"
 import { resultsOfRun } from "./run-results.ts"
 import { type PartitionOverlay } from "../../state/partition-overlay.ts"
 import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "../../state/producer-states.ts"
-import { removedAtMsOf } from "../placement/quorum-members.ts"
+import { REGIONS_RESOURCE, removedAtMsOf } from "../placement/quorum-members.ts"
 import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
 import { mayBeUntracked } from "../../state/untracked-producers.ts"
 import { addCarriedSequences, isOvertakenByRetry } from "../offset-maps/carried-sequences.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
 import { duplicateRefusal } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback, mirrorRefusal } from "../ownership/mirror-rules.ts"
 import { isNextCarryStep, takeCarryStep } from "../offset-maps/feature.ts"
 import { transactionalBatchRefusal } from "../transactions/transaction-rules.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
+import { isHeldBackInEntry } from "#core/log/features/snapshots/snapshots.ts"
+import { type BatchSummary, type CommittedRun, type ExcludedBatch, type RunSummary } from "#core/log/format/run.ts"
+import {
+  type CommitBatches,
+  type CommitEffect,
+  type CommitSegment,
+  type CommitSegmentResult,
+  type SegmentCommitted
+} from "./format.ts"
 
 type Exclusion = Omit<ExcludedBatch, "index">
 
-export const commitSegment = (context: DecideContext, command: CommitSegment): ResultOf<CommitSegment> => {
-  const { overlay, effects, databaseMs, entries } = context
-  const first = overlay.segment(command.segmentId, entries)
+export const commitSegment = (context: DecideContext, command: CommitSegment): CommitSegmentResult => {
+  const { overlay, emit, databaseMs } = context
+  const first = firstCommitOf(context, command)
   if (first !== undefined) return resultOfCommit(first)
   // This refusal has no effect, because the same command may be accepted later.
   if (isAheadOfClock(context, command)) return refuseAll(command, "clockAhead")
@@ -47,16 +48,20 @@ export const commitSegment = (context: DecideContext, command: CommitSegment): R
     appendTimeMs: databaseMs,
     runs
   }
-  overlay.addSegment(effect)
-  effects.push(effect)
+  overlay.commits.add(effect)
+  emit(effect)
   const { atRiskIn: region } = command
   if (region !== undefined && runs.some(({ baseOffset }) => baseOffset >= 0)) {
     overlay.risks.add(segmentId)
     const segment = { segmentId, createdAtMs, bucketSet, segmentBytes, ackedBuckets, region }
-    effects.push({ kind: "segment-at-risk", segment })
+    emit({ kind: "segment-at-risk", segment })
   }
   return resultOfCommit(effect)
 }
+
+/** Returns the effect of an earlier delivery of the command, in this entry or before it. */
+export const firstCommitOf = (context: DecideContext, { segmentId }: CommitBatches): CommitEffect | undefined =>
+  context.overlay.commits.committed.get(segmentId) ?? context.rememberedCommit(segmentId)
 
 /** Decides each batch. The batches of a commit that is too late are all refused. */
 export const decideRuns = (context: DecideContext, command: CommitBatches): ReadonlyArray<CommittedRun> =>
@@ -77,16 +82,17 @@ const hasOutdatedQuorum = ({ overlay, isRecovery }: DecideContext, command: Comm
   command.kind === "commit-segment" &&
   !isRecovery &&
   command.ackedBuckets.some((bucket) => {
-    const removedAtMs = removedAtMsOf(overlay.regionConfigs, bucket, command.bucketSet) ?? Infinity
+    const removedAtMs =
+      removedAtMsOf(overlay.applied.configsOf(REGIONS_RESOURCE), bucket, command.bucketSet) ?? Infinity
     return command.createdAtMs > removedAtMs + logLimits.evacuationNoticeMs
   })
 
-export const resultOfCommit = (effect: CommitEffect): ResultOf<CommitSegment> => ({
+export const resultOfCommit = (effect: CommitEffect): CommitSegmentResult => ({
   runs: effect.runs.map((run) => resultsOfRun(run, effect.appendTimeMs))
 })
 
 /** Returns one of the results that are never stored in a run, for all batches. */
-export const refuseAll = (command: CommitBatches, batchResult: "clockAhead" | "declined"): ResultOf<CommitSegment> => ({
+export const refuseAll = (command: CommitBatches, batchResult: "clockAhead" | "declined"): CommitSegmentResult => ({
   runs: command.runs.map((run) => run.batches.map(() => ({ result: batchResult, baseOffset: -1, appendTimeMs: -1 })))
 })
 
@@ -105,7 +111,7 @@ const decideRun = (context: DecideContext, command: CommitBatches, run: RunSumma
   if (run.carried !== undefined && !isNextCarryStep(overlay, run, run.carried)) return refuseRun(run, "notNext")
   if (isOvertakenByRetry(partition, run)) return refuseRun(run, "notNext")
   const appendTimeMs = run.timestampType === "append" ? databaseMs : -1
-  const moment = { seq: overlay.appliedSeq + 1, atMs: databaseMs }
+  const moment = { seq: overlay.seq, atMs: databaseMs }
   let excluded: Array<ExcludedBatch> | undefined
   for (let index = 0; index < run.batches.length; index += 1) {
     const batch = run.batches[index]!
@@ -142,7 +148,7 @@ const exclusionOf = (
   if (batch.producerId < 0) return omitted?.has(batch) === true ? refusal("duplicateWithoutOffset") : undefined
   const transactionStart = partition.transactionStartOf(batch.producerId)
   if (batch.transaction === undefined) {
-    if (mayBeUntracked(overlay.issuer, (key) => partition.producer(key), batch)) return refusal("unverifiable")
+    if (mayBeUntracked(overlay.applied, (key) => partition.producer(key), batch)) return refusal("unverifiable")
     // A transaction that a mirror has copied does not count, because its producer id is one of the source cluster.
     const isInTransaction =
       transactionStart !== undefined && overlay.transactions.ofProducer(batch.producerId) !== undefined
@@ -152,7 +158,7 @@ const exclusionOf = (
   if (isRecovery) return omitted?.has(batch) === true ? refusal("notInTransaction") : undefined
   const ofTransaction = transactionalBatchRefusal(overlay, run, batch)
   if (ofTransaction !== undefined) return refusal(ofTransaction)
-  if (overlay.isHeldBack(batch.producerId, run.topicId)) return refusal("snapshotPending")
+  if (isHeldBackInEntry(overlay, batch.producerId, run.topicId)) return refusal("snapshotPending")
   const hasOwnEpoch = batch.transaction.kind === "records" && batch.transaction.addsPartition
   const mustBeFirst = hasOwnEpoch || partition.nextOffset === 0
   if (mustBeFirst && batch.baseSequence > 0 && partition.producer(batch.producerId) === undefined) {

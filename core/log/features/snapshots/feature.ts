@@ -1,10 +1,33 @@
-/** Decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
-import { type DeleteSnapshot, type RequestSnapshot, type RequestSnapshotResult, type SnapshotEffect } from "./format.ts"
-import { logLimits } from "../../limits.ts"
-import { type LogState } from "../../state/log-state.ts"
-import { obstaclesOf, waitLeftMs } from "./snapshots.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
+/** Declares and decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
+import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
+import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { list, number, oneOf, record, text, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
+import { resultCodec, type Verdict, verdict } from "#core/log/format/result-bytes.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
+import { isUuid } from "#core/model/uuid.ts"
+import {
+  type DeleteSnapshot,
+  REQUEST_RESULTS,
+  type RequestSnapshot,
+  type RequestSnapshotResult,
+  type SettleSnapshot,
+  type SnapshotEffect,
+  type SnapshotRequest
+} from "./format.ts"
+import {
+  NO_SNAPSHOTS,
+  obstaclesOf,
+  type PendingSnapshot,
+  type Snapshot,
+  Snapshots,
+  type SnapshotsState,
+  waitLeftMs
+} from "./snapshots.ts"
+
+type Context = DecideContext<SnapshotEffect>
 
 /**
  * Takes the pending snapshot if nothing blocks it, or abandons it if its wait is over. It must run before the
@@ -13,17 +36,18 @@ import { hasFeature } from "#core/log/format/format-level.ts"
  * A batch that was held back is retried, which causes an entry. Producers are therefore released on time even if the
  * agent that requested the snapshot, or the sequencer that accepted the request, has crashed.
  */
-export const settlePendingSnapshot = (context: DecideContext, state: LogState): void => {
+const settlePendingSnapshot = (context: Context): void => {
+  const state = context.overlay.applied
   const { pending } = state.snapshots
   if (pending === undefined) return
   const { databaseMs } = context
-  if (obstaclesOf(state) === undefined) emit(context, { kind: "snapshot-taken", atMs: databaseMs })
+  if (obstaclesOf(state) === undefined) emitChange(context, { kind: "snapshot-taken", atMs: databaseMs })
   else if (waitLeftMs(pending, databaseMs) <= 0) {
-    emit(context, { kind: "snapshot-removed", snapshotId: pending.snapshotId })
+    emitChange(context, { kind: "snapshot-removed", snapshotId: pending.snapshotId })
   }
 }
 
-export const requestSnapshot = (context: DecideContext, command: RequestSnapshot): RequestSnapshotResult => {
+const requestSnapshot = (context: Context, command: RequestSnapshot): RequestSnapshotResult => {
   const { overlay, databaseMs } = context
   const { name, ttlMs, waitMs, topics } = command
   const { snapshots } = overlay
@@ -40,17 +64,171 @@ export const requestSnapshot = (context: DecideContext, command: RequestSnapshot
   }
   const isFull = snapshots.taken.length >= logLimits.snapshotsMax || partitionCount > logLimits.snapshotPartitionsMax
   if (isFull) return { result: "full", snapshotId: 0 }
-  emit(context, { kind: "snapshot-requested", name, ttlMs, waitMs, topics, requestedAtMs: databaseMs })
-  return { result: "requested", snapshotId: overlay.appliedSeq + 1 }
+  emitChange(context, { kind: "snapshot-requested", name, ttlMs, waitMs, topics, requestedAtMs: databaseMs })
+  return { result: "requested", snapshotId: overlay.seq }
 }
 
-export const deleteSnapshot = (context: DecideContext, { snapshotId }: DeleteSnapshot): { readonly result: "done" } => {
-  const exists = context.overlay.snapshots.taken.some((snapshot) => snapshot.snapshotId === snapshotId)
-  if (exists) emit(context, { kind: "snapshot-removed", snapshotId })
-  return { result: "done" }
+const emitChange = ({ overlay, emit }: Context, effect: SnapshotEffect): void => {
+  changeOverlay(overlay, effect)
+  emit(effect)
 }
 
-const emit = ({ overlay, effects }: DecideContext, effect: SnapshotEffect): void => {
-  overlay.changeSnapshots(effect)
-  effects.push(effect)
+const changeOverlay = (overlay: SharedOverlay, effect: SnapshotEffect): void => {
+  overlay.snapshots = overlay.snapshots.after(effect, overlay.seq, overlay.applied)
+}
+
+const apply = (state: SharedState, effect: SnapshotEffect): void => {
+  state.snapshots = state.snapshots.after(effect, state.seq, state)
+}
+
+/** Throws AssertionFailed unless the request is well formed. */
+const assertSnapshotRequest = ({ name, ttlMs, waitMs, topics }: SnapshotRequest): void => {
+  assert(name.length >= 1 && name.length <= logLimits.snapshotNameLengthMax, "a snapshot needs a name")
+  assertCount(ttlMs, "ttlMs")
+  assertCount(waitMs, "waitMs")
+  assert(
+    ttlMs <= logLimits.snapshotTtlMsMax && waitMs <= logLimits.snapshotWaitMsMax,
+    "a snapshot's times are too long"
+  )
+  const distinct = new Set(topics.map(({ topicId }) => topicId))
+  assert(topics.length > 0 && distinct.size === topics.length, "a snapshot needs distinct topics")
+  for (const { topicId, startOffsets } of topics) {
+    assert(isUuid(topicId), "topicId must be a UUID")
+    for (const offset of startOffsets) assertCount(offset, "startOffsets")
+  }
+}
+
+const snapshotIdField = number("snapshot id")
+const offsetsField = list("snapshot's offsets", 1, number("snapshot's offset"))
+
+const request = {
+  name: text("snapshot's name"),
+  ttlMs: number("snapshot's time to live"),
+  waitMs: number("snapshot's wait"),
+  topics: list("snapshot's topics", 17, record({ topicId: uuid("snapshot's topic"), startOffsets: offsetsField }))
+}
+const requested = { ...request, requestedAtMs: number("time of a snapshot's request") }
+
+const topicField = record({ topicId: uuid("snapshot's topic"), startOffsets: offsetsField, endOffsets: offsetsField })
+
+const TAKEN_SNAPSHOTS: Section<Snapshot, SnapshotsState> = {
+  tag: 7,
+  items: list(
+    "snapshots",
+    5,
+    record<Omit<Snapshot, "mirrorTopicIds">>({
+      snapshotId: snapshotIdField,
+      name: request.name,
+      takenAtMs: number("snapshot's time"),
+      expiresAtMs: number("snapshot's expiry"),
+      topics: list("snapshot's topics", 18, topicField)
+    })
+  ),
+  capture: ({ snapshots }) => snapshots.taken,
+  restore: (state, taken) => {
+    state.snapshots = new Snapshots(taken, state.snapshots.pending)
+  }
+}
+
+const PENDING_SNAPSHOT: Section<PendingSnapshot, SnapshotsState> = {
+  tag: 8,
+  items: list("pending snapshots", 6, record<PendingSnapshot>({ snapshotId: snapshotIdField, ...requested })),
+  capture: ({ snapshots: { pending } }) => (pending === undefined ? [] : [pending]),
+  restore: (state, [pending]) => {
+    state.snapshots = new Snapshots(state.snapshots.taken, pending)
+  }
+}
+
+/** It is empty below format level 6. It adds to the taken snapshots, whose section is restored first. */
+const SNAPSHOT_MIRRORS: Section<Required<Pick<Snapshot, "snapshotId" | "mirrorTopicIds">>, SnapshotsState> = {
+  tag: 20,
+  items: list(
+    "snapshots of mirror topics",
+    18,
+    record({ snapshotId: snapshotIdField, mirrorTopicIds: list("mirror topics", 16, uuid("snapshot's topic")) })
+  ),
+  capture: ({ snapshots }) =>
+    snapshots.taken.flatMap(({ snapshotId, mirrorTopicIds }) =>
+      mirrorTopicIds === undefined ? [] : [{ snapshotId, mirrorTopicIds }]
+    ),
+  restore: (state, items) => {
+    const byId = new Map(items.map((item) => [item.snapshotId, item]))
+    const taken = state.snapshots.taken.map((snapshot) => ({ ...snapshot, ...byId.get(snapshot.snapshotId) }))
+    state.snapshots = new Snapshots(taken, state.snapshots.pending)
+  }
+}
+
+const level = FEATURE_LEVELS.snapshots
+
+export const SNAPSHOTS: LogFeature<{
+  commands:
+    | Sent<RequestSnapshot, RequestSnapshotResult>
+    | Sent<SettleSnapshot, Verdict<"done">>
+    | Sent<DeleteSnapshot, Verdict<"done">>
+  effects: SnapshotEffect
+  state: SnapshotsState
+  overlay: SnapshotsState
+}> = {
+  commands: {
+    "request-snapshot": {
+      number: 47,
+      fields: record(request),
+      result: resultCodec(record({ result: oneOf("result", REQUEST_RESULTS), snapshotId: snapshotIdField })),
+      check: assertSnapshotRequest,
+      bytesMax: ({ name, topics }) =>
+        topics.reduce((bytes, { startOffsets }) => bytes + 24 + 8 * startOffsets.length, 64 + 3 * name.length),
+      decide: requestSnapshot
+    },
+    "settle-snapshot": {
+      number: 48,
+      fields: record({}),
+      result: verdict("done"),
+      check: nothingToCheck,
+      bytesMax: smallEffect,
+      decide: () => ({ result: "done" })
+    },
+    "delete-snapshot": {
+      number: 49,
+      fields: record({ snapshotId: snapshotIdField }),
+      result: verdict("done"),
+      check: ({ snapshotId }) => assertCount(snapshotId, "snapshotId"),
+      bytesMax: smallEffect,
+      decide: (context, { snapshotId }) => {
+        const exists = context.overlay.snapshots.taken.some((snapshot) => snapshot.snapshotId === snapshotId)
+        if (exists) emitChange(context, { kind: "snapshot-removed", snapshotId })
+        return { result: "done" }
+      }
+    }
+  },
+  effects: {
+    "snapshot-requested": {
+      number: 47,
+      level,
+      fields: record(requested),
+      check: (overlay, effect) => {
+        for (const { topicId } of effect.topics)
+          assert(overlay.topic(topicId) !== undefined, `topic ${topicId} of a snapshot does not exist`)
+        changeOverlay(overlay, effect)
+      },
+      apply
+    },
+    "snapshot-taken": {
+      number: 48,
+      level,
+      fields: record({ atMs: number("snapshot's time") }),
+      check: changeOverlay,
+      apply
+    },
+    "snapshot-removed": {
+      number: 49,
+      level,
+      fields: record({ snapshotId: snapshotIdField }),
+      check: changeOverlay,
+      apply
+    }
+  },
+  beforeCommands: settlePendingSnapshot,
+  createState: () => ({ snapshots: NO_SNAPSHOTS }),
+  createOverlay: ({ snapshots }) => ({ snapshots }),
+  sections: [TAKEN_SNAPSHOTS, PENDING_SNAPSHOT, SNAPSHOT_MIRRORS]
 }

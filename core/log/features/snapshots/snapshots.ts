@@ -18,10 +18,11 @@ import { type SnapshotEffect, type SnapshotRequested } from "./format.ts"
 import { topicIdsOf } from "../rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type LogState } from "../../state/log-state.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
 import { lastStableOffsetOf } from "../../state/transaction-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type RewritesState } from "#core/log/features/rewrites/rewrites.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
 
 export interface SnapshotTopic {
   readonly topicId: Uuid
@@ -92,7 +93,7 @@ export class Snapshots {
   }
 
   /** Returns the snapshots after an effect of entry `seq`. Throws if the effect does not fit them. */
-  after(effect: SnapshotEffect, seq: number, state: Pick<LogState, "topicById" | "formatLevel">): Snapshots {
+  after(effect: SnapshotEffect, seq: number, state: Pick<BaseView, "topicById" | "formatLevel">): Snapshots {
     const { taken, pending } = this
     switch (effect.kind) {
       case "snapshot-requested": {
@@ -113,11 +114,18 @@ export class Snapshots {
 
 export const NO_SNAPSHOTS = new Snapshots([], undefined)
 
+export interface SnapshotsState {
+  /** The snapshots that users have created. The object is replaced, never modified. */
+  snapshots: Snapshots
+}
+
+type State = BaseView & Readonly<SnapshotsState & RewritesState>
+
 export const partitionCountOf = ({ topics }: Snapshot): number =>
   topics.reduce((sum, { endOffsets }) => sum + endOffsets.length, 0)
 
 /** The last stable offset is the high watermark, except in a mirror topic, whose transactions cannot be held back. */
-const take = (state: Pick<LogState, "topicById" | "formatLevel">, pending: PendingSnapshot, atMs: number): Snapshot => {
+const take = (state: Pick<BaseView, "topicById" | "formatLevel">, pending: PendingSnapshot, atMs: number): Snapshot => {
   const topics = pending.topics.map(({ topicId, startOffsets: requested }) => {
     const { partitions } = state.topicById(topicId)!
     const endOffsets = partitions.map(lastStableOffsetOf)
@@ -145,14 +153,14 @@ export interface Obstacles {
 const lastFound = new WeakMap<Snapshots, { readonly seq: number; readonly obstacles: Obstacles | undefined }>()
 
 /** Returns the obstacles to the pending snapshot, or undefined if there are none or no snapshot is pending. */
-export const obstaclesOf = (state: LogState): Obstacles | undefined => {
+export const obstaclesOf = (state: State): Obstacles | undefined => {
   const { snapshots, seq } = state
   if (snapshots.pending === undefined) return undefined
   if (lastFound.get(snapshots)?.seq !== seq) lastFound.set(snapshots, { seq, obstacles: findObstacles(state) })
   return lastFound.get(snapshots)!.obstacles
 }
 
-const findObstacles = (state: LogState): Obstacles | undefined => {
+const findObstacles = (state: State): Obstacles | undefined => {
   const { snapshots, rewrites } = state
   const producerIds = new Set<number>()
   for (const { topicId } of snapshots.pending!.topics) {
@@ -171,8 +179,15 @@ const findObstacles = (state: LogState): Obstacles | undefined => {
  * Returns whether the pending snapshot holds back this producer's transactional batches for the topic. A transaction
  * that is an obstacle itself must be able to finish, so it may write to all topics.
  */
-export const isHeldBack = (state: LogState, producerId: number, topicId: Uuid): boolean =>
+export const isHeldBack = (state: State, producerId: number, topicId: Uuid): boolean =>
   state.snapshots.isPendingFor(topicId) && obstaclesOf(state)?.producerIds.has(producerId) === false
+
+/** Works like `isHeldBack` for the entry that is being decided, which may have settled the pending snapshot. */
+export const isHeldBackInEntry = (
+  { snapshots, applied }: SnapshotsState & { readonly applied: State },
+  producerId: number,
+  topicId: Uuid
+): boolean => snapshots.pending === applied.snapshots.pending && isHeldBack(applied, producerId, topicId)
 
 /**
  * Returns how much longer the snapshot may stay pending. A clock that has been set back also uses up the wait, so that

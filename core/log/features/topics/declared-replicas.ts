@@ -6,8 +6,8 @@
  *
  *     resource `replicas/TOPIC_ID`   key `3,1,2` (node ids, in order)   value `0,3,6` (partitions)
  */
-import { type ConfigResource } from "../../format/command.ts"
-import { type LogState } from "../../state/log-state.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
 
 type Configs = ReadonlyMap<string, string>
 /** The node ids of each partition. */
@@ -18,10 +18,10 @@ const PREFIX = "replicas/"
 export const assignmentResourceOf = (topicId: string): ConfigResource => ({ type: "broker", name: PREFIX + topicId })
 
 /** Returns the ids of the topics that have an assignment, oldest first. Some of these topics may not exist. */
-export const assignedTopicIds = (state: Pick<LogState, "configured">): ReadonlyArray<string> =>
+export const assignedTopicIds = (state: Pick<BaseView, "configured">): ReadonlyArray<string> =>
   state.configured("broker").flatMap(({ name }) => (name.startsWith(PREFIX) ? [name.slice(PREFIX.length)] : []))
 
-export const assignmentOf = (state: Pick<LogState, "configsOf">, topicId: string): Assignment =>
+export const assignmentOf = (state: Pick<BaseView, "configsOf">, topicId: string): Assignment =>
   decodeAssignment(state.configsOf(assignmentResourceOf(topicId)))
 
 /** The log state replaces a resource's configs instead of modifying them, so each map has to be decoded only once. */

@@ -10,14 +10,9 @@
  * recognized by its `seenSeq`.
  */
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type Uuid } from "#core/model/uuid.ts"
-
-export type TransactionOutcome = "committed" | "aborted"
-
-export interface ProducerIdentity {
-  readonly producerId: number
-  readonly producerEpoch: number
-}
+import { type Field, number, numberOrNone, oneOf, record, text } from "#core/log/format/field.ts"
+import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 
 export const isSameIdentity = (known: ProducerIdentity | undefined, given: ProducerIdentity): boolean =>
   known?.producerId === given.producerId && known.producerEpoch === given.producerEpoch
@@ -25,39 +20,6 @@ export const isSameIdentity = (known: ProducerIdentity | undefined, given: Produ
 /** Returns whether the log can store the identity. A client may send any numbers. */
 export const isValidIdentity = ({ producerId, producerEpoch }: ProducerIdentity): boolean =>
   producerId >= 0 && producerId < Number.MAX_SAFE_INTEGER && producerEpoch >= 0
-
-/** Identifies a partition, or a group's committed offset for that partition. */
-export interface TopicPartition {
-  readonly topicId: Uuid
-  readonly partition: number
-}
-
-export interface OffsetToCommit extends TopicPartition {
-  /** The offset to commit, which is at least -1. */
-  readonly offset: number
-  /** The leader epoch, or -1 if it is unknown. */
-  readonly leaderEpoch: number
-  readonly metadata: string
-  /**
-   * The expiry time, or -1 to use the group's retention. This field also holds the marker of a mirrored offset
-   * (core/model/copied-offset.ts).
-   */
-  readonly expiresAtMs: number
-}
-
-interface Dated {
-  /**
-   * The seq up to which the request is known to be current (core/agent/late-requests). If the producer's last
-   * transaction ended later, the request may belong to that transaction, so it must not affect the next one.
-   */
-  readonly seenSeq: number
-}
-
-/** The part that a batch plays in a transaction. */
-export type TransactionRole =
-  /** In protocol 2, a batch adds its partition to the transaction. In protocol 1, the partition must be added first. */
-  | (Dated & { readonly kind: "records"; readonly addsPartition: boolean })
-  | { readonly kind: "marker"; readonly outcome: TransactionOutcome }
 
 /** A request about the current transaction of one producer. */
 export interface TransactionRequest extends ProducerIdentity, Dated {
@@ -229,3 +191,19 @@ export interface TransactionalIdsExpired {
 }
 
 export type TransactionEffect = ProducerInitialized | TransactionExtended | TransactionEnded | TransactionalIdsExpired
+
+export const outcomeField: Field<TransactionOutcome> = oneOf("transaction's outcome", ["committed", "aborted"])
+
+export const identityField: Field<ProducerIdentity> = record({
+  producerId: number("producer id"),
+  producerEpoch: number("producer epoch")
+})
+
+/** The fields of an offset, except for its topic. */
+export const OFFSET_FIELDS = {
+  partition: number("partition"),
+  offset: numberOrNone("staged offset"),
+  leaderEpoch: numberOrNone("staged offset's leader epoch"),
+  metadata: text("staged offset's metadata"),
+  expiresAtMs: numberOrNone("staged offset's expiry")
+}

@@ -1,7 +1,6 @@
 /** The partitions and staged offsets of one open transaction [pure]. Only transaction-table.ts modifies it. */
 import { type Uuid } from "#core/model/uuid.ts"
-import { partitionKeyOf } from "../rewrites/format.ts"
-import { type OffsetToCommit, type TopicPartition } from "./format.ts"
+import { type OffsetToCommit, partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 
 /** The estimated memory use of the parts of a transaction. The limits on open transactions count these sizes. */
 export const PARTITION_BYTES = 48

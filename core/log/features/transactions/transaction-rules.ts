@@ -1,5 +1,5 @@
 /**
- * Decides the commands of transactions, and whether a batch may join one [pure]. It is part of decide.ts.
+ * Decides the commands of transactions, and whether a batch may join one [pure].
  *
  * The rules are those of Kafka's transaction coordinator, without its prepare states:
  *
@@ -18,74 +18,74 @@
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { logLimits } from "../../limits.ts"
 import { type BatchResult } from "../../format/batch-result.ts"
-import { type BatchSummary } from "../../format/command.ts"
 import {
   type AbortTransaction,
+  type EndRecoveredTransaction,
   type EndTransaction,
   type ExpireTransactionalIds,
   type ExtendTransaction,
   type InitProducer,
   isSameIdentity,
   NO_PRODUCER,
-  type ProducerIdentity,
   type StageOffsets,
-  type TopicPartition,
-  type TransactionCommand,
   type TransactionEffect,
+  type TransactionEnded,
   type TransactionExtended,
-  type TransactionOutcome,
   type TransactionRequest,
   type TransactionResult,
   type WriteAbortMarker
 } from "./format.ts"
-import { applyTransactionEffect } from "../../state/apply-transaction.ts"
 import { bytesOfGroup, bytesOfOffset, PARTITION_BYTES } from "./open-transaction.ts"
-import { type StateOverlay } from "../../state/state-overlay.ts"
-import { bytesOfTransactionalId, type TransactionalProducer, type TransactionTableView } from "./transaction-table.ts"
-import { type DecideContext } from "../../sequencer/decide-context.ts"
+import {
+  applyEnd,
+  bytesOfTransactionalId,
+  type TransactionalProducer,
+  type TransactionTableView
+} from "./transaction-table.ts"
 import { hasRoomForOffsets } from "../groups/group-limits.ts"
-import { hasRoomForMarkers, writeMarkers } from "../inline/feature.ts"
 import { hasUncheckedRecords, mayHaveLostRecords } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback } from "../ownership/mirror-rules.ts"
 import { allocateProducerIds } from "../producers/feature.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type DecideContext } from "#core/log/features/feature.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import {
+  type BatchSummary,
+  type CommittedRun,
+  type ProducerIdentity,
+  type TransactionOutcome
+} from "#core/log/format/run.ts"
+import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { transactionRangeOf } from "#core/log/state/producer-states.ts"
+import { assert } from "#core/model/assert.ts"
+import { crc32c } from "#core/records/crc32c.ts"
+import { buildMarker, markReplicated, writeSequenceRange } from "#core/records/transaction-marker.ts"
+import { mayBeEvicted } from "./evicted-producers.ts"
 
 type Refusal = Exclude<TransactionResult["result"], "done">
 
 /** The identity that the producer must use from now on, or the reason why the command is refused. */
 type Decision = ProducerIdentity | Refusal
 
-export const decideTransaction = (context: DecideContext, command: TransactionCommand): TransactionResult => {
-  const decision = hasFeature(context.overlay, "transactions") ? decideKind(context, command) : "too-early"
-  if (typeof decision === "string") return { result: decision, ...NO_PRODUCER }
-  return { result: "done", producerId: decision.producerId, producerEpoch: decision.producerEpoch }
-}
+type Context = DecideContext<TransactionEffect>
 
-const decideKind = (context: DecideContext, command: TransactionCommand): Decision => {
-  switch (command.kind) {
-    case "init-producer":
-      return initProducer(context, command)
-    case "extend-transaction":
-      return extendTransaction(context, command)
-    case "stage-offsets":
-      return stageOffsets(context, command)
-    case "end-transaction":
-      return endTransaction(context, command)
-    case "abort-transaction":
-      return abortTransaction(context, command)
-    case "write-abort-marker":
-      return writeAbortMarker(context, command)
-    case "expire-transactional-ids":
-      return expireTransactionalIds(context, command)
+/** Turns one of the rules below into the `decide` of its command. */
+export const decideBy =
+  <Command>(rule: (context: Context, command: Command) => Decision) =>
+  (context: Context, command: Command): TransactionResult => {
+    const decision = hasFeature(context.overlay, "transactions") ? rule(context, command) : "too-early"
+    if (typeof decision === "string") return { result: decision, ...NO_PRODUCER }
+    return { result: "done", producerId: decision.producerId, producerEpoch: decision.producerEpoch }
   }
-}
 
 /**
  * Returns the reason why a transactional batch may not join its producer's transaction, or undefined if it may. The
  * batch's sequence is checked separately.
  */
 export const transactionalBatchRefusal = (
-  overlay: StateOverlay,
+  overlay: SharedOverlay,
   place: TopicPartition,
   { transaction: role, ...batch }: BatchSummary
 ): Exclude<BatchResult, "accepted"> | undefined => {
@@ -100,7 +100,7 @@ export const transactionalBatchRefusal = (
   return hasRoom(overlay, producer, 1, 0) ? undefined : "transactionTooLarge"
 }
 
-const initProducer = (context: DecideContext, command: InitProducer): Decision => {
+export const initProducer = (context: Context, command: InitProducer): Decision => {
   const { transactionalId, current, seenSeq } = command
   const known = context.overlay.transactions.get(transactionalId)
   if (known === undefined) return createProducer(context, command)
@@ -120,10 +120,10 @@ const initProducer = (context: DecideContext, command: InitProducer): Decision =
   return initialize(context, command, current === undefined ? nextIdentity(context, aborted) : aborted, current)
 }
 
-const createProducer = (context: DecideContext, command: InitProducer): Decision => {
+const createProducer = (context: Context, command: InitProducer): Decision => {
   const { overlay } = context
   const { current } = command
-  if (current !== undefined && overlay.mayBeEvicted(current.producerId)) return "fenced"
+  if (current !== undefined && mayBeEvicted(overlay.applied, current.producerId)) return "fenced"
   if (!hasRoomForId(overlay, command)) return "too-many-ids"
   // A producer whose transactional id has expired may retry with its old identity, unless that producer id belongs to
   // another transactional id or could do so later.
@@ -135,17 +135,20 @@ const createProducer = (context: DecideContext, command: InitProducer): Decision
 }
 
 const initialize = (
-  context: DecideContext,
+  context: Context,
   { transactionalId, owner, timeoutMs }: InitProducer,
   { producerId, producerEpoch }: ProducerIdentity,
   previous: ProducerIdentity | undefined
 ): ProducerIdentity => {
-  const [identity, atMs] = [{ producerId, producerEpoch }, context.databaseMs]
-  emit(context, { kind: "producer-initialized", transactionalId, owner, timeoutMs, identity, previous, atMs })
+  const { overlay, emit, databaseMs: atMs } = context
+  const identity = { producerId, producerEpoch }
+  const effect = { kind: "producer-initialized", transactionalId, owner, timeoutMs, identity, previous, atMs } as const
+  overlay.transactions.initialize(effect, overlay.seq)
+  emit(effect)
   return identity
 }
 
-const extendTransaction = (context: DecideContext, command: ExtendTransaction): Decision => {
+export const extendTransaction = (context: Context, command: ExtendTransaction): Decision => {
   const { overlay } = context
   const producer = currentProducer(overlay.transactions, command)
   if (typeof producer === "string") return producer
@@ -171,7 +174,7 @@ export const stagingProducer = (
   return request.addsGroup || producer.open?.hasGroup(request.groupId) === true ? producer : "invalid-state"
 }
 
-const stageOffsets = (context: DecideContext, command: StageOffsets): Decision => {
+export const stageOffsets = (context: Context, command: StageOffsets): Decision => {
   const { groupId, offsets, seenSeq } = command
   const producer = stagingProducer(context.overlay.transactions, command)
   if (typeof producer === "string") return producer
@@ -189,7 +192,7 @@ const stageOffsets = (context: DecideContext, command: StageOffsets): Decision =
 }
 
 const extend = (
-  context: DecideContext,
+  context: Context,
   producer: TransactionalProducer,
   { partitions, groups }: Pick<TransactionExtended, "partitions" | "groups">
 ): Decision => {
@@ -205,11 +208,13 @@ const extend = (
   }
   if (!hasRoom(context.overlay, producer, partitions.length, groupBytes)) return "too-large"
   const { producerId } = producer
-  emit(context, { kind: "transaction-extended", producerId, partitions, groups, atMs: context.databaseMs })
+  const effect = { kind: "transaction-extended", producerId, partitions, groups, atMs: context.databaseMs } as const
+  context.overlay.transactions.extend(effect, context.overlay.seq)
+  context.emit(effect)
   return producer
 }
 
-const endTransaction = (context: DecideContext, command: EndTransaction): Decision => {
+export const endTransaction = (context: Context, command: EndTransaction): Decision => {
   const { transactionalId, outcome, bumpsEpoch } = command
   const known = context.overlay.transactions.get(transactionalId)
   if (bumpsEpoch && known !== undefined && isSameIdentity(known.previous, command)) {
@@ -234,7 +239,7 @@ const endTransaction = (context: DecideContext, command: EndTransaction): Decisi
   return producer.open === undefined && outcome === "committed" ? "invalid-state" : end(context, producer, command)
 }
 
-const abortTransaction = (context: DecideContext, command: AbortTransaction): Decision => {
+export const abortTransaction = (context: Context, command: AbortTransaction): Decision => {
   const producer = currentProducer(context.overlay.transactions, command)
   if (typeof producer === "string") return producer
   if (isStale(producer, command)) return "stale"
@@ -243,7 +248,7 @@ const abortTransaction = (context: DecideContext, command: AbortTransaction): De
     : end(context, producer, { outcome: "aborted", bumpsEpoch: true })
 }
 
-const writeAbortMarker = (context: DecideContext, command: WriteAbortMarker): Decision => {
+export const writeAbortMarker = (context: Context, command: WriteAbortMarker): Decision => {
   const { overlay } = context
   const { producerId, producerEpoch, topicId, partition: index } = command
   const partition = overlay.topic(topicId)?.partition(index)
@@ -265,19 +270,20 @@ const writeAbortMarker = (context: DecideContext, command: WriteAbortMarker): De
   return command
 }
 
-const expireTransactionalIds = (context: DecideContext, command: ExpireTransactionalIds): Decision => {
+export const expireTransactionalIds = (context: Context, command: ExpireTransactionalIds): Decision => {
   const transactionalIds = [...new Set(command.transactionalIds)].filter((transactionalId) => {
     const known = context.overlay.transactions.get(transactionalId)
     if (known === undefined || known.open !== undefined) return false
     return Math.max(known.initializedSeq, known.endedSeq) <= command.seenSeq
   })
-  if (transactionalIds.length > 0) emit(context, { kind: "transactional-ids-expired", transactionalIds })
+  for (const transactionalId of transactionalIds) context.overlay.transactions.expire(transactionalId)
+  if (transactionalIds.length > 0) context.emit({ kind: "transactional-ids-expired", transactionalIds })
   return NO_PRODUCER
 }
 
 /** Writes the transaction's markers and ends it. If the epoch is bumped, the markers carry the bumped epoch. */
 const end = (
-  context: DecideContext,
+  context: Context,
   producer: TransactionalProducer,
   { outcome, bumpsEpoch }: { readonly outcome: TransactionOutcome; readonly bumpsEpoch: boolean }
 ): Decision => {
@@ -286,8 +292,82 @@ const end = (
   const marker = { outcome, producerId, producerEpoch: producerEpoch + (bumpsEpoch ? 1 : 0) }
   writeMarkers(context, marker, open?.partitions() ?? [])
   const next = bumpsEpoch ? nextIdentity(context, producer) : undefined
-  emit(context, { kind: "transaction-ended", producerId, outcome, next, atMs: context.databaseMs })
+  emitEnd(context, { producerId, outcome, next })
   return next ?? producer
+}
+
+const emitEnd = ({ overlay, emit, databaseMs }: Context, end: Omit<TransactionEnded, "kind" | "atMs">): void => {
+  const effect = { kind: "transaction-ended", ...end, atMs: databaseMs } as const
+  applyEnd(overlay, effect, overlay.seq)
+  emit(effect)
+}
+
+export const endRecoveredTransaction = (context: Context, command: EndRecoveredTransaction): TransactionResult => {
+  const { producerId, producerEpoch } = command
+  assert(context.isRecovery, "only a recovery may end a transaction without its transactional id")
+  writeMarkers(context, command, command.partitions)
+  const producer = context.overlay.transactions.ofProducer(producerId)
+  if (producer?.producerId === producerId && producer.open !== undefined) {
+    emitEnd(context, { producerId, outcome: command.commitsOffsets ? "committed" : "aborted", next: undefined })
+  }
+  return { result: "done", producerId, producerEpoch }
+}
+
+interface Marker extends ProducerIdentity {
+  readonly outcome: TransactionOutcome
+  /** The default is the database's time. */
+  readonly timestampMs?: number
+}
+
+/** Returns whether this entry, and the memory for inline runs, have room for this many more markers. */
+export const hasRoomForMarkers = ({ overlay: { inline } }: DecideContext, count: number): boolean =>
+  count === 0 ||
+  (inline.markerCount + count <= logLimits.markersPerEntry && inline.unwrittenBytes < logLimits.unpackedBytesMax)
+
+/**
+ * Appends the marker to each partition, as one `runs-inlined` effect. A deleted topic that can still be restored gets
+ * the marker too, so that a restore brings back the transaction's real outcome.
+ *
+ * Each stored marker states the sequences of the transaction's batches, from which a recovery restores the transaction.
+ * A recovery's own abort markers state none, because they do not show how the transaction really ended.
+ */
+export const writeMarkers = (context: DecideContext, marker: Marker, places: ReadonlyArray<TopicPartition>): void => {
+  const { overlay, databaseMs } = context
+  const { producerId, producerEpoch, outcome, timestampMs = databaseMs } = marker
+  const template = buildMarker({ producerId, producerEpoch, outcome, timestampMs })
+  const hasRanges = !context.isRecovery || outcome === "committed"
+  const transaction = { kind: "marker", outcome } as const
+  const batches: ReadonlyArray<BatchSummary> = [
+    { offsetCount: 1, maxTimestampMs: timestampMs, producerId, producerEpoch, baseSequence: -1, transaction }
+  ]
+  const bytes = Buffer.alloc(places.length * template.length)
+  const runs: Array<CommittedRun> = []
+  for (const { topicId, partition: index } of places) {
+    const partition = overlay.storedPartition(topicId, index)
+    // A marker would shift the offsets of a mirror topic, which must equal those of its source.
+    if (partition === undefined || overlay.isMirrored(topicId)) continue
+    const byteOffset = runs.length * template.length
+    const stored = bytes.subarray(byteOffset, byteOffset + template.length)
+    const baseOffset = partition.nextOffset
+    template.copy(stored)
+    const startOffset = partition.transactionStartOf(producerId)
+    const hasRange = hasRanges && startOffset !== undefined
+    writeSequenceRange(stored, hasRange ? transactionRangeOf(partition.producer(producerId)) : undefined)
+    if (hasRange && outcome === "committed" && hasFeature(overlay, "lostCopies")) {
+      const range = { topicId, partition: index, baseOffset: startOffset, nextOffset: baseOffset }
+      // The log state no longer shows where deleted batches were stored.
+      if (startOffset >= partition.logStartOffset && soleRegionsOf(overlay.applied, range).length === 0)
+        markReplicated(stored)
+    }
+    partition.addMarker(marker)
+    const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
+    runs.push({ ...place, timestampType: "create", batches, baseOffset, excluded: [] })
+  }
+  if (runs.length === 0) return
+  const used = bytes.subarray(0, runs.length * template.length)
+  overlay.inline.markerCount += runs.length
+  overlay.inline.addBytes(used.length)
+  context.emit({ kind: "runs-inlined", appendTimeMs: databaseMs, bytes: used, runs })
 }
 
 /** Returns the producer of the request's transactional id, if the request has that producer's current identity. */
@@ -314,18 +394,19 @@ export const isOfEarlierTransaction = (
 ): boolean => producer.isEpochReused && isStale(producer, request)
 
 /** Bumps the epoch. A producer whose epochs are exhausted continues with a new producer id. */
-const nextIdentity = (context: DecideContext, { producerId, producerEpoch }: ProducerIdentity): ProducerIdentity =>
+const nextIdentity = (context: Context, { producerId, producerEpoch }: ProducerIdentity): ProducerIdentity =>
   producerEpoch < logLimits.producerEpochMax ? { producerId, producerEpoch: producerEpoch + 1 } : newIdentity(context)
 
-const newIdentity = (context: DecideContext): ProducerIdentity => ({
+const newIdentity = (context: Context): ProducerIdentity => ({
   producerId: allocateProducerIds(context, 1),
   producerEpoch: 0
 })
 
-const hasRoomForId = (overlay: StateOverlay, { transactionalId, owner }: InitProducer): boolean => {
+const hasRoomForId = (overlay: SharedOverlay, { transactionalId, owner }: InitProducer): boolean => {
   const { transactions } = overlay
   return (
-    transactions.countOf(owner) < principalLimitsOf(overlay.clusterConfigs).transactionalIdsMax(owner) &&
+    transactions.countOf(owner) <
+      principalLimitsOf(overlay.applied.configsOf(ALL_BROKERS)).transactionalIdsMax(owner) &&
     transactions.idBytes + bytesOfTransactionalId(transactionalId) <= logLimits.transactionalIdBytesMax
   )
 }
@@ -334,7 +415,7 @@ const hasRoomForId = (overlay: StateOverlay, { transactionalId, owner }: InitPro
  * Returns whether the producer's transaction may grow by this many partitions, and by `groupBytes` of staged offsets.
  */
 const hasRoom = (
-  { transactions }: StateOverlay,
+  { transactions }: SharedOverlay,
   { open }: TransactionalProducer,
   partitionCount: number,
   groupBytes: number
@@ -345,9 +426,4 @@ const hasRoom = (
     (open?.bytes ?? 0) + bytes <= logLimits.transactionBytesMax &&
     transactions.openBytes + bytes <= logLimits.openTransactionsBytesMax
   )
-}
-
-const emit = ({ overlay, effects }: DecideContext, effect: TransactionEffect): void => {
-  applyTransactionEffect(overlay, effect, overlay.appliedSeq + 1)
-  effects.push(effect)
 }

@@ -1,16 +1,16 @@
 /**
- * Encodes the transactional ids in a checkpoint, from version 8 on [pure]. See checkpoint-body.ts for the notation, and
- * format/transaction-bytes.ts for `x?` and `offset`.
+ * Encodes the transactional ids in a checkpoint, from version 8 on [pure]. See checkpoint/checkpoint-body.ts for the
+ * notation. `x?` is a u8 that is 0, or 1 followed by x.
  *
  *     transactional id  id, producer id, epoch, owner?, timeout ms, previous identity?, open transaction?,
  *                       last outcome?, last started at ms?, epoch reused u8, initialized seq, ended seq, changed at ms
  *     open transaction  started at ms, started seq, [topic id (16 bytes), partition], [group id, [offset, staged seq]]
  */
-import { type EntryReader, type EntryWriter } from "../../format/entry-bytes.ts"
 import { type Field, flag, list, number, optional, record, text, uuid } from "../../format/field.ts"
-import { identityField, OFFSET_FIELDS, outcomeField } from "../../format/transaction-bytes.ts"
 import { OpenTransaction } from "./open-transaction.ts"
-import { type TransactionalProducer } from "./transaction-table.ts"
+import { type TransactionalProducer, type TransactionsState } from "./transaction-table.ts"
+import { identityField, OFFSET_FIELDS, outcomeField } from "./format.ts"
+import { type FixedSection } from "#core/log/features/feature.ts"
 
 const topicId = uuid("transaction's topic")
 
@@ -76,25 +76,27 @@ export const transactionalProducerField: Field<TransactionalProducer> = record({
 const SLICE_IDS = 1_024
 const ID_BYTES_MIN = 13
 
-export function* writeTransactionalIds(
-  writer: EntryWriter,
-  producers: ReadonlyArray<TransactionalProducer>
-): Generator<void, void> {
-  const noTopics = new Map<string, number>()
-  writer.varint(producers.length)
-  for (const [index, producer] of producers.entries()) {
-    transactionalProducerField.write(writer, producer, noTopics)
-    if (index % SLICE_IDS === SLICE_IDS - 1) yield
-  }
-}
-
-export function* readTransactionalIds(reader: EntryReader): Generator<void, ReadonlyArray<TransactionalProducer>> {
-  const byId = new Map<string, TransactionalProducer>()
-  for (let left = reader.count("transactional ids", ID_BYTES_MIN); left > 0; left -= 1) {
-    const producer = transactionalProducerField.read(reader, [])
-    if (byId.has(producer.transactionalId)) reader.fail(`transactional id ${producer.transactionalId} occurs twice`)
-    byId.set(producer.transactionalId, producer)
-    if (left % SLICE_IDS === 0) yield
-  }
-  return [...byId.values()]
+export const TRANSACTIONAL_IDS_SECTION: FixedSection<ReadonlyArray<TransactionalProducer>, TransactionsState> = {
+  version: 8,
+  position: 1,
+  capture: ({ transactions }) => transactions.capture(),
+  *write(writer, producers) {
+    const noTopics = new Map<string, number>()
+    writer.varint(producers.length)
+    for (const [index, producer] of producers.entries()) {
+      transactionalProducerField.write(writer, producer, noTopics)
+      if (index % SLICE_IDS === SLICE_IDS - 1) yield
+    }
+  },
+  *read(reader) {
+    const byId = new Map<string, TransactionalProducer>()
+    for (let left = reader.count("transactional ids", ID_BYTES_MIN); left > 0; left -= 1) {
+      const producer = transactionalProducerField.read(reader, [])
+      if (byId.has(producer.transactionalId)) reader.fail(`transactional id ${producer.transactionalId} occurs twice`)
+      byId.set(producer.transactionalId, producer)
+      if (left % SLICE_IDS === 0) yield
+    }
+    return [...byId.values()]
+  },
+  restore: ({ transactions }, producers = []) => transactions.replaceWith(producers)
 }

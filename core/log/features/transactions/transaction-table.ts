@@ -10,18 +10,14 @@
 import { assert } from "#core/model/assert.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import {
-  isSameIdentity,
-  type ProducerIdentity,
-  type ProducerInitialized,
-  type TopicPartition,
-  type TransactionEnded,
-  type TransactionExtended,
-  type TransactionOutcome
-} from "./format.ts"
-import { type CommittedRun } from "../../format/effect.ts"
-import { partitionKeyOf } from "../rewrites/format.ts"
+import { isSameIdentity, type ProducerInitialized, type TransactionEnded, type TransactionExtended } from "./format.ts"
 import { type Moment, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
+import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { type CommittedRun, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
+import { type GroupLogs } from "#core/log/features/groups/group-log.ts"
+import { commitKeptOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
+import { type TopicLog } from "#core/log/state/topic-log.ts"
+import { type Uuid } from "#core/model/uuid.ts"
 
 export interface TransactionalProducer extends ProducerIdentity {
   readonly transactionalId: string
@@ -333,3 +329,34 @@ export class TransactionTable {
 
 const setMember = <Member>(set: Set<Member>, member: Member, isMember: boolean): void =>
   void (isMember ? set.add(member) : set.delete(member))
+
+export interface TransactionsView {
+  /** The transactional ids, with their open transactions. */
+  readonly transactions: TransactionTableView
+}
+
+export interface TransactionsState extends TransactionsView {
+  readonly transactions: TransactionTable
+}
+
+/** The log state, or an overlay of it. */
+interface TransactionTarget {
+  readonly transactions: TransactionTable
+  readonly groups: GroupLogs
+  readonly hasPartition: (partition: TopicPartition) => boolean
+  /** The deleted topics that can be restored. An overlay omits them, because no decision depends on their offsets. */
+  readonly keptTopics?: Map<Uuid, KeptTopic<TopicLog>>
+}
+
+/** Ends the transaction in entry `seq`. A commit also gives the groups their staged offsets. */
+export const applyEnd = (target: TransactionTarget, effect: TransactionEnded, seq: number): void => {
+  const { transactions, groups } = target
+  const ended = transactions.end(effect, seq)
+  if (ended === undefined || effect.outcome === "aborted") return
+  for (const { groupId, offsets } of ended.groups()) {
+    const existing = offsets.filter((offset) => target.hasPartition(offset))
+    transactions.discardOverridden(groupId, offsets)
+    if (target.keptTopics !== undefined) commitKeptOffsets(target.keptTopics, { groupId, offsets })
+    groups.commit({ groupId, offsets: existing, committedAtMs: effect.atMs })
+  }
+}

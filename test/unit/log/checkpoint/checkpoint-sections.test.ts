@@ -8,12 +8,12 @@ import {
   captureSections,
   readSections,
   restoreSections,
-  type Section,
   writeSections
 } from "#core/log/checkpoint/checkpoint-sections.ts"
 import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { list, number } from "#core/log/format/field.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
+import { type Section } from "#core/log/features/feature.ts"
 
 const state = createLogState(0)
 

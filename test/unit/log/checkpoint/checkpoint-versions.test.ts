@@ -7,7 +7,7 @@ import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { cutChunks } from "#core/log/checkpoint/checkpoint-chunks.ts"
-import { type Command, type CommitSegmentResult } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -15,6 +15,7 @@ import { ACCEPTED_COUNT_MAX, NUMBERS_PER_BATCH, type ProducerState } from "#core
 import { crc32c } from "#core/records/crc32c.ts"
 import { bodyOf, decodeBody, goldenOf, hexOf, rememberedOf, restored } from "./checkpoint-builders.ts"
 import { commitOf, stateWithTopic, idempotent, idOf, runOf, settle, TOPIC } from "../log-builders.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 /** What the golden file holds. */
 const GOLDEN_STATE = {

@@ -4,16 +4,8 @@
  * give an EntryError or something sound; random commands go round, and so do the decision's own answers to random histories.
  */
 import { assert, describe, it } from "vitest"
-import { assertCommand } from "#core/log/format/command-check.ts"
 import { decodeResult, decodeCommand, encodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
-import {
-  type ResultOf,
-  type BatchCommitResult,
-  type SentCommand,
-  type CommitSegment,
-  type CommitSegmentResult
-} from "#core/log/format/command.ts"
-import { configDigest } from "#core/log/features/conditional/config-digest.ts"
+import { assertCommand, type ResultOf, type SentCommand } from "#core/log/format/command.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { crc32c } from "#core/records/crc32c.ts"
@@ -33,6 +25,12 @@ import {
 import { randomCommand, smallCommand } from "../random-commands.ts"
 import { scaled } from "../../../support/random-runs.ts"
 import { readGolden } from "../goldens.ts"
+import { configDigest } from "#core/log/features/conditional/feature.ts"
+import {
+  type BatchCommitResult,
+  type CommitSegment,
+  type CommitSegmentResult
+} from "#core/log/features/segments/format.ts"
 
 /** Small numbers and the edges of a varint's byte. A scaled run tries every value. */
 const BYTE_VALUES = Array.from({ length: 256 }, (_, value) => value).filter(

@@ -3,8 +3,7 @@
  * Method: each number of a command at its largest and smallest, through the check, the decision, the entry and the log state.
  */
 import { assert, describe, it } from "vitest"
-import { assertCommand } from "#core/log/format/command-check.ts"
-import { type Command } from "#core/log/format/command.ts"
+import { assertCommand, type Command } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { batchOf, commitOf, stateWithTopic, idempotent, NOW_MS, runOf, settle, TOPIC } from "../log-builders.ts"
 

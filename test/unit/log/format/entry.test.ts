@@ -4,13 +4,15 @@
  * correct checksum must give an EntryError; random entries go round.
  */
 import { assert, describe, it } from "vitest"
-import { type CommittedRun, type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "#core/log/format/batch-result.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { batchOf, commitOf, idempotent, idOf, NOW_MS, randomOf, runOf } from "../log-builders.ts"
 import { readGoldenBytes } from "../goldens.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 
 const segmentOf = (runs: ReadonlyArray<CommittedRun>): SegmentCommitted => {
   const { kind: _kind, ...rest } = commitOf(7, [])

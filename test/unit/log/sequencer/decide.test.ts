@@ -4,12 +4,7 @@
  * give the same answers.
  */
 import { assert, describe, it } from "vitest"
-import {
-  type BatchCommitResult,
-  type Command,
-  type CommitSegmentResult,
-  type DeleteRecordsResult
-} from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -28,6 +23,8 @@ import {
   settle,
   TOPIC
 } from "../log-builders.ts"
+import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type DeleteRecordsResult } from "#core/log/features/topics/format.ts"
 
 const firstBatch = (answer: unknown): BatchCommitResult => (answer as CommitSegmentResult).runs[0]![0]!
 

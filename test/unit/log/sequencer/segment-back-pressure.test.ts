@@ -6,7 +6,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { CommandQueue, Submission } from "#core/log/sequencer/command-queue.ts"
-import { type CommitSegmentResult } from "#core/log/format/command.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -17,6 +16,7 @@ import { LogCollector } from "../../../support/log-collector.ts"
 import { addMarkers, inlineCommitOf, nextPack, stateWithProducer } from "../features/inline/inline-builders.ts"
 import { batchOf, commitOf, createTopicOf, stateWithTopic, idOf, runOf, settle } from "../log-builders.ts"
 import { agentOf, inTime, type LogAgent, makeWorld, nowMs, setClock, type Store } from "../log-harness.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 const BOUND = 20
 const OPTIONS = {

@@ -7,7 +7,6 @@ import { Effect, Fiber } from "effect"
 import { atOnce } from "#core/model/at-once.ts"
 import { encodeBody, captureState } from "#core/log/checkpoint/checkpoint-body.ts"
 import { checkpointSlices, decodeCheckpoint, encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { type CommittedRun } from "#core/log/format/effect.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { type CommitContext, PartitionLog } from "#core/log/state/partition-log.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
@@ -18,6 +17,7 @@ import { bodyOf } from "../checkpoint/checkpoint-builders.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, NOW_MS, runOf, settle, TOPIC } from "../log-builders.ts"
 import { stateWithProducer } from "../features/inline/inline-builders.ts"
 import { historyOf } from "../log-history.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 
 const contextOf = (partition: PartitionLog): CommitContext => ({
   segment: partition.run(0).segment,

@@ -6,7 +6,7 @@
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { digest } from "../../../support/log-digest.ts"
-import { type LogEffect, type SegmentCommitted } from "#core/log/format/effect.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState, LogStopped } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -29,6 +29,7 @@ import {
   settle,
   TOPIC
 } from "../log-builders.ts"
+import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 
 const segmentEffect = (segment: number, run: Partial<SegmentCommitted["runs"][number]>): LogEffect => {
   const { kind: _kind, ...rest } = commitOf(segment, [])

@@ -4,7 +4,6 @@
  * Method: states that are set to the edges by hand; random streams of batches beside a plain list of accepted sequences.
  */
 import { assert, describe, it } from "vitest"
-import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/command.ts"
 import {
   ACCEPTED_COUNT_MAX,
   copyOfProducerState,
@@ -20,6 +19,7 @@ import { ProducerTable } from "#core/log/state/producer-table.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { idempotent, randomOf } from "../log-builders.ts"
+import { type BatchSummary, SEQUENCE_MAX } from "#core/log/format/run.ts"
 
 const SEQUENCES = 2 ** 31
 

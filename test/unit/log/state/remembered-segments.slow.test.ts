@@ -5,18 +5,18 @@
  * from a checkpoint, and that forgot; the caps are pushed over; clocks of authors and sequencers are ahead and behind.
  */
 import { assert, describe, it } from "vitest"
-import {
-  type BatchCommitResult,
-  type Command,
-  type CommitSegment,
-  type CommitSegmentResult
-} from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { entriesNeeded, decide } from "#core/log/sequencer/decide.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { batchOf, commitOf, stateWithTopic, idOf, NOW_MS, randomOf, rowAfter, runOf, TOPIC } from "../log-builders.ts"
+import {
+  type BatchCommitResult,
+  type CommitSegment,
+  type CommitSegmentResult
+} from "#core/log/features/segments/format.ts"
 
 const HORIZON_MS = limits.orphanHorizonMs
 const AHEAD_MS = logLimits.segmentAheadMaxMs

@@ -5,11 +5,11 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect } from "effect"
-import { type CommitSegmentResult } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, idempotent, runOf, TOPIC } from "../log-builders.ts"
 import { agentOf, inTime, type LogAgent, makeWorld, nowMs, setClock, type Store } from "../log-harness.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 const DAY_MS = 86_400_000
 const RETENTION_MS = 20_000

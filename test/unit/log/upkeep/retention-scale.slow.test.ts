@@ -7,7 +7,6 @@ import { Clock, Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { decorated } from "#backends/metadata/store-calls.ts"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { type LogStart } from "#core/log/format/command.ts"
 import { type LogState, type RunRef } from "#core/log/state/log-state.ts"
 import { NO_SNAPSHOTS } from "#core/log/features/snapshots/snapshots.ts"
 import { writePages } from "#core/log/tail/bulk-pages.ts"
@@ -15,6 +14,7 @@ import { makeRetention } from "#core/log/upkeep/retention.ts"
 import { limits } from "#core/model/limits.ts"
 import { idOf, NOW_MS, TOPIC } from "../log-builders.ts"
 import { memoryStore } from "../log-harness.ts"
+import { type LogStart } from "#core/log/features/topics/format.ts"
 
 const CALL_MS = 65
 const PARTITIONS = 100_000

@@ -7,7 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { decorated } from "#backends/metadata/store-calls.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { type Command, type DeleteRecords, type RunSummary } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { type MutableLogState, type RunRef } from "#core/log/state/log-state.ts"
 import { findRetainedStarts, makeRetention, type Retention } from "#core/log/upkeep/retention.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -19,6 +19,8 @@ import { memoryStore } from "../log-harness.ts"
 import { feedUpdateOf, promotionCommandOf } from "../features/feeds/feed-builders.ts"
 import { requestOf } from "../features/snapshots/snapshot-builders.ts"
 import { appendEffects, appendDecided, sequencerOf } from "./index-flusher-harness.ts"
+import { type DeleteRecords } from "#core/log/features/topics/format.ts"
+import { type RunSummary } from "#core/log/format/run.ts"
 
 interface Clock {
   nowMs: number

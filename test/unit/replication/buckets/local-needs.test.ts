@@ -2,7 +2,6 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { ActiveBucketSets } from "#regions/active-bucket-sets.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import {
@@ -16,6 +15,7 @@ import {
   TOPIC
 } from "../../log/log-builders.ts"
 import { topologyOf, withChange } from "../../regions/topology-document.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const WEST = "us-west-2"
 

@@ -5,7 +5,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { withEndMarker } from "#core/fetch/end-marker.ts"
-import { configDigest } from "#core/log/features/conditional/config-digest.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch } from "#core/records/build-batch.ts"
 import { lastPromotionOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -14,6 +13,7 @@ import { abortOpenTransactions } from "#replication/mirror/promotion/abort-marke
 import { compareBatches } from "#replication/mirror/verify/compare-batches.ts"
 import { buildPromotionRecord } from "#replication/mirror/ownership/promotion-records.ts"
 import { applyEffects, batchOf, commitOf, runOf, settle, stateWithTopic, TOPIC } from "../../log/log-builders.ts"
+import { configDigest } from "#core/log/features/conditional/feature.ts"
 
 const OWN = ["cleanup.policy", "delete"]
 

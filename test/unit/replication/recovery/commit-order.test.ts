@@ -3,9 +3,9 @@
  * Method: segments of a few batches with one record each, named by their time of creation.
  */
 import { assert, describe, it } from "vitest"
-import { type CommitSegment } from "#core/log/format/command.ts"
 import { limits } from "#core/model/limits.ts"
 import { CommitOrder } from "#replication/recovery/commit-order.ts"
+import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
 /** A number is a segment with this sequence of producer 1. An object has the sequences of several producers, by their ids. */
 type Sequences = number | Readonly<Record<number, number>>

@@ -2,7 +2,6 @@
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { outputIdOf } from "#core/log/features/rewrites/format.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -12,6 +11,7 @@ import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identit
 import { mirrorConfigs, mirrorResource, mirrorsOf } from "#replication/mirror/mirrors-in-log.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
 

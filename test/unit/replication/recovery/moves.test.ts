@@ -6,7 +6,6 @@ import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { emptiedBatch, rewriteBatch } from "#core/compaction/rewrite-batch.ts"
 import { movedOutIdOf, outputIdOf } from "#core/log/features/rewrites/format.ts"
-import { buildMoveToBase } from "#core/log/state/producer-id-ranges.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
@@ -19,6 +18,7 @@ import { CLUSTER_KEY, encodeIdentity } from "#replication/buckets/bucket-identit
 import { buildCopy } from "#replication/mirror/copy/copied-batches.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { copied, makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
+import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 
 const IN_B2 = { bucketSet: "local=b2", holders: ["b2"] }
 const CONSENT = { accept: true, acceptGaps: true }

@@ -5,7 +5,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { make as makeMemoryBucket } from "#backends/object/memory.ts"
-import { partitionKeyOf, type PlannedOutput } from "#core/log/features/rewrites/format.ts"
+import { type PlannedOutput } from "#core/log/features/rewrites/format.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
 import { AT_BASE_OFFSET, writeInt64 } from "#core/records/batch-header.ts"
 import { SEGMENT_TAIL_BYTES } from "#core/segment/segment-format.ts"
@@ -20,6 +20,7 @@ import {
 import { OutputBuilder } from "#replication/rewrite/output-builder.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 
 const OUTPUTS = 10
 const RUN_BYTES = 200_000

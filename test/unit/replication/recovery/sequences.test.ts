@@ -6,10 +6,10 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
-import { buildMoveToBase } from "#core/log/state/producer-id-ranges.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { idOf, TOPIC } from "../../log/log-builders.ts"
 import { makeRecoveryWorld, produced, sequenced } from "./recovery-world.ts"
+import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 
 const ACCEPT = { accept: true }
 /** Beyond the orphan horizon of the first segments. */

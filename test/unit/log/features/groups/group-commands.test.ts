@@ -7,7 +7,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Result } from "effect"
 import { type Fault, type FaultPlan } from "../../../../fakes/faulty-metadata-store.ts"
-import { type CommitOffsets } from "#core/log/format/command.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { decodeEntry } from "#core/log/format/entry.ts"
 import { limits } from "#core/model/limits.ts"
@@ -24,6 +23,7 @@ import {
   nowMs,
   setClock
 } from "../../log-harness.ts"
+import { type CommitOffsets } from "#core/log/features/groups/format.ts"
 
 type Log = CommitLog["Service"]
 

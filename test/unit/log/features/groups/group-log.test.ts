@@ -4,9 +4,8 @@
  * Method: commands are decided and applied one by one; random histories, in one entry and in many, are held against a plain model.
  */
 import { assert, describe, it } from "vitest"
-import { type Command, type GroupCommand, type OffsetToCommit } from "#core/log/format/command.ts"
+import { type Command, type CommandResult, type GroupCommand } from "#core/log/format/command.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type CommandResult } from "#core/log/sequencer/decide.ts"
 import { limits } from "#core/model/limits.ts"
 import {
   createTopicOf,
@@ -18,6 +17,7 @@ import {
   settle,
   TOPIC
 } from "../../log-builders.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
 
 const offsetOf = (partition: number, offset: number, options: Partial<OffsetToCommit> = {}): OffsetToCommit => ({
   topicId: TOPIC,

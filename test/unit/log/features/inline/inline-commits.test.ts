@@ -7,7 +7,6 @@ import { Effect } from "effect"
 import { acceptedBatches, isRunValid, readInlineRun } from "#core/fetch/run-bytes.ts"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
-import { assertCommand } from "#core/log/format/command-check.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { readInlineId } from "#core/log/features/inline/inline-id.ts"
 import { decide, entriesNeeded } from "#core/log/sequencer/decide.ts"
@@ -29,6 +28,7 @@ import {
 } from "./inline-builders.ts"
 import { applyEffects, batchOf, commitOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { readGolden } from "../../goldens.ts"
+import { assertCommand } from "#core/log/format/command.ts"
 
 const inlineState = () => {
   const state = stateWithProducer()

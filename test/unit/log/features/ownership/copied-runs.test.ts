@@ -7,7 +7,6 @@ import { wantedOf } from "#core/fetch/fetch-plan.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeIndexPage, encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { decodeResult, decodeCommand, encodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
-import { checkLevel } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -23,6 +22,7 @@ import {
   stateWithTopic,
   TOPIC
 } from "../../log-builders.ts"
+import { checkLevel } from "#core/log/format/effect.ts"
 
 const RESOURCE = { type: "topic", name: TOPIC }
 const OWN = ["cleanup.policy", "delete"]

@@ -7,7 +7,6 @@ import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoi
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type Command } from "#core/log/format/command.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
-import { checkLevel } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
@@ -19,6 +18,7 @@ import { forwardedIdOf } from "#replication/mirror/source/source-producer-ids.ts
 import { digest } from "../../../../support/log-digest.ts"
 import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { readGolden } from "../../goldens.ts"
+import { checkLevel } from "#core/log/format/effect.ts"
 
 const SCOPE = { clusterId: "here", term: 0 }
 const PRODUCER = 7

@@ -3,7 +3,6 @@
  * Method: commands against a log state with the topic "orders", which has two partitions.
  */
 import { assert, describe, it } from "vitest"
-import { type CommitSegmentResult, type Configs } from "#core/log/format/command.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -24,6 +23,8 @@ import {
 import { changeLimits } from "../../../../support/limits.ts"
 import { batchOf, commitOf, createTopicOf, idOf, runOf, settle, TOPIC } from "../../log-builders.ts"
 import { type ProducerDriver, producerOf, stateWithTransactions } from "../transactions/transaction-driver.ts"
+import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type Configs } from "#core/log/format/resource.ts"
 
 const OTHER = idOf("topic", 2)
 const HELD: Configs = [[MIRROR_HOLD_CONFIG, "1 first"]]

@@ -3,11 +3,11 @@
  * Method: both commands are built from the same log state, and are decided in one entry or in two.
  */
 import { assert, it } from "@effect/vitest"
-import { ALL_BROKERS } from "#core/log/format/command.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { REGIONS_RESOURCE } from "#core/log/features/placement/quorum-members.ts"
 import { batchOf, commitOf, createTopicOf, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 const configure = (resource, after, before = []) => ({ kind: "configure", resource, before, after })
 const membersWith = (state) => [["bucket/b", `${state} 1 west/west quorum`]]

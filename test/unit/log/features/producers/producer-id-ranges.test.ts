@@ -7,10 +7,9 @@ import { assert, it, onTestFinished } from "vitest"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
-import { checkLevel } from "#core/log/format/format-level.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { buildMoveToBase, collisionKeyOf, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { collisionKeyOf, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { makeProducerIds } from "#core/produce/producer-ids.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -33,6 +32,8 @@ import {
   TOPIC
 } from "../../log-builders.ts"
 import { readGoldenBytes } from "../../goldens.ts"
+import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
+import { checkLevel } from "#core/log/format/effect.ts"
 
 const [AMBIGUOUS, FOREIGN] = [7, 5_000]
 const resource = { type: "topic", name: TOPIC } as const

@@ -8,11 +8,11 @@ import { findTopicsAtRisk } from "#core/log/features/risks/sole-copies.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { errorOfBatchResult } from "#core/log/kafka-error.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
-import { StateOverlay } from "#core/log/state/state-overlay.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { localNeedOf } from "#replication/buckets/local-needs.ts"
 import { commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { producerOf, stateWithTransactions } from "../transactions/transaction-driver.ts"
+import { mayHaveRecordsIn } from "#core/log/features/placement/placement-rules.ts"
 
 const AT_RISK = { atRiskIn: "west", ackedBuckets: ["west"] }
 const LOCAL = { bucketSet: "local=west" }
@@ -179,7 +179,7 @@ it.each([
     if (hasMore) settle(state, [write(1, { ...LOCAL, createdAtMs: NOW_MS })])
     settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
     assert.equal(localNeedOf(state, "west") !== undefined, isNeeded)
-    assert.equal(new StateOverlay(state).mayHaveRecordsIn("local=west"), isNeeded)
+    assert.equal(mayHaveRecordsIn(state, "local=west"), isNeeded)
   }
 )
 

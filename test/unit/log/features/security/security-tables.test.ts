@@ -8,12 +8,12 @@ import { changeSecurityRows } from "#core/agent/security/security-tables.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { decodeCommand, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
-import { checkLevel } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { digest } from "../../../../support/log-digest.ts"
 import { applyEffects, settle, stateWithTopic } from "../../log-builders.ts"
+import { checkLevel } from "#core/log/format/effect.ts"
 
 const stateAt = (level) => {
   const state = stateWithTopic()

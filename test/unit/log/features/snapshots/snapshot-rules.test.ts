@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
-import { type Command, type CommitSegment, type CommitSegmentResult } from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { decodeCommand, decodeResult, encodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { type RewritePlan, type RewriteStep } from "#core/log/features/rewrites/format.ts"
@@ -33,6 +33,7 @@ import {
 import { deleteSnapshot, requestOf, takeSnapshot, TTL_MS, WAIT_MS } from "./snapshot-builders.ts"
 import { placeOf, type ProducerDriver, producerOf, stateWithTransactions } from "../transactions/transaction-driver.ts"
 import { readGolden } from "../../goldens.ts"
+import { type CommitSegment, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
 
 const OTHER = idOf("topic", 2)
 const SETTLE: Command = { kind: "settle-snapshot" }

@@ -1,25 +1,17 @@
 /**
  * Drives the transactions of a log state with short calls. Every call is one entry, unless it is built with `commands`.
  */
-import {
-  type BatchSummary,
-  type Command,
-  type CommitSegment,
-  type CommitSegmentResult
-} from "#core/log/format/command.ts"
+import { type Command } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import {
-  type OffsetToCommit,
-  type ProducerIdentity,
-  type TransactionCommand,
-  type TransactionOutcome,
-  type TransactionResult
-} from "#core/log/features/transactions/format.ts"
+import { type TransactionCommand, type TransactionResult } from "#core/log/features/transactions/format.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type TransactionalProducer } from "#core/log/features/transactions/transaction-table.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { applyEffects, commitOf, idempotent, NOW_MS, runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import { type CommitSegment, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type BatchSummary, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 
 export const GROUP = "ledger"
 export const TIMEOUT_MS = 60_000

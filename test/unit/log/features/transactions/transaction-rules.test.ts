@@ -4,12 +4,12 @@
  */
 import { assert, describe, it, onTestFinished } from "vitest"
 import { type Command } from "#core/log/format/command.ts"
-import { type TransactionOutcome } from "#core/log/features/transactions/format.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { MIRROR_CONFIG } from "#core/model/mirror-config.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { applyEffects, NOW_MS, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
 import { GROUP, offsetOf, placeOf, ProducerDriver, producerOf, stateWithTransactions } from "./transaction-driver.ts"
+import { type TransactionOutcome } from "#core/log/format/run.ts"
 
 const limit = (changes: Parameters<typeof changeLimits>[0]): void => onTestFinished(changeLimits(changes))
 

@@ -6,7 +6,6 @@ import { Clock, Deferred, Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { ClientError } from "#core/client/client-error.ts"
 import { type Cluster, type View } from "#core/client/cluster.ts"
-import { type ConfigResource } from "#core/log/format/command.ts"
 import { encodePromotion, promotionResourceOf, shiftOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import * as config from "#core/model/mirror-config.ts"
@@ -37,6 +36,7 @@ import {
   stateWithTopic,
   TOPIC
 } from "../../../log/log-builders.ts"
+import { type ConfigResource } from "#core/log/format/resource.ts"
 
 export const PRODUCER = 7
 export const NO_PRODUCER = { producerId: -1, producerEpoch: -1 }

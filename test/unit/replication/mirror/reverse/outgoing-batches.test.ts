@@ -4,7 +4,6 @@
  */
 import { assert, describe, it } from "vitest"
 import { type FeedPosition } from "#core/log/features/feeds/format.ts"
-import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { CODEC_GZIP, CODEC_NONE } from "#core/records/codec-id.ts"
@@ -13,6 +12,7 @@ import { buildMarker } from "#core/records/transaction-marker.ts"
 import { committedIn } from "#replication/mirror/reverse/committed-reads.ts"
 import { feedLimits } from "#replication/mirror/reverse/limits.ts"
 import { buildOutgoing } from "#replication/mirror/reverse/outgoing-batches.ts"
+import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 
 const PRODUCER_ID = 2 ** 52 + 5
 const START = { offset: 10, sourceOffset: 100, records: 0 }

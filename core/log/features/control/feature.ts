@@ -1,0 +1,238 @@
+/** The log's own bookkeeping [pure]: its first entry, epochs, format level, clocks and index flushes. */
+import { type DecideContext, type Internal, type LogFeature, type Sent } from "#core/log/features/feature.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
+import { changesBucketSet } from "#core/log/features/placement/topic-moves.ts"
+import { passProducerTime } from "#core/log/features/producers/producer-expiry.ts"
+import { withoutListed } from "#core/log/features/rewrites/rewrites.ts"
+import { pagedRisksAtLevel, pagedRisksThrough } from "#core/log/features/risks/sole-copies.ts"
+import { type SharedState } from "#core/log/features/shared.ts"
+import { isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
+import { number, record, text, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS, FORMAT_LEVEL, hasFeature } from "#core/log/format/format-level.ts"
+import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type EpochHolder } from "#core/log/state/base-state.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+
+/** Raises the format level. The sequencer submits this command when all live agents can read the new level. */
+export interface RaiseFormat {
+  readonly kind: "raise-format"
+  readonly level: number
+}
+
+export interface RaiseFormatResult {
+  /** The result is `raised` even if the log was already at this format level. */
+  readonly result: "raised"
+}
+
+/** Appends an entry that only advances the log's time. */
+export interface NoteTime {
+  readonly kind: "note-time"
+}
+
+/** The index flusher's report that the runs of all entries up to `throughSeq` are in index pages. */
+export interface NoteIndexFlushed {
+  readonly kind: "indexed"
+  readonly throughSeq: number
+}
+
+export interface NoteIndexFlushedResult {
+  /**
+   * `behind` means that the log has already recorded a flush up to `throughSeq`, has not reached that seq yet, or still
+   * has inline runs up to that seq.
+   */
+  readonly result: "indexed" | "behind"
+}
+
+/** The first entry of shard 0. */
+interface Genesis {
+  readonly kind: "genesis"
+  readonly clusterId: Uuid
+}
+
+/** Starts an epoch, whose number is in the row. From this entry on, only the epoch's sequencer appends. */
+interface EpochBegun {
+  readonly kind: "epoch-begun"
+  readonly holder: EpochHolder
+}
+
+/** Allows effects of this format level in the rest of the log (format-level.ts). */
+interface FormatRaised {
+  readonly kind: "format-raised"
+  readonly level: number
+}
+
+/**
+ * The elapsed time, on the sequencer's monotonic clock, since the previous `time-passed` effect of the same epoch.
+ * Producer expiry is based on these effects. Requires format level 2.
+ */
+interface TimePassed {
+  readonly kind: "time-passed"
+  readonly elapsedMs: number
+}
+
+/**
+ * Records that the runs of all entries up to `throughSeq` are in index pages. Agents drop those runs from memory when
+ * they apply this effect.
+ */
+interface IndexFlushed {
+  readonly kind: "indexed"
+  readonly throughSeq: number
+}
+
+export const CONTROL: LogFeature<{
+  commands:
+    | Internal<RaiseFormat, RaiseFormatResult>
+    | Internal<NoteTime, Verdict<"noted">>
+    | Sent<NoteIndexFlushed, NoteIndexFlushedResult>
+  effects: Genesis | EpochBegun | FormatRaised | TimePassed | IndexFlushed
+}> = {
+  commands: {
+    "raise-format": {
+      route: "internal",
+      check: ({ level }) => assertCount(level, "level"),
+      bytesMax: smallEffect,
+      decide: ({ overlay, emit }, { level }) => {
+        if (level > overlay.formatLevel) {
+          overlay.formatLevel = level
+          emit({ kind: "format-raised", level })
+        }
+        return { result: "raised" }
+      }
+    },
+    "note-time": {
+      route: "internal",
+      check: nothingToCheck,
+      bytesMax: smallEffect,
+      decide: ({ emit, nowMs }) => {
+        emit(timeEffectOf(nowMs))
+        return { result: "noted" }
+      }
+    },
+    indexed: {
+      number: 6,
+      fields: record({ throughSeq: number("seq") }),
+      result: verdict("indexed", "behind"),
+      check: ({ throughSeq }) => assertCount(throughSeq, "throughSeq"),
+      bytesMax: smallEffect,
+      decide: ({ overlay, emit }, { throughSeq }) => {
+        if (throughSeq <= overlay.indexedSeq || throughSeq >= overlay.seq) return { result: "behind" }
+        if (throughSeq >= overlay.inline.firstUnpackedSeq) return { result: "behind" }
+        overlay.indexedSeq = throughSeq
+        emit({ kind: "indexed", throughSeq })
+        return { result: "indexed" }
+      }
+    }
+  },
+  effects: {
+    genesis: {
+      number: 1,
+      level: 1,
+      fields: record({ clusterId: uuid("cluster id") }),
+      check: (overlay, { clusterId }) => {
+        assert(overlay.seq === 1 && overlay.clusterId === undefined, "only the first entry may be a genesis")
+        overlay.clusterId = clusterId
+      },
+      apply: (state, { clusterId }) => void (state.clusterId = clusterId)
+    },
+    "epoch-begun": {
+      number: 7,
+      level: 1,
+      fields: record({
+        holder: record({
+          name: text("sequencer's name"),
+          session: uuid("sequencer's session"),
+          region: text("sequencer's region")
+        })
+      }),
+      check: (_overlay, { holder }) => assert(holder.name.length > 0, "an epoch has no sequencer"),
+      apply: (state, { holder }) => void (state.holder = holder)
+    },
+    indexed: {
+      number: 8,
+      level: 1,
+      fields: record({ throughSeq: number("indexed seq") }),
+      check: (overlay, { throughSeq }) => {
+        const { indexedSeq, seq } = overlay
+        assert(
+          throughSeq > indexedSeq && throughSeq < seq,
+          `index pages through seq ${throughSeq}, after ${indexedSeq}`
+        )
+        assert(throughSeq < overlay.inline.firstUnpackedSeq, "inline runs must be packed before they are indexed")
+        overlay.indexedSeq = throughSeq
+      },
+      apply: (state, { throughSeq }) => noteIndexed(state, throughSeq)
+    },
+    "format-raised": {
+      number: 13,
+      level: 1,
+      fields: record({ level: number("format level") }),
+      check: (overlay, { level }) => {
+        if (level > FORMAT_LEVEL) throw new Error(newerLevel(level))
+        assert(level > overlay.formatLevel, `format level ${level} after ${overlay.formatLevel}`)
+        overlay.formatLevel = level
+      },
+      apply: (state, { level }) => {
+        state.pagedRisks = pagedRisksAtLevel(state, level)
+        state.formatLevel = level
+      }
+    },
+    "time-passed": {
+      number: 14,
+      level: FEATURE_LEVELS.producerClock,
+      fields: record({ elapsedMs: number("elapsed time") }),
+      check: (_overlay, { elapsedMs }) => assert(elapsedMs > 0 && isTime(elapsedMs), "an elapsed time is out of range"),
+      apply: (state, { elapsedMs }) => passProducerTime(state, elapsedMs)
+    }
+  }
+}
+
+const newerLevel = (level: number): string =>
+  `the log has format level ${level}, but this release reads only up to level ${FORMAT_LEVEL}: run the newer release`
+
+const noteIndexed = (state: SharedState, seq: number): void => {
+  state.indexedSeq = seq
+  state.indexedAtSeq = state.seq
+  state.forgetDeleted()
+  state.pagedRisks = pagedRisksThrough(state, seq)
+  state.rewrites = withoutListed(state.rewrites, seq)
+  const hasAbortPages = hasFeature(state, "transactions")
+  for (const topic of state.storedTopics()) {
+    for (const partition of topic.partitions) {
+      state.residentRuns -= partition.dropThrough(seq)
+      if (hasAbortPages) partition.advanceAbortWindow()
+    }
+  }
+}
+
+/** An empty offset commit carries the time in a form that every version can read. */
+export const timeEffectOf = (nowMs: number): OffsetsCommitted => {
+  return { kind: "offsets-committed", groupId: "", offsets: [], committedAtMs: nowMs }
+}
+
+/**
+ * Returns the effects that only advance the log's clocks. These effects come first in the entry, because the other
+ * effects depend on the clocks when they are applied.
+ */
+export const timesPassed = (
+  context: DecideContext,
+  uncountedMs: number
+): ReadonlyArray<OffsetsCommitted | TimePassed> => {
+  const { nowMs, databaseMs, effects, isRecovery } = context
+  const state = context.overlay.applied
+  const passed: Array<OffsetsCommitted | TimePassed> = []
+  // Other effects carry only the database's time. The log's time must therefore be recorded explicitly if it is ahead
+  // of the database's time, or if no entry has advanced it for a while.
+  const isLate = nowMs - state.timeMs >= logLimits.timeNotedMs
+  // A segment that is newer than the log's time is evidence of lost rows, so a pack must advance that time too.
+  const hasPack = !isRecovery && effects.some(({ kind }) => kind === "runs-packed")
+  // A recovery compares the start of a move with the creation times of segments, to recognize old copies.
+  const hasMove =
+    !isRecovery && effects.some((effect) => effect.kind === "configured" && changesBucketSet(state, effect))
+  if (databaseMs < nowMs || isLate || hasPack || hasMove) passed.push(timeEffectOf(nowMs))
+  if (hasFeature(state, "producerClock") && uncountedMs >= logLimits.producerTimeStepMs) {
+    passed.push({ kind: "time-passed", elapsedMs: uncountedMs })
+  }
+  return passed
+}

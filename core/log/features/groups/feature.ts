@@ -1,0 +1,246 @@
+/** The commands, effects and checkpoint section of groups [pure]. group-log.ts has the state. */
+import { type Coordinated, type FixedSection, type LogFeature } from "#core/log/features/feature.ts"
+import { dueCopiedOffsets } from "#core/log/features/ownership/mirror-rules.ts"
+import { type SharedOverlay } from "#core/log/features/shared.ts"
+import {
+  assertCounts,
+  assertOffset,
+  assertPartition,
+  EFFECT_BYTES_MAX,
+  isTime,
+  nothingToCheck,
+  OFFSET_BYTES_MAX,
+  offsetsBytesMax,
+  stringBytesMax,
+  VARINT_BYTES_MAX
+} from "#core/log/format/checks.ts"
+import {
+  byteArray,
+  type Field,
+  flag,
+  indexIn,
+  list,
+  number,
+  optional,
+  pair,
+  readRef,
+  record,
+  text,
+  topic
+} from "#core/log/format/field.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type Verdict } from "#core/log/format/result-bytes.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
+import {
+  type ChangeGroup,
+  type ChangeGroupResult,
+  type CommitOffsets,
+  type CommitOffsetsResult,
+  type GroupChanged,
+  type OffsetsCommitted,
+  type OffsetsRemoved,
+  type RemoveOffsets
+} from "./format.ts"
+import { readGroups, writeGroups } from "./group-codec.ts"
+import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
+import { type GroupLog, GroupLogs, type GroupsState, type GroupsView } from "./group-log.ts"
+
+const groupIdField = text("group id")
+
+/** This codec uses plain loops for speed, because an entry can hold very many offsets. */
+const offsetsCommitted: Field<Omit<OffsetsCommitted, "kind">> = {
+  write: (writer, { groupId, committedAtMs, offsets }, topicIds) => {
+    writer.string(groupId)
+    writer.varint(committedAtMs)
+    writer.varint(offsets.length)
+    for (const { topicId, partition, offset, leaderEpoch, metadata, expiresAtMs } of offsets) {
+      writer.varint(indexIn(topicIds, topicId))
+      writer.varint(partition)
+      writer.varint(offset + 1)
+      writer.varint(leaderEpoch + 1)
+      writer.string(metadata)
+      writer.varint(expiresAtMs + 1)
+    }
+  },
+  read: (reader, topicIds) => {
+    const groupId = reader.string("group id")
+    const committedAtMs = reader.varint("commit time")
+    const offsets: Array<OffsetToCommit> = []
+    for (let left = reader.count("committed offsets", 6); left > 0; left -= 1) {
+      const topicId = readRef(reader, topicIds, "committed offset's topic")
+      const partition = reader.varint("committed offset's partition")
+      const offset = reader.varint("committed offset") - 1
+      const leaderEpoch = reader.varint("committed offset's leader epoch") - 1
+      const metadata = reader.string("committed offset's metadata")
+      const expiresAtMs = reader.varint("committed offset's expiry") - 1
+      offsets.push({ topicId, partition, offset, leaderEpoch, metadata, expiresAtMs })
+    }
+    return { groupId, offsets, committedAtMs }
+  }
+}
+
+const GROUPS_SECTION: FixedSection<ReadonlyArray<GroupLog>, GroupsState> = {
+  version: 4,
+  position: 1,
+  capture: ({ groupLogs }) => groupLogs.capture(),
+  write: writeGroups,
+  read: readGroups,
+  restore: ({ groupLogs }, groups = []) => groupLogs.replaceWith(groups)
+}
+
+export const GROUPS: LogFeature<{
+  commands:
+    | Coordinated<ChangeGroup, ChangeGroupResult>
+    | Coordinated<CommitOffsets, CommitOffsetsResult>
+    | Coordinated<RemoveOffsets, Verdict<"removed" | "deposed">>
+  effects: GroupChanged | OffsetsCommitted | OffsetsRemoved
+  state: GroupsState
+  view: GroupsView
+  overlay: Pick<SharedOverlay, "groups">
+}> = {
+  commands: {
+    "change-group": {
+      route: "coordinated",
+      deposed: { result: "deposed" },
+      check: ({ epoch, records, ends }) => {
+        assertCount(epoch, "epoch")
+        assert(!ends || records.length === 0, "a deleted group must have no records")
+      },
+      bytesMax: ({ groupId, records }) =>
+        records.reduce(
+          (bytes, [key, value]) => bytes + stringBytesMax(key) + VARINT_BYTES_MAX + (value?.length ?? 0),
+          EFFECT_BYTES_MAX + stringBytesMax(groupId)
+        ),
+      decide: ({ overlay, emit, databaseMs }, command) => {
+        const { groupId, records, ends } = command
+        if (!hasRoomForRecords(overlay.groups, command)) return { result: "full" }
+        const effect: GroupChanged = { kind: "group-changed", groupId, records, ends, changedAtMs: databaseMs }
+        if (ends) overlay.transactions.discardStaged(groupId)
+        overlay.groups.change(effect)
+        emit(effect)
+        return { result: "changed" }
+      }
+    },
+    "commit-offsets": {
+      route: "coordinated",
+      deposed: { result: "deposed", unknown: [] },
+      check: ({ epoch, offsets }) => {
+        assertCount(epoch, "epoch")
+        offsets.forEach(assertOffset)
+      },
+      bytesMax: ({ groupId, offsets }) => EFFECT_BYTES_MAX + stringBytesMax(groupId) + offsetsBytesMax(offsets),
+      decide: ({ overlay, emit, databaseMs, offsetsMax }, command) => {
+        const { groupId } = command
+        const unknown: Array<number> = []
+        const known = command.offsets.filter((offset, index) => {
+          const isKnown = overlay.hasPartition(offset)
+          if (!isKnown) unknown.push(index)
+          return isKnown
+        })
+        const offsets =
+          command.copy === undefined ? known : dueCopiedOffsets(overlay, { groupId, ...command.copy }, known)
+        if (offsets.length === 0) return { result: "committed", unknown }
+        if (!hasRoomForOffsets(overlay.groups, offsetsMax, groupId, offsets)) return { result: "full", unknown: [] }
+        const effect: OffsetsCommitted = { kind: "offsets-committed", groupId, offsets, committedAtMs: databaseMs }
+        overlay.transactions.discardStaged(groupId, offsets)
+        overlay.groups.commit(effect)
+        emit(effect)
+        return { result: "committed", unknown }
+      }
+    },
+    "remove-offsets": {
+      route: "coordinated",
+      deposed: { result: "deposed" },
+      check: ({ epoch, committedByMs, offsets }) => {
+        assertCounts({ epoch, committedByMs })
+        offsets.forEach(assertPartition)
+      },
+      bytesMax: ({ groupId, offsets }) =>
+        EFFECT_BYTES_MAX + stringBytesMax(groupId) + offsets.length * OFFSET_BYTES_MAX,
+      decide: ({ overlay, emit }, command) => {
+        const { groupId, committedByMs, includesStaged = false } = command
+        const isStaged = overlay.transactions.findStaged(groupId, command.offsets)
+        const committed = overlay.groups.get(groupId)?.offsets
+        const offsets = command.offsets.filter(({ topicId, partition }) => {
+          if (isStaged({ topicId, partition })) return includesStaged
+          const known = committed?.get(topicId, partition)
+          return known !== undefined && known.committedAtMs <= committedByMs
+        })
+        if (offsets.length === 0) return { result: "removed" }
+        const effect: OffsetsRemoved = { kind: "offsets-removed", groupId, offsets }
+        overlay.transactions.discardStaged(groupId, offsets)
+        overlay.groups.remove(effect)
+        emit(effect)
+        return { result: "removed" }
+      }
+    }
+  },
+  effects: {
+    "group-changed": {
+      number: 9,
+      level: 1,
+      fields: record({
+        groupId: groupIdField,
+        changedAtMs: number("time of a group's change"),
+        ends: flag("end of a group"),
+        records: list(
+          "group records",
+          2,
+          pair(text("group record's key"), optional("group record", byteArray("group record's value")))
+        )
+      }),
+      check: (_overlay, { changedAtMs }) =>
+        assert(isTime(changedAtMs) && changedAtMs >= 0, "a group's time is out of range"),
+      apply: (state, effect) => {
+        state.passTime(effect.changedAtMs)
+        if (effect.ends) state.transactions.discardStaged(effect.groupId)
+        state.groupLogs.change(effect)
+      }
+    },
+    "offsets-committed": {
+      number: 10,
+      level: 1,
+      fields: offsetsCommitted,
+      check: (overlay, { offsets, committedAtMs }) => {
+        assert(isTime(committedAtMs) && committedAtMs >= 0, "an offset's time is out of range")
+        const lost = offsets.find((offset) => !overlay.hasPartition(offset))
+        assert(
+          lost === undefined,
+          `an offset of partition ${lost?.partition} of topic ${lost?.topicId}, which does not exist`
+        )
+      },
+      apply: (state, effect) => {
+        state.transactions.discardStaged(effect.groupId, effect.offsets)
+        state.passTime(effect.committedAtMs)
+        state.groupLogs.commit(effect)
+      }
+    },
+    "offsets-removed": {
+      number: 11,
+      level: 1,
+      fields: record({
+        groupId: groupIdField,
+        offsets: list(
+          "removed offsets",
+          2,
+          record({ topicId: topic("removed offset's topic"), partition: number("removed offset's partition") })
+        )
+      }),
+      check: nothingToCheck,
+      apply: (state, effect) => {
+        state.transactions.discardStaged(effect.groupId, effect.offsets)
+        state.groupLogs.remove(effect)
+      }
+    }
+  },
+  afterEntry: ({ groupLogs }, effects) => {
+    const deleted = effects.filter((effect) => effect.kind === "topic-deleted")
+    if (deleted.length > 0) groupLogs.dropTopics(new Set(deleted.map(({ topicId }) => topicId)))
+  },
+  createState: () => {
+    const groupLogs = new GroupLogs()
+    return { groupLogs, group: (groupId) => groupLogs.get(groupId), groups: () => groupLogs.values() }
+  },
+  createOverlay: ({ groupLogs }) => ({ groups: new GroupLogs(groupLogs) }),
+  sections: [GROUPS_SECTION]
+}

@@ -1,0 +1,280 @@
+/**
+ * The commands and effects of transactions [pure]. format.ts explains them, transaction-rules.ts decides the commands,
+ * and transaction-table.ts has the state.
+ */
+import { type Coordinated, type Internal, type LogFeature, type Sent } from "#core/log/features/feature.ts"
+import { type SharedState } from "#core/log/features/shared.ts"
+import {
+  assertCounts,
+  assertIdentity,
+  assertOffset,
+  assertOwner,
+  assertPartition,
+  isTime,
+  OFFSET_BYTES_MAX,
+  offsetsBytesMax,
+  smallEffect,
+  stringBytesMax,
+  stringsBytesMax
+} from "#core/log/format/checks.ts"
+import { flag, list, number, numberOrNone, oneOf, optional, record, text, topic, uuid } from "#core/log/format/field.ts"
+import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { resultCodec } from "#core/log/format/result-bytes.ts"
+import { type Dated, type ProducerIdentity } from "#core/log/format/run.ts"
+import { assert, assertCount } from "#core/model/assert.ts"
+import {
+  type AbortTransaction,
+  type EndRecoveredTransaction,
+  type EndTransaction,
+  type ExpireTransactionalIds,
+  type ExtendTransaction,
+  identityField,
+  type InitProducer,
+  NO_PRODUCER,
+  OFFSET_FIELDS,
+  outcomeField,
+  type StageOffsets,
+  TRANSACTION_RESULTS,
+  type TransactionEffect,
+  type TransactionResult,
+  type WriteAbortMarker
+} from "./format.ts"
+import {
+  abortTransaction,
+  decideBy,
+  endRecoveredTransaction,
+  endTransaction,
+  expireTransactionalIds,
+  extendTransaction,
+  initProducer,
+  stageOffsets,
+  writeAbortMarker
+} from "./transaction-rules.ts"
+import { TRANSACTIONAL_IDS_SECTION } from "./transaction-table-codec.ts"
+import { applyEnd, type TransactionsState, type TransactionsView, TransactionTable } from "./transaction-table.ts"
+
+const transactionalId = text("transactional id")
+const transactionalIds = list("transactional ids", 1, transactionalId)
+const producerId = number("producer id")
+const producerEpoch = number("producer epoch")
+const partition = number("partition")
+const seenSeq = number("seen seq")
+const atMs = number("time of a transaction's change")
+const owner = optional("owner", number("transactional id's owner"))
+const timeoutMs = number("transaction timeout")
+const request = { transactionalId, producerId, producerEpoch, seenSeq }
+const stagedOffsets = list("staged offsets", 6, record({ topicId: topic("staged offset's topic"), ...OFFSET_FIELDS }))
+
+const result = resultCodec<unknown, TransactionResult>(
+  record({
+    result: oneOf("result", TRANSACTION_RESULTS),
+    producerId: numberOrNone("producer id"),
+    producerEpoch: numberOrNone("producer epoch")
+  })
+)
+
+/**
+ * The maximum size of the effects that end one transaction and initialize its producer, without markers and strings.
+ */
+const TRANSACTION_BYTES_MAX = 160
+
+const requestBytesMax = (command: { readonly transactionalId: string }): number =>
+  TRANSACTION_BYTES_MAX + stringBytesMax(command.transactionalId)
+
+const assertRequest = (command: ProducerIdentity & Dated): void => {
+  assertCount(command.seenSeq, "seenSeq")
+  assertIdentity(command)
+}
+
+const assertTime = (effect: { readonly atMs: number }): void =>
+  assert(isTime(effect.atMs), "a transaction's time is out of range")
+
+/** Forgets a producer id that has been replaced with a new one. No batch with that id is accepted afterwards. */
+const retire = (state: SharedState, before: number | undefined, next: ProducerIdentity | undefined): void => {
+  if (before === undefined || next === undefined || next.producerId === before) return
+  for (const { partitions } of state.liveTopics()) {
+    for (const each of partitions) each.retireProducer(before, state.producersByOwner)
+  }
+}
+
+const level = FEATURE_LEVELS.transactions
+
+export const TRANSACTIONS: LogFeature<{
+  commands:
+    | Sent<InitProducer, TransactionResult>
+    | Sent<ExtendTransaction, TransactionResult>
+    | Coordinated<StageOffsets, TransactionResult>
+    | Sent<EndTransaction, TransactionResult>
+    | Sent<AbortTransaction, TransactionResult>
+    | Sent<WriteAbortMarker, TransactionResult>
+    | Sent<ExpireTransactionalIds, TransactionResult>
+    | Internal<EndRecoveredTransaction, TransactionResult>
+  effects: TransactionEffect
+  state: TransactionsState
+  view: TransactionsView
+  overlay: TransactionsState
+}> = {
+  commands: {
+    "init-producer": {
+      number: 31,
+      fields: record({
+        transactionalId,
+        owner,
+        timeoutMs,
+        current: optional("current identity", identityField),
+        seenSeq
+      }),
+      result,
+      check: (command) => {
+        assertCounts({ seenSeq: command.seenSeq, timeoutMs: command.timeoutMs })
+        assertOwner(command.owner)
+        if (command.current !== undefined) assertIdentity(command.current)
+      },
+      bytesMax: requestBytesMax,
+      writesMarkers: true,
+      decide: decideBy(initProducer)
+    },
+    "extend-transaction": {
+      number: 32,
+      fields: record({
+        ...request,
+        partitions: list("partitions", 17, record({ topicId: uuid("topic id"), partition })),
+        groupIds: list("group ids", 1, text("group id"))
+      }),
+      result,
+      check: (command) => {
+        assertRequest(command)
+        command.partitions.forEach(assertPartition)
+      },
+      bytesMax: (command) =>
+        requestBytesMax(command) + command.partitions.length * OFFSET_BYTES_MAX + stringsBytesMax(command.groupIds),
+      decide: decideBy(extendTransaction)
+    },
+    "stage-offsets": {
+      route: "coordinated",
+      deposed: { result: "deposed", ...NO_PRODUCER },
+      check: (command) => {
+        assertRequest(command)
+        assertCount(command.epoch, "epoch")
+        command.offsets.forEach(assertOffset)
+      },
+      bytesMax: (command) =>
+        requestBytesMax(command) + stringBytesMax(command.groupId) + offsetsBytesMax(command.offsets),
+      decide: decideBy(stageOffsets)
+    },
+    "end-transaction": {
+      number: 33,
+      fields: record({ ...request, outcome: outcomeField, bumpsEpoch: flag("epoch bump") }),
+      extension: { number: 37, name: "checkedSeq", field: number("checked seq") },
+      result,
+      check: assertRequest,
+      bytesMax: requestBytesMax,
+      writesMarkers: true,
+      decide: decideBy(endTransaction)
+    },
+    "abort-transaction": {
+      number: 34,
+      fields: record(request),
+      result,
+      check: assertRequest,
+      bytesMax: requestBytesMax,
+      writesMarkers: true,
+      decide: decideBy(abortTransaction)
+    },
+    "write-abort-marker": {
+      number: 35,
+      fields: record({ producerId, producerEpoch, topicId: uuid("topic id"), partition, seenSeq }),
+      result,
+      check: (command) => {
+        assertRequest(command)
+        assertPartition(command)
+      },
+      bytesMax: () => TRANSACTION_BYTES_MAX,
+      writesMarkers: true,
+      decide: decideBy(writeAbortMarker)
+    },
+    "expire-transactional-ids": {
+      number: 36,
+      fields: record({ transactionalIds, seenSeq }),
+      result,
+      check: (command) => assertCount(command.seenSeq, "seenSeq"),
+      bytesMax: (command) => TRANSACTION_BYTES_MAX + stringsBytesMax(command.transactionalIds),
+      decide: decideBy(expireTransactionalIds)
+    },
+    "end-recovered-transaction": {
+      route: "internal",
+      check: assertIdentity,
+      bytesMax: smallEffect,
+      decide: endRecoveredTransaction
+    }
+  },
+  effects: {
+    "producer-initialized": {
+      number: 32,
+      level,
+      fields: record({
+        transactionalId,
+        owner,
+        timeoutMs,
+        identity: identityField,
+        previous: optional("previous identity", identityField),
+        atMs
+      }),
+      check: ({ transactions, seq }, effect) => {
+        assertTime(effect)
+        transactions.initialize(effect, seq)
+      },
+      apply: (state, effect) => {
+        state.passTime(effect.atMs)
+        retire(state, state.transactions.get(effect.transactionalId)?.producerId, effect.identity)
+        state.transactions.initialize(effect, state.seq)
+      }
+    },
+    "transaction-extended": {
+      number: 33,
+      level,
+      fields: record({
+        producerId,
+        partitions: list("transaction's partitions", 2, record({ topicId: topic("transaction's topic"), partition })),
+        groups: list("transaction's groups", 2, record({ groupId: text("group id"), offsets: stagedOffsets })),
+        atMs
+      }),
+      check: ({ transactions, seq }, effect) => {
+        assertTime(effect)
+        transactions.extend(effect, seq)
+      },
+      apply: (state, effect) => {
+        state.passTime(effect.atMs)
+        state.transactions.extend(effect, state.seq)
+      }
+    },
+    "transaction-ended": {
+      number: 34,
+      level,
+      fields: record({ producerId, outcome: outcomeField, next: optional("next identity", identityField), atMs }),
+      check: (overlay, effect) => {
+        assertTime(effect)
+        applyEnd(overlay, effect, overlay.seq)
+      },
+      apply: (state, effect) => {
+        const { transactions, groupLogs: groups, keptTopics } = state
+        const hasPartition = (each: TopicPartition): boolean =>
+          state.topicById(each.topicId)?.partitions[each.partition] !== undefined
+        state.passTime(effect.atMs)
+        applyEnd({ transactions, groups, keptTopics, hasPartition }, effect, state.seq)
+        retire(state, effect.producerId, effect.next)
+      }
+    },
+    "transactional-ids-expired": {
+      number: 35,
+      level,
+      fields: record({ transactionalIds }),
+      check: ({ transactions }, effect) => effect.transactionalIds.forEach((id) => transactions.expire(id)),
+      apply: ({ transactions }, effect) => effect.transactionalIds.forEach((id) => transactions.expire(id))
+    }
+  },
+  createState: () => ({ transactions: new TransactionTable() }),
+  createOverlay: ({ transactions }) => ({ transactions: new TransactionTable(transactions) }),
+  sections: [TRANSACTIONAL_IDS_SECTION]
+}

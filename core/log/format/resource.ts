@@ -1,0 +1,13 @@
+/** The resources that have configs [pure types]. */
+
+/** For a topic, `name` is the topic id. For a broker, an empty `name` means all brokers. */
+export interface ConfigResource {
+  readonly type: "topic" | "broker" | "group" | "quota"
+  readonly name: string
+}
+
+/** The resource that holds the dynamic configs of the whole cluster. */
+export const ALL_BROKERS: ConfigResource = { type: "broker", name: "" }
+
+/** Configs sorted by key, without duplicate keys. */
+export type Configs = ReadonlyArray<readonly [key: string, value: string]>
