@@ -30,6 +30,7 @@ import { NEAREST_RESOURCE, nearestTo } from "./nearest-regions.ts"
 import { followPinnedRegions } from "./pinned-topics.ts"
 import { leaderAmong } from "./routing.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 export interface ClusterViewOptions {
   /** All regions of the topology, in its order. */
@@ -133,7 +134,7 @@ const followAddresses = Effect.fnUntraced(function* (
     const others = directory.members().filter((agent) => agent.session !== self.session && asked.isUpgraded(agent))
     return others.length === 0 ? Effect.void : request(others[turn++ % others.length]!)
   })
-  yield* compareEpochs.pipe(Effect.delay(regionLimits.epochCheckMs), Effect.forever, Effect.forkScoped)
+  yield* startBackgroundTask({ work: compareEpochs, pauseMs: regionLimits.epochCheckMs, pausesFirst: true })
   yield* Effect.timeoutOption(directory.knownToAll, regionLimits.meetingMs)
   return asked
 })

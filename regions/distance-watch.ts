@@ -19,6 +19,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { regionLimits } from "./limits.ts"
 import { byDistance, NEAREST_RESOURCE, nearestTo, withNearest } from "./nearest-regions.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 const TASK = "distances"
 
@@ -51,7 +52,7 @@ export const watchDistances = Effect.fnUntraced(function* (regions: ReadonlyArra
     )
     if (errorCode === errorCodes.NONE) yield* logEvent("region.distances_changed", { order })
   })
-  yield* measure.pipe(Effect.delay(regionLimits.distanceCheckMs), Effect.forever, Effect.forkScoped)
+  yield* startBackgroundTask({ work: measure, pauseMs: regionLimits.distanceCheckMs, pausesFirst: true })
 })
 
 const roundTripMs = Effect.fnUntraced(function* (link: PeerLink) {

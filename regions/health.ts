@@ -8,6 +8,7 @@
  * A bucket's health is used only to avoid waiting for a failing bucket. It never decides whether a write is durable:
  * only acknowledgements do.
  */
+import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { regionLimits } from "./limits.ts"
 
@@ -17,8 +18,8 @@ export interface Health {
   readonly strikes: number
   /** The earliest time of the next probe, while the bucket is suspended. */
   readonly probeAtMs: number
-  /** The most recent pause between probes. The next pause is twice as long. */
-  readonly probeDelayMs: number
+  /** The number of probes that have failed since the last good response. */
+  readonly failedProbes: number
   /** The start time of the running probe, or undefined if no probe is running. */
   readonly probingSinceMs: number | undefined
 }
@@ -39,7 +40,7 @@ export const healthy: Health = {
   status: "healthy",
   strikes: 0,
   probeAtMs: 0,
-  probeDelayMs: regionLimits.bucketProbeDelayMs,
+  failedProbes: 0,
   probingSinceMs: undefined
 }
 
@@ -72,10 +73,13 @@ const struck = (health: Health, nowMs: number): Health => {
   if (health.status === "healthy") {
     return strikes < limits.bucketStrikesMax
       ? { ...health, strikes }
-      : { ...health, status: "suspended", strikes, probeAtMs: nowMs + health.probeDelayMs, probingSinceMs: undefined }
+      : { ...health, status: "suspended", strikes, probeAtMs: nowMs + probeDelayMs(0), probingSinceMs: undefined }
   }
   // Failures of calls that started before the suspension also reach this line. They must not delay the first probe.
   if (health.probingSinceMs === undefined) return health
-  const probeDelayMs = Math.min(health.probeDelayMs * 2, limits.bucketProbeDelayMaxMs)
-  return { ...health, strikes, probeDelayMs, probeAtMs: nowMs + probeDelayMs, probingSinceMs: undefined }
+  const failedProbes = health.failedProbes + 1
+  return { ...health, strikes, failedProbes, probeAtMs: nowMs + probeDelayMs(failedProbes), probingSinceMs: undefined }
 }
+
+const probeDelayMs = (failedProbes: number): number =>
+  pauseAfter(failedProbes + 1, { firstMs: regionLimits.bucketProbeDelayMs, maxMs: limits.bucketProbeDelayMaxMs })

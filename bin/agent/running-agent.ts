@@ -126,7 +126,7 @@ const agent = Effect.fnUntraced(function* (options: Options): Effect.fn.Return<n
     const membership = yield* Membership.Membership
     const { notReady, degraded, logStopped } = yield* AgentStatus
     yield* Effect.forkScoped(createFirstUser(topology))
-    yield* Effect.forkScoped(databaseSpace.watch(opened.store, membership.self.nodeId))
+    yield* databaseSpace.startWatching(opened.store, membership.self.nodeId)
     const parts = { region, buckets, metadataCalls: metadata.calls, database, notReady }
     yield* observeAgent({ ...parts, listener: options.listeners[0].name, logLinesDropped: options.writer.droppedCount })
     yield* observeCost(region, topology.buckets, buckets, (yield* QuorumStatus).counters.buckets)

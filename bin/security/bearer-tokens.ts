@@ -4,10 +4,11 @@
  * An unreadable key file is a configuration error, and stops the agent from starting. An unresponsive provider is an
  * outage, during which the agent serves all other clients.
  */
-import { Effect, Schedule, type Scope } from "effect"
+import { Effect, type Scope } from "effect"
 import { listItems } from "#core/config/config-definition.ts"
 import { type SaslSettings } from "#core/config/sasl-settings.ts"
 import { type VerifyToken } from "#core/ports/token-verifier.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { type CommandFailed } from "../process/command-failed.ts"
@@ -34,7 +35,7 @@ export const watchBearerTokens = Effect.fnUntraced(function* (
             error
           })
   )
-  yield* Effect.forkScoped(Effect.repeat(refresh, Schedule.spaced(settings.jwksRefreshMs)))
+  yield* startBackgroundTask({ work: refresh, pauseMs: settings.jwksRefreshMs })
   const { makeJwtVerifier } = yield* Effect.promise(() => import("#backends/logins/jwt-verifier.ts"))
   return {
     verify: makeJwtVerifier(keySet, {

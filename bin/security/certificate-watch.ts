@@ -12,6 +12,7 @@
 import { isDeepStrictEqual } from "node:util"
 import { Clock, Effect, Result, type Scope } from "effect"
 import { type TlsIdentity } from "#core/ports/network.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { hasTls } from "#core/security/security-protocol.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
@@ -56,7 +57,7 @@ export const watchCertificate = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() => Effect.sync(() => lastInUse.set(files, watch.inUse)))
   // There is no timeout, because each further read of a hanging file would block another thread.
   for (const step of first.issuer === undefined ? [watch.check] : [watch.check, watch.renew]) {
-    yield* step.pipe(Effect.delay(programLimits.certificateCheckMs), Effect.forever, Effect.forkScoped)
+    yield* startBackgroundTask({ work: step, pauseMs: programLimits.certificateCheckMs, pausesFirst: true })
   }
   return watch
 })

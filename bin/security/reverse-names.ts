@@ -11,6 +11,7 @@
 import { NODATA, NOTFOUND, Resolver } from "node:dns/promises"
 import { isIP } from "node:net"
 import { Effect, type Scope } from "effect"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { hostNameProblem } from "#regions/topology/security.ts"
 import { programLimits } from "../limits.ts"
@@ -67,7 +68,7 @@ export const watchReverseNames = Effect.fnUntraced(function* (
   const refreshAll = Effect.forEach(addresses, refresh, { concurrency: "unbounded", discard: true })
   yield* refreshAll
   if (addresses.length > 0) {
-    yield* refreshAll.pipe(Effect.delay(programLimits.reverseLookupIntervalMs), Effect.forever, Effect.forkScoped)
+    yield* startBackgroundTask({ work: refreshAll, pauseMs: programLimits.reverseLookupIntervalMs, pausesFirst: true })
   }
   return () => [...new Set(addresses.flatMap((address) => known.get(address) ?? []))]
 })

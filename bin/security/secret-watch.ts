@@ -1,6 +1,7 @@
 /** Keeps shared secrets up to date with their file. Invalid secrets never replace the ones in use. */
 import { isDeepStrictEqual } from "node:util"
 import { Effect, type Scope } from "effect"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type SecretReference } from "#regions/topology/security.ts"
 import { programLimits } from "../limits.ts"
@@ -39,7 +40,7 @@ export const watchSecrets = Effect.fnUntraced(function* (
       return logEvent("secret.reload_failed", { why: message })
     }
   })
-  yield* check.pipe(Effect.delay(programLimits.sharedSecretCheckMs), Effect.forever, Effect.forkScoped)
+  yield* startBackgroundTask({ work: check, pauseMs: programLimits.sharedSecretCheckMs, pausesFirst: true })
   return {
     secrets: () => inUse.get(reference)!,
     warnings: () => (problem === undefined ? [] : [`the earlier secret stays in use: ${problem}`]),

@@ -10,6 +10,7 @@ import { type StoreAccess } from "#backends/object/store-access.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStore } from "#core/ports/object-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { programLimits } from "../limits.ts"
@@ -32,20 +33,15 @@ export const followSecrets = Effect.fnUntraced(function* (
     logged = why
     return logEvent("bucket.secrets_reload_failed", { bucket: name, why })
   }
-  while (true) {
-    yield* Effect.sleep(programLimits.secretCheckMs)
+  const reload = Effect.gen(function* () {
     const found = yield* Effect.result(resolveStoreAccess(access))
-    if (found._tag === "Failure") {
-      yield* logOnce(found.failure)
-      continue
-    }
-    if (secretsIn(found.success) === secretsIn(held.access)) continue
+    if (found._tag === "Failure") return yield* logOnce(found.failure)
+    if (secretsIn(found.success) === secretsIn(held.access)) return
     const scope = yield* Scope.fork(outer)
     const attempt = yield* Effect.result(Scope.provide(openWithSecrets(bucket, "existing"), scope))
     if (attempt._tag === "Failure") {
       yield* Scope.close(scope, Exit.void)
-      yield* logOnce(causeText(attempt.failure.cause))
-      continue
+      return yield* logOnce(causeText(attempt.failure.cause))
     }
     use(attempt.success.store)
     logged = undefined
@@ -53,7 +49,8 @@ export const followSecrets = Effect.fnUntraced(function* (
     const old = held.scope
     yield* Effect.forkIn(Effect.andThen(Effect.sleep(limits.putStuckMs), Scope.close(old, Exit.void)), outer)
     held = { ...attempt.success, scope }
-  }
+  })
+  yield* startBackgroundTask({ work: reload, pauseMs: programLimits.secretCheckMs, pausesFirst: true })
 })
 
 const hasFiles = (texts: ReadonlyArray<string>): boolean => texts.some((text) => text.includes("${file:"))

@@ -21,6 +21,7 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type Address, AddressBook, addressText } from "./address-book.ts"
 import { ClientError } from "./client-error.ts"
@@ -175,11 +176,9 @@ export const makeCluster = Effect.fnUntraced(function* (
       if (isNew(view)) return Effect.succeed(view)
       return oneAtATime.withPermits(1)(Effect.suspend(() => (isNew(view) ? Effect.succeed(view) : newView)))
     })
-  const refresh = Effect.andThen(
-    Effect.sleep(options.metadataAgeMs ?? clientLimits.clientMetadataAgeMs),
-    Effect.suspend(() => (view === undefined ? Effect.void : Effect.ignore(viewAfter(view.number))))
-  )
-  yield* Effect.forkScoped(Effect.forever(refresh))
+  const refresh = Effect.suspend(() => (view === undefined ? Effect.void : Effect.ignore(viewAfter(view.number))))
+  const { metadataAgeMs = clientLimits.clientMetadataAgeMs } = options
+  yield* startBackgroundTask({ work: refresh, pauseMs: metadataAgeMs, pausesFirst: true })
   return {
     requestTimeoutMs,
     view: () => view,

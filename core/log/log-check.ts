@@ -6,6 +6,7 @@
  * still serve the records that it knows about.
  */
 import { Clock, Context, Deferred, Effect, Layer } from "effect"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { CommitLog } from "./commit-log.ts"
 import { logLimits } from "./limits.ts"
@@ -51,7 +52,7 @@ export class LogCheck extends Context.Service<
           failure = undefined
         }
       })
-      yield* query.pipe(Effect.andThen(Effect.sleep(logLimits.logCheckMs)), Effect.forever, Effect.forkScoped)
+      yield* startBackgroundTask({ work: query, pauseMs: logLimits.logCheckMs })
       return {
         silentMs: () => monotonicMsOf(clock) - respondedAtMs,
         lastOutageMs,

@@ -19,6 +19,7 @@ import { abortTimedOutTransactions, expireTransactionalIds } from "./upkeep/tran
 import { evictTransactionalIds } from "./upkeep/transactional-id-eviction.ts"
 import { limits } from "#core/model/limits.ts"
 import { RelayedPuts } from "#core/ports/relayed-puts.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import {
   assertCommand,
@@ -196,7 +197,7 @@ const make = Effect.fnUntraced(function* (
     yield* Effect.forkScoped(guardedLoop(tail, each.watchDeadlines))
   }
   const expireHeld = Effect.sync(() => held.expire(monotonicMsOf(clock)))
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(expireHeld, logLimits.commandHeldCheckMs)))
+  yield* startBackgroundTask({ work: expireHeld, pauseMs: logLimits.commandHeldCheckMs, pausesFirst: true })
   yield* Effect.forkScoped(guardedLoop(tail, failover.heartbeat))
   yield* Effect.forkScoped(guardedLoop(tail, failover.run))
   const work = upkeep(parts, { store, logClock, backPressure, options })
@@ -227,7 +228,7 @@ const followResidentLimits = Effect.fnUntraced(function* (
   if (flushAt !== undefined) return () => ({ flushAt, refuseAbove: 2 * flushAt })
   let current = residentLimitsOf(tail.state, peers.members())
   const update = Effect.sync(() => (current = residentLimitsOf(tail.state, peers.members(), current)))
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(update, logLimits.residentLimitsCheckMs)))
+  yield* startBackgroundTask({ work: update, pauseMs: logLimits.residentLimitsCheckMs, pausesFirst: true })
   return () => current
 })
 

@@ -16,6 +16,7 @@ import { DatabaseOutage, type OutageReport } from "#core/ports/database-outage.t
 import { type DatabaseDurability } from "#core/ports/database-survival.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { PeerPing } from "./api/10003-peer-ping.ts"
@@ -55,7 +56,7 @@ export const outageLayer = (
       const watch = new OutageWatch({ ...options, shard, directory, links, log, clock: yield* Clock.Clock })
       const stopListening = log.onApplied(watch.applied)
       yield* Effect.addFinalizer(() => Effect.sync(stopListening))
-      yield* Effect.forkScoped(watch.run())
+      yield* startBackgroundTask({ work: watch.check(), pauseMs: peerLimits.outageCheckMs })
       return watch
     })
   )
@@ -89,18 +90,15 @@ class OutageWatch implements DatabaseOutage {
     if (effects.some(({ kind }) => kind === "group-changed")) this.#groupsSeq = this.#parts.log.state.seq
   }
 
-  readonly run = Effect.fnUntraced(function* (this: OutageWatch) {
+  readonly check = Effect.fnUntraced(function* (this: OutageWatch) {
     const { directory, durability } = this.#parts
-    while (true) {
-      this.#isMajorityEnough = isMajorityEnoughFor(durability()) ?? this.#isMajorityEnough
-      const isSuspected = this.#stalledMs >= peerLimits.outageSuspectedMs
-      // After an outage, a silent agent is pinged until it responds or its membership expires.
-      const agents = directory.allMembers().filter(({ session }) => isSuspected || this.#silent.has(session))
-      yield* this.#pingAll(agents.filter(({ session }) => session !== directory.self.session))
-      yield* this.#judge()
-      this.#noteSilent()
-      yield* Effect.sleep(peerLimits.outageCheckMs)
-    }
+    this.#isMajorityEnough = isMajorityEnoughFor(durability()) ?? this.#isMajorityEnough
+    const isSuspected = this.#stalledMs >= peerLimits.outageSuspectedMs
+    // After an outage, a silent agent is pinged until it responds or its membership expires.
+    const agents = directory.allMembers().filter(({ session }) => isSuspected || this.#silent.has(session))
+    yield* this.#pingAll(agents.filter(({ session }) => session !== directory.self.session))
+    yield* this.#judge()
+    this.#noteSilent()
   })
 
   get #nowMs(): number {

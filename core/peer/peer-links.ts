@@ -13,8 +13,9 @@
  * A stream is for requests that depend on each other and must fail together, so it is never reopened. Attempts to open
  * a stream have no backoff, so the caller must pace them.
  */
-import { Clock, Context, Effect, FiberSet, Layer, Schedule, type Scope } from "effect"
+import { Clock, Context, Effect, FiberSet, Layer, type Scope } from "effect"
 import { Connector } from "#core/ports/connector.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
@@ -69,7 +70,7 @@ export const make = Effect.fnUntraced(function* (
   const links = new Map<string, Entry>()
   yield* Effect.addFinalizer(() => Effect.sync(() => retireAll(links)))
   const sweep = Effect.sync(() => sweepLinks(links, options))
-  yield* Effect.forkScoped(Effect.repeat(sweep, Schedule.spaced(peerLimits.peerLinkSweepMs)))
+  yield* startBackgroundTask({ work: sweep, pauseMs: peerLimits.peerLinkSweepMs })
   yield* metrics.observe("peerLinks", () => countStates(links))
   const streams = { open: 0 }
   return PeerLinks.of({

@@ -5,9 +5,10 @@
  * The survey repeatedly opens a new connection to each agent. Existing connections may have been opened with older
  * secrets and certificates, and most pairs of agents have no connection until a region fails.
  */
-import { Effect, Schedule, type Scope } from "effect"
+import { Effect, type Scope } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { peerLimits } from "./limits.ts"
 import { type PeerAddress, PeerLinks } from "./peer-links.ts"
@@ -48,7 +49,7 @@ export const surveyProofs: Effect.Effect<() => ProofSurvey, never, PeerDirectory
       for (const session of findings.keys()) if (!sessions.has(session)) findings.delete(session)
       return Effect.forEach(others(), probe, { concurrency: peerLimits.proofSurveyAtOnce, discard: true })
     })
-    yield* Effect.forkScoped(Effect.repeat(round, Schedule.spaced(peerLimits.proofSurveyNewMs)))
+    yield* startBackgroundTask({ work: round, pauseMs: peerLimits.proofSurveyNewMs })
     return () => {
       const found = others()
         .filter(({ session }) => findings.has(session))

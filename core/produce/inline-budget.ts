@@ -12,8 +12,9 @@
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { TokenBucket } from "#core/model/token-bucket.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { produceLimits } from "./limits.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { pauseAfter } from "#core/model/backoff.ts"
+import { produceLimits } from "./limits.ts"
 
 export interface InlineRates {
   readonly inlineBytesPerSecond: number
@@ -37,7 +38,8 @@ export class InlineBudget {
   readonly #large = new BoundedMap<string, number>(produceLimits.largeBatchPartitionsRemembered)
   /** Set while inline writes are paused. */
   #period: Period | undefined
-  #periodMs: number = produceLimits.inlinePauseMs
+  #pausesInARow = 0
+  #periodMs = 0
   #resumedAtMs = Number.NEGATIVE_INFINITY
 
   /** `onChange` is called when inline writes pause, and without a reason when they resume. */
@@ -78,7 +80,8 @@ export class InlineBudget {
   #pause(reason: PauseReason, nowMs: number): Period {
     const { inlinePauseMs, inlinePauseMaxMs } = produceLimits
     const isRepeated = nowMs - this.#resumedAtMs < inlinePauseMaxMs
-    this.#periodMs = isRepeated ? Math.min(2 * this.#periodMs, inlinePauseMaxMs) : inlinePauseMs
+    this.#pausesInARow = isRepeated ? this.#pausesInARow + 1 : 1
+    this.#periodMs = pauseAfter(this.#pausesInARow, { firstMs: inlinePauseMs, maxMs: inlinePauseMaxMs })
     this.#onChange(reason)
     return (this.#period = { sinceMs: nowMs, bytes: 0, batches: 0 })
   }

@@ -15,13 +15,19 @@ import { PersistentFailure } from "#core/telemetry/lasting-failure.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { monotonicMs } from "./monotonic.ts"
 
-interface BackgroundTask<A> {
-  readonly work: Effect.Effect<A, { readonly message: string }>
-  /** Returns the pause after a pass that took `passMs`. `result` is undefined if the pass failed or was skipped. */
-  readonly pauseMs: (passMs: number, result: A | undefined) => number
-  readonly startDelayMs?: number
+type BackgroundTask<A, R> = TaskTiming<A> & (ReportedWork<A, R> | QuietWork<A, R>)
+
+interface TaskTiming<A> {
+  /** The pause after a pass that took `passMs`. `result` is undefined if the pass failed or was skipped. */
+  readonly pauseMs: number | ((passMs: number, result: A | undefined) => number)
+  /** Whether the task also pauses before its first pass. */
+  readonly pausesFirst?: boolean
   /** Without an owner, every agent does the work. */
   readonly owner?: TaskOwner
+}
+
+interface ReportedWork<A, R> {
+  readonly work: Effect.Effect<A, { readonly message: string }, R>
   readonly failureEvent: EventName
   readonly fields?: object
   /**
@@ -29,6 +35,11 @@ interface BackgroundTask<A> {
    * logged once.
    */
   readonly failure?: PersistentFailure
+}
+
+/** Work that handles its own failures needs no event. Only its defects are logged. */
+interface QuietWork<A, R> extends Partial<Record<"failureEvent" | "fields" | "failure", undefined>> {
+  readonly work: Effect.Effect<A, never, R>
 }
 
 interface TaskOwner {
@@ -39,40 +50,39 @@ interface TaskOwner {
   readonly onSkipped?: () => void
 }
 
-export const startBackgroundTask = <A>(task: BackgroundTask<A>): Effect.Effect<void, never, Scope.Scope> => {
-  const { startDelayMs } = task
-  return Effect.asVoid(
-    Effect.forkScoped(startDelayMs === undefined ? repeat(task) : Effect.delay(repeat(task), startDelayMs))
-  )
-}
+export const startBackgroundTask = <A, R>(task: BackgroundTask<A, R>): Effect.Effect<void, never, R | Scope.Scope> =>
+  Effect.asVoid(Effect.forkScoped(repeat(task)))
 
-const repeat = Effect.fnUntraced(function* <A>(task: BackgroundTask<A>): Effect.fn.Return<never> {
-  const { failureEvent, fields, failure = new PersistentFailure() } = task
+const repeat = Effect.fnUntraced(function* <A, R>(task: BackgroundTask<A, R>): Effect.fn.Return<never, never, R> {
+  const { pauseMs, failureEvent, fields, failure = new PersistentFailure() } = task
+  const pause = (passMs: number, result?: A): Effect.Effect<void> =>
+    Effect.sleep(typeof pauseMs === "number" ? pauseMs : pauseMs(passMs, result))
   let isDefectLogged = false
   const failWithDefect = Effect.fnUntraced(function* (defect: unknown) {
     if (!isDefectLogged) yield* logEvent("task.internal_error", { failureEvent, ...fields, cause: Cause.die(defect) })
     isDefectLogged = true
     return yield* Effect.fail({ message: causeText(defect) })
   })
+  if (task.pausesFirst === true) yield* pause(0)
   while (true) {
     const startedAtMs = yield* monotonicMs
     const pass = yield* Effect.result(Effect.catchDefect(workIfOwner(task), failWithDefect))
     if (Result.isSuccess(pass)) isDefectLogged = false
     const nowMs = yield* monotonicMs
     const lastedMs = Result.isFailure(pass) ? failure.failed(nowMs) : failure.ended(nowMs)
-    if (lastedMs !== undefined) {
+    if (failureEvent !== undefined && lastedMs !== undefined) {
       yield* Result.isFailure(pass)
         ? logEvent(failureEvent, { ...fields, lastedMs, why: pass.failure.message })
         : logEvent("task.recovered", { failureEvent, ...fields, lastedMs })
     }
-    yield* Effect.sleep(task.pauseMs(nowMs - startedAtMs, Result.getOrUndefined(pass)))
+    yield* pause(nowMs - startedAtMs, Result.getOrUndefined(pass))
   }
 })
 
-const workIfOwner = <A>({
-  work,
-  owner
-}: BackgroundTask<A>): Effect.Effect<A | undefined, { readonly message: string }> => {
+const workIfOwner = <A, R>(
+  task: BackgroundTask<A, R>
+): Effect.Effect<A | undefined, { readonly message: string }, R> => {
+  const { work, owner } = task
   if (owner === undefined || isOwner(owner.agents.self, owner.agents.members(), owner.taskName)) return work
   owner.onSkipped?.()
   return Effect.undefined

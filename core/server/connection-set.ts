@@ -2,11 +2,12 @@
  * Manages the connections of one listener. It runs their requests, closes stalled and idle connections, and logs
  * faults. Everything ends with the scope.
  */
-import { Clock, Effect, FiberSet, Schedule, type Scope } from "effect"
+import { Clock, Effect, FiberSet, type Scope } from "effect"
 import { type AcceptedTransport } from "#core/ports/network.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { hostOfPeer } from "#core/model/host.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { ConnectionQueue } from "./connection-queue.ts"
 import { serverLimits } from "./limits.ts"
@@ -122,8 +123,8 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
     connection.endLongPolls(nowMs)
   })
   const freeMemoryIfNeeded = Effect.suspend(() => (requestBudget.waiting === 0 ? Effect.void : freeMemory))
-  yield* Effect.forkScoped(Effect.repeat(sweep, Schedule.spaced(SWEEP_INTERVAL_MS)))
-  yield* Effect.forkScoped(Effect.repeat(freeMemoryIfNeeded, Schedule.spaced(MEMORY_CHECK_INTERVAL_MS)))
+  yield* startBackgroundTask({ work: sweep, pauseMs: SWEEP_INTERVAL_MS })
+  yield* startBackgroundTask({ work: freeMemoryIfNeeded, pauseMs: MEMORY_CHECK_INTERVAL_MS })
   const endQuiet = (quietMs: number) =>
     checkEach((connection, _, nowMs) => {
       connection.endWaits()

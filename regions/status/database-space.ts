@@ -7,10 +7,11 @@
  * because the agent may have nothing else to write.
  */
 import { randomBytes } from "node:crypto"
-import { Effect, Exit, Option } from "effect"
+import { Effect, Exit, Option, type Scope } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { statusLimits } from "./limits.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -45,20 +46,16 @@ export class DatabaseSpace {
   }
 
   /** Logs when the database becomes full, and detects when it has space again. */
-  readonly watch = Effect.fnUntraced(function* (
-    this: DatabaseSpace,
-    store: Store,
-    nodeId: number
-  ): Effect.fn.Return<never> {
-    while (true) {
-      yield* Effect.sleep(statusLimits.readinessProbeMs)
+  startWatching(store: Store, nodeId: number): Effect.Effect<void, never, Scope.Scope> {
+    const check = Effect.gen({ self: this }, function* () {
       yield* this.logChange
       const nowMs = yield* monotonicMs
-      if (this.failures.size === 0 || nowMs - this.failedAtMs < statusLimits.databaseFullBelievedMs) continue
+      if (this.failures.size === 0 || nowMs - this.failedAtMs < statusLimits.databaseFullBelievedMs) return
       if (yield* hasSpace(store, nodeId)) this.failures.clear()
       else this.failedAtMs = nowMs
-    }
-  })
+    })
+    return startBackgroundTask({ work: check, pauseMs: statusLimits.readinessProbeMs, pausesFirst: true })
+  }
 
   private readonly logChange: Effect.Effect<void> = Effect.suspend(() => {
     const why = this.fullWhy()

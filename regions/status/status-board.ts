@@ -16,6 +16,7 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
 import { findTopicsAtRisk } from "#core/log/features/risks/sole-copies.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { findUnmoved, type PlacementFacts } from "./placement-facts.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type AgentReport, decodeReport, type Reporter } from "./agent-report.ts"
@@ -67,7 +68,7 @@ export const makeStatusBoard = Effect.fnUntraced(function* (
     dead: new Set()
   }
   const watch = Effect.map(monotonicMs, (nowMs) => board.gone.observe(board.directory.allMembers(), nowMs))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(watch, Effect.sleep(statusLimits.statusSampleMs))))
+  yield* startBackgroundTask({ work: watch, pauseMs: statusLimits.statusSampleMs })
   const { statusCacheMs, statusCacheMsPerAgent } = statusLimits
   return yield* shared(collectStatus(board), () =>
     Math.max(statusCacheMs, statusCacheMsPerAgent * board.directory.allMembers().length)

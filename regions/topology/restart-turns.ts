@@ -8,6 +8,7 @@ import { requestReport } from "#core/peer/peer-report.ts"
 import { PeerLinks } from "#core/peer/peer-links.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { decodeReport } from "#regions/status/agent-report.ts"
@@ -39,7 +40,7 @@ export class RestartTurns {
     const conditionOf = (region: string, serves: boolean, waits = false): Condition =>
       serves || drainedRegions(state).has(region) ? (waits ? "waits" : "works") : "away"
     const observe = Effect.map(monotonicMs, (nowMs) => turn.observe(members(), nowMs))
-    yield* Effect.forkScoped(Effect.forever(Effect.andThen(observe, Effect.sleep(statusLimits.statusSampleMs))))
+    yield* startBackgroundTask({ work: observe, pauseMs: statusLimits.statusSampleMs })
     const look = (agent: AgentRecord): Effect.Effect<void> =>
       Effect.gen(function* () {
         const { serves, waits } = yield* queryRestartState(links, agent)

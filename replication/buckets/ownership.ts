@@ -20,6 +20,7 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { type ObjectStoreCounters } from "#core/ports/object-store-counters.ts"
 import { type Bucket, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ExchangedAtMs, type Incarnation, type IncarnationOf, exchangedName } from "./incarnation.ts"
 import {
@@ -103,7 +104,7 @@ export const make = (
       }),
     keep: Effect.gen(function* () {
       yield* Effect.timeoutOption(checkAll(checker), bucketLimits.bucketOpenWaitMs)
-      yield* Effect.forkScoped(keepChecking(checker))
+      yield* startChecking(checker)
     })
   }
 }
@@ -167,20 +168,17 @@ const probe = Effect.fnUntraced(function* (
 })
 
 /** Records the bucket replacements that health probes have found, and checks unusable buckets again. */
-const keepChecking = Effect.fnUntraced(function* (
-  checker: Checker
-): Effect.fn.Return<never, never, FollowedLog | Entropy> {
+const startChecking = (checker: Checker): Effect.Effect<void, never, FollowedLog | Entropy | Scope.Scope> => {
+  const backoff = { firstMs: bucketLimits.bucketReopenMs, maxMs: bucketLimits.bucketReopenMsMax }
   let checks = 1
-  while (true) {
-    yield* Effect.sleep(
-      pauseAfter(checks, { firstMs: bucketLimits.bucketReopenMs, maxMs: bucketLimits.bucketReopenMsMax })
-    )
+  const check = Effect.gen(function* () {
     yield* Effect.forEach(checker.guards, (guard) => (guard.isExchanged ? noteExchange(guard) : Effect.void))
     const isAllOurs = checker.guards.every(({ state }) => state === "ours")
     checks = isAllOurs ? 1 : checks + 1
     if (!isAllOurs) yield* checkAll(checker)
-  }
-})
+  })
+  return startBackgroundTask({ work: check, pauseMs: () => pauseAfter(checks, backoff), pausesFirst: true })
+}
 
 /**
  * Checks all buckets together, because whether a bucket without an identity may be claimed depends on the other

@@ -61,9 +61,9 @@ const start = Effect.fnUntraced(function* (parts: BucketUpkeepParts) {
   yield* startBackgroundTask({
     work: check(upkeep),
     owner: { taskName: "buckets", agents: { self, members: () => agentsForRole("background", members()) } },
-    pauseMs: () => bucketLimits.bucketUpkeepMs,
+    pauseMs: bucketLimits.bucketUpkeepMs,
     failureEvent: "bucket.quorum_check_failed",
-    startDelayMs: bucketLimits.bucketUpkeepMs
+    pausesFirst: true
   })
 })
 

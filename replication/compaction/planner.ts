@@ -22,6 +22,12 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { nextGeneration } from "#core/log/state/generations.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { pauseAfter } from "#core/model/backoff.ts"
 import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite/rewrite-kind.ts"
 import { PerBucketSet } from "../rewrite/per-bucket-set.ts"
 import { piecesWithin } from "../rewrite/stored-runs.ts"
@@ -29,11 +35,6 @@ import { extendSurvey, type Survey, surveyFrom } from "./dirty-records.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
-import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
-import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 export interface PlannerOptions {
   /** The value of the setting `compaction.keys.max`. */
@@ -187,7 +188,7 @@ const takeTurn = Effect.fnUntraced(function* (planner: Planner, tools: Tools, pa
     return step.success
   }
   const count = (before?.count ?? 0) + 1
-  const waitMs = Math.min(compactionLimits.retryMsMin * 2 ** (count - 1), compactionLimits.retryMsMax)
+  const waitMs = pauseAfter(count, { firstMs: compactionLimits.retryMsMin, maxMs: compactionLimits.retryMsMax })
   planner.attempts.set(partition, { progress, count, retryAtMs: tools.nowMs() + waitMs })
   if (count === ATTEMPTS_UNTIL_FAILING) {
     const error = Result.isFailure(step) ? step.failure.message : "the partition's plans do not complete"

@@ -3,6 +3,7 @@
  * not included.
  */
 import { Effect, type Scope } from "effect"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
@@ -51,7 +52,7 @@ export const observeCost = Effect.fnUntraced(function* (
   const sample = Effect.map(monotonicMs, (nowMs) => {
     for (const { rate, dollars } of series) rate.sample(nowMs, dollars())
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(sample, Effect.sleep(costLimits.costSampleMs))))
+  yield* startBackgroundTask({ work: sample, pauseMs: costLimits.costSampleMs })
   const all = (valueOf: (one: (typeof series)[number]) => number) => (): ReadonlyArray<Observation> =>
     series.map((one) => ({ value: valueOf(one), attributes: one.attributes }))
   yield* observe(

@@ -81,7 +81,7 @@ export const layer = (
       if (options.isEnabled) {
         yield* startBackgroundTask({
           work,
-          startDelayMs: options.intervalMs,
+          pausesFirst: true,
           pauseMs: (_passMs, pauseMs) => pauseMs ?? options.intervalMs,
           failureEvent: "gc.failed"
         })

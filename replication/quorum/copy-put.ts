@@ -13,6 +13,7 @@
  * - An object of a different size is an error. Segment ids are unique, so another writer must have created it.
  */
 import { Effect, Random, Result } from "effect"
+import { pauseAfter } from "#core/model/backoff.ts"
 import { type RelayedPutOutcome } from "#core/ports/segment-store.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -50,7 +51,8 @@ export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Re
     } else mayBeStored ||= error.outcome === "indefinite"
     if (attempt >= quorumLimits.putAttemptsMax || !isWorthAnotherAttempt(error)) return yield* error
     copy.counters.putRetries++
-    yield* Effect.sleep(quorumLimits.putRetryDelayMs * 2 ** (attempt - 1) * (0.5 + (yield* Random.next)))
+    const pauseMs = pauseAfter(attempt, { firstMs: quorumLimits.putRetryDelayMs, maxMs: Infinity })
+    yield* Effect.sleep(pauseMs * (0.5 + (yield* Random.next)))
   }
 })
 

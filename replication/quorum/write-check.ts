@@ -17,6 +17,7 @@ import { limits } from "#core/model/limits.ts"
 import { type Bucket } from "#core/ports/object-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { failureDomainOf, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { type PutOutcome, outcomeOfFailure } from "./put-health.ts"
@@ -88,7 +89,7 @@ export const make = Effect.fnUntraced(function* ({
     trial: undefined
   }
   const check = Effect.suspend(() => (isTrialDue(state) ? Effect.asVoid(runTestWrite(state)) : Effect.void))
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(check, Effect.sleep(limits.writeCheckIntervalMs))))
+  yield* startBackgroundTask({ work: check, pauseMs: limits.writeCheckIntervalMs })
   return WriteCheck.of({
     isWriting: () => {
       noteSegments(state)

@@ -33,6 +33,7 @@ import { bucketToRelay, type MeasuredBucket } from "./relay-choice.ts"
 import { relayLimits } from "./limits.ts"
 import { type RelayOptions } from "./put-server.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
 interface PutRelayOptions extends RelayOptions {
   readonly shard: number
@@ -74,7 +75,7 @@ export const make = Effect.fnUntraced(function* (options: PutRelayOptions) {
   }
   yield* observe(relay)
   if (!options.isEnabled) return undefined
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(keepConnected(relay), relayLimits.relayPingMs)))
+  yield* startBackgroundTask({ work: keepConnected(relay), pauseMs: relayLimits.relayPingMs, pausesFirst: true })
   const path: CommitPath = {
     submit: (yield* SegmentCommits).submit,
     write: (address, chunks) => write(relay, address, chunks)

@@ -73,7 +73,7 @@ export const startAtRiskRepair = Effect.fnUntraced(function* (
   yield* observeRisks(repairer)
   yield* startBackgroundTask({
     work: repairOverdue(repairer),
-    pauseMs: () => repairLimits.atRiskCheckMs,
+    pauseMs: repairLimits.atRiskCheckMs,
     failureEvent: "repair.at_risk_failed"
   })
 })

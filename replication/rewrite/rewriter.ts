@@ -120,11 +120,11 @@ const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeI
   const { log, directory } = context
   const failureEvent = "move.check_failed"
   const logChanges = makeMoveLogger(log.state, directory.self.session)
-  yield* startBackgroundTask({ work: logChanges, pauseMs: () => rewriteLimits.rewriteCheckMs, failureEvent })
+  yield* startBackgroundTask({ work: logChanges, pauseMs: rewriteLimits.rewriteCheckMs, failureEvent })
   const pauseMs = (passMs: number): number =>
     passMs >= rewriteLimits.moveCheckTurnMs ? rewriteLimits.rewriteCheckMs : freeIntervalMs
   yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs, failureEvent })
-  yield* startBackgroundTask({ work: makeSharedSegmentSearch(context), pauseMs: () => freeIntervalMs, failureEvent })
+  yield* startBackgroundTask({ work: makeSharedSegmentSearch(context), pauseMs: freeIntervalMs, failureEvent })
   yield* observeMoves(log.state)
 })
 

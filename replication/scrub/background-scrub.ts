@@ -126,10 +126,10 @@ export const make = Effect.fnUntraced(function* (
   for (const worker of workers) {
     yield* startBackgroundTask({
       work: Effect.ensuring(scrubWorkersBucket(scrub, worker), logFindings(worker)),
-      pauseMs: () => options.lookMs,
+      pauseMs: options.lookMs,
       failureEvent: "scrub.failed",
       fields: { bucket: worker.bucket.name },
-      startDelayMs: options.lookMs
+      pausesFirst: true
     })
     // Other agents may already be refilling the bucket, and the status must show that from the start.
     yield* Effect.forkScoped(learnFilling(scrub, worker))

@@ -28,6 +28,7 @@ import { type TopologyFile } from "#regions/topology/change.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { LimitUsage } from "#core/telemetry/limit-usage.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { watchLostRecords } from "./lost-records.ts"
 
 export interface OwnReportParts {
@@ -87,7 +88,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (
     topicRates.add(nowMs(), topicCounts(agent.traffic))
     bucketRates.add(nowMs(), bucketCounts(parts.buckets))
   })
-  yield* Effect.forkScoped(Effect.forever(Effect.andThen(sample, Effect.sleep(statusLimits.statusSampleMs))))
+  yield* startBackgroundTask({ work: sample, pauseMs: statusLimits.statusSampleMs })
   const buckets = yield* bucketReports(nowMs)
   const sequencer = yield* sequencerReport(nowMs)
   const coordinator = yield* GroupCoordinator

@@ -17,6 +17,7 @@ import { causeText } from "#core/model/text/cause-text.ts"
 import { limits } from "#core/model/limits.ts"
 import { MetadataError } from "#core/ports/metadata-store.ts"
 import { type ObjectStore, type ObjectStoreError, PROBE_KEY } from "#core/ports/object-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMs, monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { type TopologyBucketSet, failureDomainOf } from "#regions/topology/topology.ts"
@@ -69,8 +70,8 @@ export const make = (options: Options): Effect.Effect<Readiness, never, LogCheck
       responding: new Set(),
       suspendedSinceMs: new Map()
     }
-    yield* Effect.forkScoped(repeated(logBucketChanges(state, quorum), statusLimits.readinessProbeMs))
-    yield* Effect.forEach(options.buckets, (bucket) => Effect.forkScoped(keepProbing(options, state, quorum, bucket)))
+    yield* startBackgroundTask({ work: logBucketChanges(state, quorum), pauseMs: statusLimits.readinessProbeMs })
+    for (const bucket of options.buckets) yield* startProbing(options, state, quorum, bucket)
     // The agent must report that it is not ready during shutdown, because the Kafka listeners close right after this
     // scope, but the HTTP port stays open much longer.
     yield* Effect.addFinalizer(() =>
@@ -121,18 +122,15 @@ const databaseProblem = (log: LogCheck["Service"], overdueMs: number): ReadonlyA
     : []
 }
 
-const repeated = <R>(probe: Effect.Effect<void, never, R>, pauseMs: number): Effect.Effect<never, never, R> =>
-  Effect.forever(Effect.andThen(probe, Effect.sleep(pauseMs)))
-
-const keepProbing = Effect.fnUntraced(function* (
+const startProbing = (
   { isInlineOnly }: Options,
   state: State,
   quorum: QuorumStatus["Service"],
   ready: ReadyBucket
-): Effect.fn.Return<never> {
+): Effect.Effect<void, never, Scope.Scope> => {
   const { name } = ready.bucket
   let probedAtMs = -Infinity
-  for (;;) {
+  const probeIfDue = Effect.gen(function* () {
     const nowMs = yield* monotonicMs
     const isHealthy =
       state.responding.has(name) && quorum.buckets().some((each) => each.name === name && each.writes === "healthy")
@@ -141,9 +139,9 @@ const keepProbing = Effect.fnUntraced(function* (
       probedAtMs = nowMs
       yield* probeBucket(state, quorum, ready)
     }
-    yield* Effect.sleep(limits.bucketProbeMs)
-  }
-})
+  })
+  return startBackgroundTask({ work: probeIfDue, pauseMs: limits.bucketProbeMs })
+}
 
 const probeBucket = Effect.fnUntraced(function* (
   state: State,

@@ -7,6 +7,7 @@ import { Effect } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { isProduction, profileOf, type Role, ROLES } from "#core/model/agent-profile.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { statusLimits } from "#regions/status/limits.ts"
@@ -49,7 +50,7 @@ export const watchRoles = Effect.fnUntraced(function* (regions: ReadonlyArray<Na
   yield* (yield* Metrics).observe("roleMissing", () =>
     ROLES.map((role) => ({ value: reported.has(role) ? 1 : 0, attributes: { role } }))
   )
-  yield* check.pipe(Effect.delay(statusLimits.rolesCheckMs), Effect.forever, Effect.forkScoped)
+  yield* startBackgroundTask({ work: check, pauseMs: statusLimits.rolesCheckMs, pausesFirst: true })
 })
 
 const logChange = (finding: Finding, isFound: boolean): Effect.Effect<void> =>

@@ -122,7 +122,7 @@ export const make = Effect.fnUntraced(function* (
     }
   })
   yield* startNewSets
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(startNewSets, limits.tieringCheckMs)))
+  yield* startBackgroundTask({ work: startNewSets, pauseMs: limits.tieringCheckMs, pausesFirst: true })
   return statusOf(tiering, tasks)
 })
 
@@ -147,7 +147,7 @@ const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSe
     copied[target.name] = engine.counters[target.name]!
     yield* startBackgroundTask({
       work: Effect.suspend(() => (isActive(tiering, copier) ? copyClosed(tiering, copier) : Effect.void)),
-      pauseMs: () => limits.tieringCheckMs,
+      pauseMs: limits.tieringCheckMs,
       failureEvent: "tiering.copy_failed"
     })
   }
@@ -157,7 +157,7 @@ const startMoving = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSe
     const isWrittenTo = (): boolean => bucketSets.get(set.name)?.buckets.includes(zone.name) === true
     yield* startBackgroundTask({
       work: Effect.suspend(() => (isWrittenTo() ? cleanSource(tiering, cleaner) : Effect.void)),
-      pauseMs: () => limits.zoneCheckMs,
+      pauseMs: limits.zoneCheckMs,
       failureEvent: "tiering.delete_failed",
       fields: { bucket: zone.name }
     })

@@ -6,6 +6,7 @@
  */
 import { Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type PostgresDatabase } from "./database.ts"
 import { readConnections } from "./statements.ts"
 
@@ -22,8 +23,7 @@ export const watchConnections = Effect.fnUntraced(function* (
     const { facts } = database.servers
     const isKnown = facts?.dialect.name === "postgres" && !facts.isPooled
     usage = isKnown ? yield* Effect.orElseSucceed(query, () => undefined) : undefined
-    yield* Effect.sleep(metadataStoreLimits.postgresConnectionsReadMs)
   })
-  yield* Effect.forkScoped(Effect.forever(refresh))
+  yield* startBackgroundTask({ work: refresh, pauseMs: metadataStoreLimits.postgresConnectionsReadMs })
   return () => usage
 })

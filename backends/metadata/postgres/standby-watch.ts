@@ -4,6 +4,7 @@
  */
 import { Effect, type Scope } from "effect"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type PostgresDatabase } from "./database.ts"
 import { readStandbyNames } from "./statements.ts"
 
@@ -21,6 +22,6 @@ export const watchStandby = Effect.fnUntraced(function* (
     (result) => (hasStandby = result)
   )
   yield* refresh
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(refresh, metadataStoreLimits.postgresStandbyReadMs)))
+  yield* startBackgroundTask({ work: refresh, pauseMs: metadataStoreLimits.postgresStandbyReadMs, pausesFirst: true })
   return () => hasStandby
 })

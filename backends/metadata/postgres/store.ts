@@ -16,6 +16,7 @@ import { uuidFromRandom } from "#core/model/uuid.ts"
 import { type DatabaseServer } from "#core/ports/database-servers.ts"
 import { type DatabaseSurvival } from "#core/ports/database-survival.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type PostgresServer } from "./login.ts"
 import { watchStandby } from "./standby-watch.ts"
@@ -206,6 +207,6 @@ const watchRegions = Effect.fnUntraced(function* (
 const watch = Effect.fnUntraced(function* (servers: PostgresServers): Effect.fn.Return<void, never, Scope.Scope> {
   const probe = Effect.sync(() => servers.probe())
   const log = Effect.suspend(() => Effect.forEach(servers.takeEvents(), ({ event, fields }) => logEvent(event, fields)))
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(probe, metadataStoreLimits.postgresPromotionProbeMs)))
-  yield* Effect.forkScoped(Effect.forever(Effect.delay(log, metadataStoreLimits.postgresProbeMs)))
+  yield* startBackgroundTask({ work: probe, pauseMs: metadataStoreLimits.postgresPromotionProbeMs, pausesFirst: true })
+  yield* startBackgroundTask({ work: log, pauseMs: metadataStoreLimits.postgresProbeMs, pausesFirst: true })
 })

@@ -5,6 +5,7 @@
 import { Effect, type Scope } from "effect"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { drillLimits } from "./limits.ts"
 import { countText } from "./report.ts"
@@ -55,7 +56,7 @@ export const startWatch = Effect.fnUntraced(function* (
   if (seen.sequencer !== "") screen.report("agents", `${seen.sequencer} is the sequencer`)
   // A failed query is ignored, and the next poll repeats it.
   const poll = (query: Effect.Effect<void, MetadataError>, pauseMs: number) =>
-    Effect.forkScoped(Effect.forever(Effect.andThen(Effect.ignore(query), Effect.sleep(pauseMs))))
+    startBackgroundTask({ work: Effect.ignore(query), pauseMs })
   yield* poll(pollAgents(options, seen), drillLimits.drillWatchMs)
   yield* poll(pollCopies(options, seen, needed), drillLimits.drillCopiesMs)
   const healed = Effect.gen(function* () {

@@ -9,6 +9,7 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { existsSync, renameSync } from "node:fs"
 import { Effect, type Scope } from "effect"
 import { plural } from "#core/model/text/formatting.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { programLimits } from "../../limits.ts"
 import { explainFileError } from "../../process/file-error.ts"
@@ -101,7 +102,7 @@ export const makeOutages = (options: Options): Outages => {
       )
       // A failure to write the response file must not stop the playground.
       const looking = Effect.ignore(Effect.try({ try: () => look(agents), catch: (error) => error }))
-      yield* Effect.forkScoped(Effect.forever(Effect.andThen(looking, Effect.sleep(programLimits.outageCheckMs))))
+      yield* startBackgroundTask({ work: looking, pauseMs: programLimits.outageCheckMs })
     })
   return { isDown: (region) => current?.region === region && current.how === "kill", watch }
 }

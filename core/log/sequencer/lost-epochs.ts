@@ -6,6 +6,7 @@
  * the sequencer for at least that waiting time, its next loss is counted as its first. A restart resets the count, and
  * a handover to a preferred agent is not a loss.
  */
+import { pauseAfter } from "#core/model/backoff.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { logLimits } from "../limits.ts"
 import { agentRankOf, type RegionPreference } from "./region-preference.ts"
@@ -48,13 +49,16 @@ export class LostEpochs {
 
   /** Returns how long a preferred agent must have been a member before a sequencer hands over to it. */
   homeAfterMs(session: string): number {
-    return Math.min(logLimits.sequencerHomeAfterMs * 2 ** this.countOf(session), logLimits.sequencerHomeAfterMaxMs)
+    const backoff = { firstMs: logLimits.sequencerHomeAfterMs, maxMs: logLimits.sequencerHomeAfterMaxMs }
+    return pauseAfter(this.countOf(session) + 1, backoff)
   }
 
   /** Returns how long this agent waits before replacing a sequencer that responds but makes no progress. */
   takeOverAfterMs(session: string): number {
     const count = this.countOf(session)
-    return count === 0 ? 0 : Math.min(logLimits.takeoverAgainMs * 2 ** (count - 1), logLimits.takeoverAgainMaxMs)
+    return count === 0
+      ? 0
+      : pauseAfter(count, { firstMs: logLimits.takeoverAgainMs, maxMs: logLimits.takeoverAgainMaxMs })
   }
 
   private countOf(session: string): number {

@@ -2,9 +2,10 @@
  * Creates an agent's ProducerAdmission with its metrics. While producers are being refused, it also keeps the log's
  * time advancing, so that old producers expire.
  */
-import { Clock, Effect, Schedule, type Scope } from "effect"
+import { Clock, Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { ProducerAdmission } from "./producer-admission.ts"
@@ -27,6 +28,6 @@ export const makeProducerAdmission = Effect.fnUntraced(function* (
     before = { refusedCount: admission.refusedCount, seq: log.state.seq }
     return isStuck ? Effect.ignore(log.submit({ kind: "allocate-producer-ids" })) : Effect.void
   })
-  yield* Effect.forkScoped(Effect.repeat(passTime, Schedule.spaced(logLimits.producerSweepMs)))
+  yield* startBackgroundTask({ work: passTime, pauseMs: logLimits.producerSweepMs })
   return admission
 })

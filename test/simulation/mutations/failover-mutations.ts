@@ -36,8 +36,8 @@ export const FAILOVER_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/log/sequencer/lost-epochs.ts",
-        find: "logLimits.sequencerHomeAfterMs * 2 ** this.countOf(session)",
-        replace: "logLimits.sequencerHomeAfterMs"
+        find: "pauseAfter(this.countOf(session) + 1, backoff)",
+        replace: "pauseAfter(1, backoff)"
       },
       // The only agent of the home region looks healthy, but cannot append.
       withScenario({ agentsPerRegion: [1, 1, 1] }),

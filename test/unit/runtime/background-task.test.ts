@@ -7,7 +7,7 @@ import { telemetryLimits } from "#core/telemetry/limits.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 
 const PAUSE_MS = 100
-const TASK = { pauseMs: () => PAUSE_MS, failureEvent: "gc.failed" } as const
+const TASK = { pauseMs: PAUSE_MS, failureEvent: "gc.failed" } as const
 
 describe("a background task", () => {
   it.effect("runs on one agent, and moves to another when that agent leaves the membership", () =>
@@ -24,7 +24,7 @@ describe("a background task", () => {
           ...TASK,
           work: Effect.sync(() => ran.push(self.session)),
           owner,
-          startDelayMs: PAUSE_MS
+          pausesFirst: true
         })
       }
       yield* TestClock.adjust(2 * PAUSE_MS)
@@ -46,6 +46,15 @@ describe("a background task", () => {
       yield* startBackgroundTask({ ...TASK, work: Effect.suspend(() => passes.shift() ?? Effect.void) })
       yield* TestClock.adjust(4 * PAUSE_MS)
       assert.deepStrictEqual(logs.events(), ["task.internal_error", "task.internal_error"])
+    }).pipe(Effect.provide(logs.layer))
+  })
+
+  it.effect("logs only the defect of work that has no failure event, however long the defect lasts", () => {
+    const logs = new LogCollector()
+    return Effect.gen(function* () {
+      yield* startBackgroundTask({ work: Effect.die("bug"), pauseMs: PAUSE_MS })
+      yield* TestClock.adjust(3 * telemetryLimits.failureLogMs)
+      assert.deepStrictEqual(logs.events(), ["task.internal_error"])
     }).pipe(Effect.provide(logs.layer))
   })
 
