@@ -9,7 +9,7 @@
 import { Context, Effect, Layer } from "effect"
 import { type ClusterCommands, reading, unavailable } from "#core/agent/cluster-commands.ts"
 import { encodeReport } from "#regions/status/agent-report.ts"
-import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { RegionCommand, regionTimeoutMs } from "#replication/buckets/region-command.ts"
 import { SnapshotCommand, snapshotTimeoutMs } from "#replication/snapshots/snapshot-command.ts"
 import { StorageCommand } from "#replication/garbage-collection/storage-command.ts"

@@ -28,7 +28,7 @@ import { observeGarbageCollection } from "#replication/garbage-collection/metric
 import { type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { observeMirrors } from "#replication/mirror/status/metrics.ts"
 import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
-import { observeTransactions } from "#replication/status/transaction-metrics.ts"
+import { observeTransactions } from "#replication/status/sections/transactions/metrics.ts"
 
 interface AgentParts {
   readonly listener: string

@@ -2,7 +2,12 @@
  * Finds the problems of agent groups as a whole [pure]. An agent group that has no agents left is not one of them,
  * because that is how an agent group is removed.
  */
-import { type AgentGroupStatus, isLive, type RegionStatus, type StatusProblem } from "./cluster-status.ts"
+import {
+  type AgentGroupStatus,
+  isLive,
+  type RegionStatus,
+  type StatusProblem
+} from "#replication/status/cluster-status.ts"
 
 export const agentGroupProblems = (
   agentGroups: ReadonlyArray<AgentGroupStatus>,

@@ -35,12 +35,12 @@ import {
   type Traffic,
   type WayStatus,
   isLive
-} from "./cluster-status.ts"
+} from "#replication/status/cluster-status.ts"
 import { type StandingDatabase } from "./database-loss.ts"
 import { statusLimits } from "./limits.ts"
 import { byLag, type LogFacts, type TopicFacts } from "./log-facts.ts"
 import { rolesStatusOf } from "./missing-roles.ts"
-import { peerProofOf } from "./peer-proof.ts"
+import { peerProofOf } from "#replication/status/sections/peer-proof/collect.ts"
 import { type PlacementFacts } from "./placement-facts.ts"
 import { moveStatusOf, placementsOf } from "./placement-status.ts"
 import { topicProblemsOf, topicStatesOf, withAffectedTopics } from "./topic-problems.ts"
@@ -49,9 +49,9 @@ import { problemsOf } from "./problems.ts"
 import { type Prospect, type Standing, prospectWithout, whyNoCommits } from "./region-loss.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { roundRate, sinceOf } from "./words.ts"
-import { type TransactionFacts } from "./transaction-facts.ts"
+import { type TransactionFacts } from "#replication/status/sections/transactions/collect.ts"
 import { transactionProblems, transactionsOf } from "./transaction-status.ts"
-import { limitsOf } from "./limit-status.ts"
+import { limitsOf } from "#replication/status/sections/limits/collect.ts"
 
 /** One agent, and its response to the request for its report. */
 export interface AgentFacts {

@@ -9,7 +9,7 @@ import {
   type RolesStatus,
   type StatusProblem,
   isLive
-} from "./cluster-status.ts"
+} from "#replication/status/cluster-status.ts"
 import { type Prospect } from "./region-loss.ts"
 import { settingProblems } from "./setting-problems.ts"
 import { topologyProblems } from "./topology-problems.ts"

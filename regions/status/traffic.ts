@@ -1,5 +1,5 @@
 /** Adds up the rates that agents report [pure]. */
-import { type Traffic } from "./cluster-status.ts"
+import { type Traffic } from "#replication/status/cluster-status.ts"
 import { roundRate } from "./words.ts"
 
 export const sumOfTraffic = (all: ReadonlyArray<Traffic>): Traffic => {

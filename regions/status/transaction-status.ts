@@ -1,8 +1,8 @@
 /** Builds the transactions section of the status, and the problems that belong to it [pure]. */
 import { type Reporter } from "./agent-report.ts"
-import { type StatusProblem, type TransactionsStatus } from "./cluster-status.ts"
+import { type StatusProblem, type TransactionsStatus } from "#replication/status/cluster-status.ts"
 import { statusLimits } from "./limits.ts"
-import { type OpenTransactionFacts, type TransactionFacts } from "./transaction-facts.ts"
+import { type OpenTransactionFacts, type TransactionFacts } from "#replication/status/sections/transactions/collect.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
 import { roundRate, sinceOf } from "./words.ts"
 

@@ -9,7 +9,7 @@ import {
   type StatusProblem,
   type TransactionsStatus,
   type PeerProofStatus
-} from "./cluster-status.ts"
+} from "#replication/status/cluster-status.ts"
 
 /** A deleted topic is marked, because a live topic may have the same name. */
 export const storedTopicText = (name: string, isDeleted = false): string => (isDeleted ? `${name} (deleted)` : name)

@@ -1,7 +1,7 @@
 /** Status documents of a playground with three regions, for the tests of the status page. */
-import { type AgentStatus, type BucketStatus, type ClusterStatus } from "#regions/status/cluster-status.ts"
-import { type MirrorPlan, type TopicPlan } from "#regions/status/mirror-plan.ts"
-import { commandOf } from "#regions/status/mirror-words.ts"
+import { type AgentStatus, type BucketStatus, type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type MirrorPlan, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
+import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 
 const REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
 const WEST = REGIONS[1]

@@ -2,7 +2,7 @@
  * Formats the output of `meridian mirror plan` [pure]. Clients and steps are listed once with all of their topics, so the
  * output stays short for thousands of topics.
  */
-import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#regions/status/mirror-plan.ts"
+import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import {
   blockersHeading,
   CLIENT_COLUMNS,
@@ -15,7 +15,7 @@ import {
   stageText,
   STEP_WORDS,
   syncText
-} from "#regions/status/mirror-words.ts"
+} from "#replication/mirror/plan/plan-words.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { programLimits } from "../../limits.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"

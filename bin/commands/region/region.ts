@@ -8,7 +8,7 @@
 import { Effect, type Scope } from "effect"
 import { preferring } from "#core/model/agent-profile.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type ClusterStatus, isServing } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus, isServing } from "#replication/status/cluster-status.ts"
 import { type WriteWait } from "#regions/write-wait.ts"
 import { type RegionAction, type RegionResponse, type RegionRequest } from "#replication/buckets/region-command.ts"
 import { programLimits } from "../../limits.ts"

@@ -5,7 +5,7 @@
  * command runs until it is stopped, even while no agent responds.
  */
 import { Effect, type Scope } from "effect"
-import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import {

@@ -2,8 +2,13 @@
  * Formats the status of a cluster for a terminal [pure]: a table of regions, the current problems, and the effect of
  * losing one more region.
  */
-import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#regions/status/cluster-status.ts"
-import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
+import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#replication/status/cluster-status.ts"
+import {
+  moveTexts,
+  placementStateText,
+  topicCountText,
+  usesPlacements
+} from "#replication/status/sections/overview/placements.ts"
 import { agoText, bytesText, countText } from "#core/model/text/formatting.ts"
 import {
   agentGroupText,

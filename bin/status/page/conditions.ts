@@ -14,7 +14,7 @@ import {
   type TopicStatus,
   isLive,
   isServing
-} from "#regions/status/cluster-status.ts"
+} from "#replication/status/cluster-status.ts"
 import { agoText, plural } from "#core/model/text/formatting.ts"
 
 /** Each tone is also a CSS class. */

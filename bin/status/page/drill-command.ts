@@ -1,5 +1,5 @@
 /** The command that the page suggests on a playground to take a region down [pure]. */
-import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 
 /** The cluster name in the topology that `meridian playground` generates. */
 const PLAYGROUND = "playground"

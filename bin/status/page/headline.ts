@@ -1,5 +1,5 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
-import { type ClusterStatus, isLive, type RegionLoss, type StatusProblem } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus, isLive, type RegionLoss, type StatusProblem } from "#replication/status/cluster-status.ts"
 import { problemText } from "#regions/status/words.ts"
 import { hasReadyAgent, isPlanned, maintenanceOf, type Tone } from "./conditions.ts"
 

@@ -3,7 +3,7 @@
  *
  * A hidden tab does not poll. While the agent does not respond, the page keeps the last status and marks it as stale.
  */
-import { type ClusterStatus, isLive } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus, isLive } from "#replication/status/cluster-status.ts"
 import { bytesText, countText, plural } from "#core/model/text/formatting.ts"
 import { survivalText } from "#regions/status/words.ts"
 import { drillCommandOf } from "./drill-command.ts"

@@ -4,7 +4,7 @@
  * The cards are HTML, so that their text wraps and screen readers can read it. The links behind them are SVG. Moving
  * dots show traffic: segments written to another region's bucket, and reads from that bucket.
  */
-import { type ClusterStatus, type RegionStatus } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus, type RegionStatus } from "#replication/status/cluster-status.ts"
 import { bytesText, countText } from "#core/model/text/formatting.ts"
 import { isEvacuated, regionCondition } from "./conditions.ts"
 import { draw, make, setClass, setText } from "./dom.ts"

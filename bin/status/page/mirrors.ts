@@ -1,6 +1,6 @@
 /** The panel of mirrors: the progress of each initial sync, the stage of each topic, and the plan of the selected topic. */
-import { type ClusterStatus } from "#regions/status/cluster-status.ts"
-import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#regions/status/mirror-plan.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
+import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import {
   blockersHeading,
   CLIENT_COLUMNS,
@@ -13,7 +13,7 @@ import {
   STEP_WORDS,
   syncRatioOf,
   syncText
-} from "#regions/status/mirror-words.ts"
+} from "#replication/mirror/plan/plan-words.ts"
 import { type Tone } from "./conditions.ts"
 import { byId, keepList, make, setText } from "./dom.ts"
 import { inNameOrder } from "./paging.ts"

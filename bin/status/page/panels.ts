@@ -1,5 +1,5 @@
 /** The panels that list the current problems and the effects of losing one more region. */
-import { type ClusterStatus, type RegionLoss, type StatusProblem } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus, type RegionLoss, type StatusProblem } from "#replication/status/cluster-status.ts"
 import { agoText } from "#core/model/text/formatting.ts"
 import { problemText, lossTone, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
 import { isPlanned } from "./conditions.ts"

@@ -11,8 +11,13 @@ import {
   type PlacementStatus,
   type TopicStatus,
   type Traffic
-} from "#regions/status/cluster-status.ts"
-import { moveTexts, placementStateText, topicCountText, usesPlacements } from "#regions/status/placement-words.ts"
+} from "#replication/status/cluster-status.ts"
+import {
+  moveTexts,
+  placementStateText,
+  topicCountText,
+  usesPlacements
+} from "#replication/status/sections/overview/placements.ts"
 import { agoText, bytesText, countText, durationText, percentText } from "#core/model/text/formatting.ts"
 import { agentGroupText, isNear, limitTexts, roleNotices, rolesText, transactionTexts } from "#regions/status/words.ts"
 import { agentCondition, bucketCondition, type Condition, topicCondition } from "./conditions.ts"

@@ -19,8 +19,8 @@ import {
   STEPS,
   type SyncProgress,
   type TopicPlan
-} from "#regions/status/mirror-plan.ts"
-import { commandOf } from "#regions/status/mirror-words.ts"
+} from "#replication/mirror/plan/plan-document.ts"
+import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type CollectedReports } from "../status/collected-reports.ts"

@@ -5,7 +5,13 @@
  * the step that resolves it, and the most urgent of those steps is the next one.
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
-import { type SourceGroup, type SourceProducer, type Stage, type Step, STEPS } from "#regions/status/mirror-plan.ts"
+import {
+  type SourceGroup,
+  type SourceProducer,
+  type Stage,
+  type Step,
+  STEPS
+} from "#replication/mirror/plan/plan-document.ts"
 import { durationText, isoTime } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type AbandonedCopy } from "../ownership/abandoned-copies.ts"

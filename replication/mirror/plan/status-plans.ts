@@ -1,6 +1,6 @@
 /** Provides the plans and the blocked topics of all mirrors for the cluster status. */
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type MirrorFacts } from "#regions/status/status-board.ts"
+import { type MirrorFacts } from "#replication/status/status-board.ts"
 import { type NamedReport, reportsByMirror } from "../status/collected-reports.ts"
 import { findBlockedTopics } from "../forward/blocked-topics.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -3,7 +3,7 @@ import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { type MovedProducer, type SourceGroup, type SourceProducer } from "#regions/status/mirror-plan.ts"
+import { type MovedProducer, type SourceGroup, type SourceProducer } from "#replication/mirror/plan/plan-document.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { type ActiveGroup, type DirectProducer, type ForwardedWriter } from "../status/mirror-report.ts"
 

@@ -3,7 +3,7 @@
  * Method: simulated agents mirror a simulated source, in simulated time.
  */
 import { assert, describe, it, onTestFinished } from "vitest"
-import { type TopicPlan } from "#regions/status/mirror-plan.ts"
+import { type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"

@@ -2,7 +2,7 @@
 import { Effect } from "effect"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { placementOf, placementText } from "#core/model/topic-placement.ts"
-import { type ClusterStatus } from "#regions/status/cluster-status.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type MirrorStatus } from "#replication/mirror/status/mirror-status.ts"
 import { problemsOf } from "#replication/mirror/status/problems.ts"
 import { type SnapshotResponses } from "#replication/snapshots/snapshot-command.ts"

@@ -1,7 +1,7 @@
 /** Tests which limit the status names as the nearest, and that it reports what it does not know. */
 import { assert, describe, it } from "vitest"
 import { CAPACITY_LIMITS, LIMIT_NAMES } from "#core/telemetry/capacity-limits.ts"
-import { limitsOf } from "#regions/status/limit-status.ts"
+import { limitsOf } from "#replication/status/sections/limits/collect.ts"
 import { limitTexts } from "#regions/status/words.ts"
 
 const IDLE = Object.fromEntries(LIMIT_NAMES.map((name) => [name, 0]))

@@ -2,8 +2,8 @@
  * Determines from the agents' reports whether they authenticate to each other, and whether authentication can safely be
  * required [pure].
  */
-import { type AgentReport } from "./agent-report.ts"
-import { type PeerProofStatus } from "./cluster-status.ts"
+import { type AgentReport } from "#regions/status/agent-report.ts"
+import { type PeerProofStatus } from "../../cluster-status.ts"
 
 interface Member {
   readonly name: string

@@ -7,7 +7,7 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { largestStableOffsetLag } from "#regions/status/transaction-facts.ts"
+import { largestStableOffsetLag } from "#replication/status/sections/transactions/collect.ts"
 import { type TransactionEnded } from "#core/log/features/transactions/format.ts"
 import { type TransactionTableView } from "#core/log/features/transactions/transaction-table.ts"
 

@@ -1,7 +1,7 @@
 /** Finds the limits that the cluster is nearest to, from the usages that its agents report [pure]. */
 import { CAPACITY_LIMITS, LIMIT_NAMES, type LimitName } from "#core/telemetry/capacity-limits.ts"
-import { type Reporter } from "./agent-report.ts"
-import { type DatabaseStatus, type LimitsStatus, type LimitStatus } from "./cluster-status.ts"
+import { type Reporter } from "#regions/status/agent-report.ts"
+import { type DatabaseStatus, type LimitsStatus, type LimitStatus } from "../../cluster-status.ts"
 
 interface Cluster {
   readonly sequencer: string | null

@@ -10,7 +10,7 @@ import {
   type Step,
   type SyncProgress,
   type TopicPlan
-} from "./mirror-plan.ts"
+} from "./plan-document.ts"
 import { agoText, countText, durationText, firstItemsText, plural } from "#core/model/text/formatting.ts"
 
 interface StepWords {

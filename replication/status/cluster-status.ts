@@ -6,7 +6,7 @@
  * means that a value is unknown or does not apply. `since` is a time in UTC.
  */
 
-import { type MirrorPlan } from "./mirror-plan.ts"
+import { type MirrorPlan } from "../mirror/plan/plan-document.ts"
 
 /** The status page compiles this file without Node's types, so the roles of agent-profile.ts are repeated here. */
 type Role = "serve" | "sequence" | "background" | "mirror"

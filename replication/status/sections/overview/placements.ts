@@ -1,7 +1,7 @@
 /** Formats placements and moves for the terminal and the status page [pure]. */
-import { type ClusterStatus, type MoveStatus, type PlacementStatus } from "./cluster-status.ts"
+import { type ClusterStatus, type MoveStatus, type PlacementStatus } from "../../cluster-status.ts"
 import { bytesText, plural } from "#core/model/text/formatting.ts"
-import { storedTopicText } from "./words.ts"
+import { storedTopicText } from "#regions/status/words.ts"
 
 const MOVES_DESCRIBED = 5
 

@@ -7,8 +7,8 @@
 import { assert } from "#core/model/assert.ts"
 import { type GroupOffsets } from "#core/log/features/groups/group-offsets.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { type PartitionLag, type PartitionLags } from "./cluster-status.ts"
-import { statusLimits } from "./limits.ts"
+import { type PartitionLag, type PartitionLags } from "../../cluster-status.ts"
+import { statusLimits } from "#regions/status/limits.ts"
 import { lagOf } from "#core/coordinator/group-lag.ts"
 
 assert(statusLimits.statusListedMax <= statusLimits.statusPartitionsMax, "every listed group has room for a partition")

@@ -1,8 +1,8 @@
 /** The transactions in the log state, for the status and for metrics [pure]. Every agent knows all of them. */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { type StableOffsetLag } from "./cluster-status.ts"
-import { statusLimits } from "./limits.ts"
+import { type StableOffsetLag } from "../../cluster-status.ts"
+import { statusLimits } from "#regions/status/limits.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
