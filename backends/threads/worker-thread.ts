@@ -6,12 +6,12 @@
  * - The pooled buffers in a channel's messages stay retained until the thread has ended the channel or has exited. A
  *   hung thread may wake up, so its channels fail at once, but their buffers are released only when it exits.
  */
-import { type Transferable, Worker } from "node:worker_threads"
+import type { Transferable } from "node:worker_threads"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import type { WorkPriority } from "#core/ports/workers.ts"
-import { watchThread } from "../running-threads.ts"
 import { threadLimits } from "./limits.ts"
-import { type FromThread, Outbox, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"
+import { type FromThread, restoreBuffers, type ThreadData, type ToThread } from "./messages.ts"
+import { type SupervisedThread, type Supervisor } from "./supervisor.ts"
 
 export interface Channel<Sent> {
   /**
@@ -50,9 +50,7 @@ interface OpenChannel {
 
 export class WorkerThread {
   readonly priority: WorkPriority
-  readonly #worker: Worker
-  readonly #outbox: Outbox<ToThread>
-  readonly #onStop: ThreadOptions["onStop"]
+  readonly #thread: SupervisedThread<ToThread>
   readonly #channels = new Map<number, OpenChannel>()
   readonly #channelsByService = new Map<string, number>()
   #state: "starting" | "running" | "stopped" = "starting"
@@ -62,23 +60,32 @@ export class WorkerThread {
   #busyMs = 0
 
   /** Throws if the operating system cannot create another thread. */
-  constructor({ program, priority, onStop, onExit }: ThreadOptions) {
+  constructor(supervisor: Supervisor, { program, priority, onStop, onExit }: ThreadOptions) {
     const workerData: ThreadData = { priority }
-    const worker = new Worker(program, { workerData, name: priority, resourceLimits: threadLimits.heap })
-    watchThread(worker, `${priority} worker thread`)
-    worker.on("message", (messages: ReadonlyArray<FromThread>) => this.#receive(messages))
-    worker.on("messageerror", (error) => this.#stop(`its message could not be read: ${error.message}`))
-    worker.on("error", (error: unknown) => this.#stop(`it crashed: ${String(error)}`))
-    worker.once("exit", (code) => {
-      this.#stop(`it exited with code ${code}`)
-      for (const channel of this.#channels.values()) releaseAll(channel)
-      this.#channels.clear()
-      onExit()
-    })
     this.priority = priority
-    this.#worker = worker
-    this.#outbox = new Outbox((messages, transfer) => this.#post(messages, transfer))
-    this.#onStop = onStop
+    this.#thread = supervisor.start(
+      {
+        url: program,
+        title: `${priority} worker thread`,
+        name: priority,
+        workerData,
+        resourceLimits: threadLimits.heap
+      },
+      {
+        onMessage: (messages: ReadonlyArray<FromThread>) => this.#receive(messages),
+        onStop: (loss) => {
+          this.#state = "stopped"
+          onStop(loss)
+          const why = `a worker thread was lost: ${loss ?? "the agent is stopping"}`
+          for (const { listener } of this.#channels.values()) listener.onEnd(why)
+        },
+        onExit: () => {
+          for (const channel of this.#channels.values()) releaseAll(channel)
+          this.#channels.clear()
+          onExit()
+        }
+      }
+    )
   }
 
   get isStarting(): boolean {
@@ -92,7 +99,7 @@ export class WorkerThread {
   /** The time that the thread has spent working, as opposed to waiting for events. */
   get busyMs(): number {
     // A thread that has exited reports 0.
-    return (this.#busyMs = Math.max(this.#busyMs, this.#worker.performance.eventLoopUtilization().active))
+    return (this.#busyMs = Math.max(this.#busyMs, this.#thread.worker.performance.eventLoopUtilization().active))
   }
 
   /** Returns the number of open channels of one service, or of all services. */
@@ -109,7 +116,7 @@ export class WorkerThread {
     const channel: OpenChannel = { service, listener, releases: new Set() }
     const post = (message: ToThread, moved?: ReadonlyArray<Transferable>): (() => void) => {
       if (this.#state === "stopped" || !this.#channels.has(id)) return () => {}
-      const release = bufferPool.hold(this.#outbox.add(message, moved))
+      const release = bufferPool.hold(this.#thread.outbox.add(message, moved))
       channel.releases.add(release)
       return () => {
         // A stopped thread may still be using the buffers, whatever it reported before.
@@ -130,31 +137,13 @@ export class WorkerThread {
   check(): void {
     const checksMax = this.isStarting ? threadLimits.startChecks : threadLimits.hungChecks[this.priority]
     if (this.#silentChecks++ >= checksMax)
-      return this.#stop(`it did not respond for ${checksMax * threadLimits.checkMs} ms`)
+      return this.#thread.stop(`it did not respond for ${checksMax * threadLimits.checkMs} ms`)
     if (this.#channels.size === 0 && this.#idleChecks++ >= threadLimits.idleChecks) return this.stop()
-    if (this.#silentChecks === 1) this.#outbox.add({ kind: "ping" })
+    if (this.#silentChecks === 1) this.#thread.outbox.add({ kind: "ping" })
   }
 
   stop(): void {
-    this.#stop(undefined)
-  }
-
-  #stop(loss: string | undefined): void {
-    if (this.#state === "stopped") return
-    this.#state = "stopped"
-    void this.#worker.terminate()
-    this.#onStop(loss)
-    const why = `a worker thread was lost: ${loss ?? "the agent is stopping"}`
-    for (const { listener } of this.#channels.values()) listener.onEnd(why)
-  }
-
-  /** A batch that cannot be posted takes the messages of other channels with it, so the whole thread is replaced. */
-  #post(messages: ReadonlyArray<ToThread>, transfer: ReadonlyArray<Transferable>): void {
-    try {
-      this.#worker.postMessage(messages, transfer)
-    } catch (error) {
-      this.#stop(`a message could not be sent to it: ${String(error)}`)
-    }
+    this.#thread.stop()
   }
 
   #receive(messages: ReadonlyArray<FromThread>): void {

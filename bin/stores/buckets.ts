@@ -52,7 +52,7 @@ interface Opening {
   why: string
 }
 
-/** Completes `first` after the first attempt. Returns when the bucket is open and has no secrets that can change. */
+/** Completes `first` after the first attempt. Returns when the bucket is open. */
 const keepOpening = Effect.fnUntraced(function* (
   declared: TopologyBucket,
   opening: Opening,

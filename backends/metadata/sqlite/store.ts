@@ -9,9 +9,7 @@
  * If the file is removed or replaced while it is open (file.ts), the store logs one error and every later call fails.
  * It never opens a different file instead.
  */
-import { Worker } from "node:worker_threads"
 import { Deferred, Effect, Exit, type Scope } from "effect"
-import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -31,11 +29,14 @@ import {
   type Result,
   makeStoreFromCalls
 } from "#backends/metadata/store-calls.ts"
-import { watchThread } from "#backends/running-threads.ts"
 import { callClassOf } from "#backends/metadata/call-classes.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { withTimeouts } from "#backends/metadata/timeouts.ts"
+import { mapBuffers } from "#backends/threads/messages.ts"
+import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
+import { isShared } from "#core/model/memory/buffer-pool.ts"
+import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { BulkTurns } from "./bulk-turns.ts"
 
 interface SqliteStoreOptions extends SqliteOptions {
@@ -79,22 +80,22 @@ class SqliteConnection {
    */
   readonly opened = Deferred.makeUnsafe<ReadonlyArray<string>, MetadataError>()
   private readonly options: SqliteStoreOptions
-  private worker: Worker | undefined
+  private readonly supervisor = new Supervisor({
+    firstMs: metadataStoreLimits.sqliteRestartMs,
+    maxMs: metadataStoreLimits.sqliteRestartMaxMs
+  })
+  private thread: SupervisedThread<Request> | undefined
   private readonly bulkTurns = new BulkTurns()
   private readonly pending = new Map<number, Pending>()
   /** The number of calls that the thread has not responded to, including calls whose caller was interrupted. */
   private inFlight = 0
   private nextId = 0
-  private outgoing: Array<Request> = []
-  private crashes = 0
-  private restartAtMs = 0
   private isClosed = false
   /** The identity of the file that the first thread opened. A restarted thread must open the same file. */
   private identity: FileIdentity | undefined
   /** Set when the database file has been removed or replaced. From then on, no calls are sent to the thread. */
   private fileLost: Failure | undefined
   private isLossLogged = false
-  private exited: Promise<void> = Promise.resolve()
 
   constructor(options: SqliteStoreOptions) {
     this.options = options
@@ -108,7 +109,8 @@ class SqliteConnection {
       const id = this.nextId
       this.nextId += 1
       this.pending.set(id, { operation, resume: resume as Pending["resume"] })
-      this.send({ id, operation, args })
+      this.inFlight += 1
+      this.thread!.outbox.add({ id, operation, args: mapBuffers(args, unshare) })
       return Effect.sync(() => void this.pending.delete(id))
     })
     return Effect.timeoutOrElse(this.bulkTurns.run(callClassOf(operation, args), call), {
@@ -128,12 +130,12 @@ class SqliteConnection {
   async close(): Promise<void> {
     if (this.isClosed) return
     this.isClosed = true
-    const { worker } = this
-    if (worker === undefined) return
-    this.flush()
+    if (this.thread === undefined) return
+    const { worker, outbox, stop } = this.thread
+    outbox.flush()
     worker.postMessage("close" satisfies ToWorker)
-    const timer = setTimeout(() => void worker.terminate(), limits.metadataTimeoutMs)
-    await this.exited
+    const timer = setTimeout(stop, limits.metadataTimeoutMs)
+    await new Promise((resolve) => worker.once("exit", resolve))
     clearTimeout(timer)
   }
 
@@ -144,7 +146,7 @@ class SqliteConnection {
       ? "the database is closed"
       : this.inFlight >= metadataStoreLimits.metadataRequestsInFlight
         ? `${this.inFlight} calls are already waiting for the database`
-        : this.worker === undefined && performance.now() < this.restartAtMs
+        : this.thread === undefined && this.supervisor.isPaused
           ? "the database thread has crashed and has not been restarted yet"
           : undefined
     return why === undefined ? undefined : { reason: "Unavailable", outcome: "definite", message: why }
@@ -155,50 +157,23 @@ class SqliteConnection {
    * system is out of threads or memory, which may also be why the last thread crashed.
    */
   private restart(): Failure | undefined {
-    if (this.worker !== undefined) return undefined
+    if (this.thread !== undefined) return undefined
     try {
       this.spawn()
       return undefined
     } catch (error) {
-      this.pause()
       const message = `the database thread cannot be started: ${String(error)}`
       return { reason: "Unavailable", outcome: "definite", message }
     }
   }
 
-  private send(request: Request): void {
-    if (this.outgoing.length === 0) queueMicrotask(() => this.flush())
-    this.outgoing.push(request)
-    this.inFlight += 1
-  }
-
-  private flush(): void {
-    if (this.outgoing.length === 0 || this.worker === undefined) return
-    const transfers: Array<ArrayBuffer> = []
-    const requests = this.outgoing.map((request) => toTransferable(request, transfers))
-    this.outgoing = []
-    this.worker.postMessage(requests satisfies ToWorker, transfers)
-  }
-
   private spawn(): void {
-    const { file, fsync, workerUrl } = this.options
-    const worker = new Worker(workerUrl ?? new URL("./worker.ts", import.meta.url), {
-      workerData: { file, fsync, expected: this.identity } satisfies SqliteOptions,
-      name: "meridian-sqlite"
-    })
-    watchThread(worker, "database thread")
-    this.worker = worker
-    let cause: unknown = new Error("the database thread has exited")
-    worker.on("message", (message: FromWorker) => this.receive(message))
-    worker.on("error", (error) => {
-      cause = error
-    })
-    this.exited = new Promise((resolve) => {
-      worker.once("exit", () => {
-        if (this.worker === worker) this.onExit(cause)
-        resolve()
-      })
-    })
+    const { file, fsync, workerUrl = new URL("./worker.ts", import.meta.url) } = this.options
+    const workerData: SqliteOptions = { file, fsync, expected: this.identity }
+    this.thread = this.supervisor.start(
+      { url: workerUrl, title: "database thread", name: "meridian-sqlite", workerData },
+      { onMessage: (message: FromWorker) => this.receive(message), onExit: (loss) => this.onExit(loss) }
+    )
   }
 
   private receive(message: FromWorker): void {
@@ -210,7 +185,7 @@ class SqliteConnection {
       this.noteLoss(message.failed)
       this.failAll((operation) => errorOf(operation, message.failed))
     } else {
-      this.crashes = 0
+      this.supervisor.noteProgress()
       for (const response of message) this.complete(response)
     }
   }
@@ -229,24 +204,17 @@ class SqliteConnection {
     else pending.resume(Exit.fail(errorOf(pending.operation, response.failure)))
   }
 
-  private onExit(cause: unknown): void {
-    this.worker = undefined
-    this.pause()
+  private onExit(loss = "the database was closed"): void {
+    this.thread = undefined
+    const cause = new Error(`the database thread was lost: ${loss}`)
     this.failAll(
       (operation) => new MetadataError({ reason: "Unavailable", outcome: outcomeOf(operation), operation, cause })
     )
   }
 
-  private pause(): void {
-    this.crashes += 1
-    const pauses = { firstMs: metadataStoreLimits.sqliteRestartMs, maxMs: metadataStoreLimits.sqliteRestartMaxMs }
-    this.restartAtMs = performance.now() + pauseAfter(this.crashes, pauses)
-  }
-
   private failAll(errorFor: (operation: Operation | "open") => MetadataError): void {
     const lost = [...this.pending.values()]
     this.pending.clear()
-    this.outgoing = []
     this.inFlight = 0
     Deferred.doneUnsafe(this.opened, Exit.fail(errorFor("open")))
     for (const { operation, resume } of lost) resume(Exit.fail(errorFor(operation)))
@@ -254,36 +222,10 @@ class SqliteConnection {
 }
 
 /**
- * Copies each large value of the request into a new buffer that can be transferred to the thread. The copy is needed
- * because the caller continues to use its own buffers.
+ * The outbox copies ordinary buffers, but would share pooled ones. A caller may reuse its buffer as soon as it is
+ * interrupted, so pooled buffers are copied too.
  */
-const toTransferable = (request: Request, transfers: Array<ArrayBuffer>): Request => {
-  const ownBytes = (bytes: Uint8Array): Uint8Array => {
-    const own = new Uint8Array(bytes)
-    transfers.push(own.buffer)
-    return own
-  }
-  switch (request.operation) {
-    case "append": {
-      const [row] = request.args as Arguments<"append">
-      return { ...request, args: [{ ...row, entry: ownBytes(row.entry) }] }
-    }
-    case "writeCheckpointChunk": {
-      const [chunk] = request.args as Arguments<"writeCheckpointChunk">
-      return { ...request, args: [{ ...chunk, body: ownBytes(chunk.body) }] }
-    }
-    case "writeIndexPages": {
-      const [pages] = request.args as Arguments<"writeIndexPages">
-      return { ...request, args: [pages.map((page) => ({ ...page, page: ownBytes(page.page) }))] }
-    }
-    case "writeSegmentLists": {
-      const [lists] = request.args as Arguments<"writeSegmentLists">
-      return { ...request, args: [lists.map((list) => ({ ...list, list: ownBytes(list.list) }))] }
-    }
-    default:
-      return request
-  }
-}
+const unshare = (bytes: Uint8Array): Uint8Array => (isShared(bytes) ? copyChunks([bytes]) : bytes)
 
 const outcomeOf = (operation: Operation | "open"): "definite" | "indefinite" =>
   operation === "open" || READ_OPERATIONS.has(operation) ? "definite" : "indefinite"

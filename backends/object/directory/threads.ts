@@ -10,15 +10,13 @@
  * Invariant: the pooled buffers of a call are retained until its thread has responded or exited, even if the caller
  * gives up earlier. A slow system call therefore never reads or writes memory that has been reused.
  */
-import { Worker } from "node:worker_threads"
 import { bufferPool, isShared } from "#core/model/memory/buffer-pool.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ByteRange, ObjectBytes } from "#core/ports/object-store.ts"
 import type { WorkPriority } from "#core/ports/workers.ts"
-import { watchThread } from "#backends/running-threads.ts"
-import { Outbox } from "#backends/threads/messages.ts"
+import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
 import { type DirectoryBucket } from "./bucket.ts"
 import { type DirectoryCall } from "./call.ts"
 import { type DirectoryPut } from "./put.ts"
@@ -68,12 +66,14 @@ export class BucketThreads {
   readonly #freeSlots: Array<number>
   readonly #slots = new Map<PendingCall["call"], number>()
   readonly #threads: Array<BucketThread> = []
+  readonly #supervisor: Supervisor
   #nextId = 0
-  #startAtMs = 0
 
   constructor(options: BucketThreadsOptions) {
     const { bucket, directory, fsync, owner } = options.bucket
+    const restartMs = objectStoreLimits.directoryThreadRestartMs
     this.#options = options
+    this.#supervisor = new Supervisor({ firstMs: restartMs, maxMs: restartMs })
     this.#abandoned = new Int32Array(new SharedArrayBuffer(4 * (options.callsMax + 1)))
     this.#freeSlots = Array.from({ length: options.callsMax }, (_, slot) => slot)
     this.#threadOptions = {
@@ -162,63 +162,47 @@ export class BucketThreads {
       best = thread
       isBestBehind = isBehind
     }
-    const mayStart = this.#threads.length < threadsMax && nowMs >= this.#startAtMs
+    const mayStart = this.#threads.length < threadsMax && !this.#supervisor.isPaused
     return isBestBehind && mayStart ? (this.#start() ?? best) : best
   }
 
   #start(): BucketThread | undefined {
-    const { work, workerUrl } = this.#options
     try {
-      const thread = new BucketThread({ work, workerUrl, options: this.#threadOptions }, () => {
-        this.#threads.splice(this.#threads.indexOf(thread), 1)
-        this.#startAtMs = performance.now() + objectStoreLimits.directoryThreadRestartMs
-      })
+      const onExit = (): void => void this.#threads.splice(this.#threads.indexOf(thread), 1)
+      const thread = new BucketThread(this.#supervisor, this.#options, this.#threadOptions, onExit)
       this.#threads.push(thread)
       return thread
     } catch {
       // The system is out of threads or memory. The existing threads keep working.
-      this.#startAtMs = performance.now() + objectStoreLimits.directoryThreadRestartMs
       return undefined
     }
   }
 }
 
 class BucketThread {
-  readonly #worker: Worker
-  readonly #work: "put" | "get"
+  readonly #thread: SupervisedThread<PutRequest | GetRequest>
   readonly #pending = new Map<number, PendingCall>()
-  readonly #outbox = new Outbox<PutRequest | GetRequest>((requests, transfer) =>
-    this.#worker.postMessage(requests, transfer)
-  )
   #onlineAtMs = Infinity
   #isEnding = false
 
   constructor(
-    {
-      work,
-      workerUrl,
-      options
-    }: {
-      readonly work: "put" | "get"
-      readonly workerUrl: URL
-      readonly options: ThreadOptions
-    },
-    onEnd: () => void
+    supervisor: Supervisor,
+    { work, workerUrl }: BucketThreadsOptions,
+    workerData: ThreadOptions,
+    onExit: () => void
   ) {
-    this.#work = work
-    let cause: unknown = "it has exited"
-    const name = `meridian-${work}`
-    const worker = new Worker(workerUrl, { workerData: options, name, resourceLimits: HEAP_LIMITS })
-    watchThread(worker, `${work} thread of bucket ${options.bucket.bucket} (${options.bucket.directory})`)
-    worker.unref()
-    worker.once("online", () => (this.#onlineAtMs = performance.now()))
-    worker.on("message", (responses: FromThread) => this.#receive(responses))
-    worker.on("error", (error) => (cause = error))
-    worker.once("exit", () => {
-      onEnd()
-      this.#failAll(cause)
-    })
-    this.#worker = worker
+    const title = `${work} thread of bucket ${workerData.bucket.bucket} (${workerData.bucket.directory})`
+    this.#thread = supervisor.start(
+      { url: workerUrl, title, name: `meridian-${work}`, workerData, resourceLimits: HEAP_LIMITS },
+      {
+        onMessage: (responses: FromThread) => this.#receive(responses),
+        onExit: (loss) => {
+          onExit()
+          this.#failAll(unavailable(`the bucket's ${work} thread failed: ${loss ?? "the store was closed"}`))
+        }
+      }
+    )
+    this.#thread.worker.once("online", () => (this.#onlineAtMs = performance.now()))
   }
 
   get pendingCount(): number {
@@ -240,7 +224,7 @@ class BucketThread {
     this.#pending.set(request.id, pending)
     // The only ordinary buffers in a request are the copies that `lendChunks` has made.
     const copies = buffersOf(request).filter((buffer) => !isShared(buffer))
-    this.#outbox.add(
+    this.#thread.outbox.add(
       request,
       copies.map(({ buffer }) => buffer as ArrayBuffer)
     )
@@ -267,14 +251,12 @@ class BucketThread {
   }
 
   #endIfIdle(): void {
-    if (this.#isEnding && this.#pending.size === 0) void this.#worker.terminate()
+    if (this.#isEnding && this.#pending.size === 0) this.#thread.stop()
   }
 
-  #failAll(cause: unknown): void {
-    const changing = this.#work === "put"
+  #failAll(cause: DirectoryFault): void {
     for (const { request, call, left } of this.#pending.values()) {
-      const { key } = request
-      call.fail({ key, changing, cause: unavailable(`the bucket's ${this.#work} thread failed: ${String(cause)}`) })
+      call.fail({ key: request.key, changing: request.kind === "put", cause })
       left()
     }
     this.#pending.clear()
