@@ -16,8 +16,8 @@ import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { type OrderedCommit, writerIdOfMember } from "./commit-order.ts"
 import { type GroupClient, UNKNOWN_ORIGIN } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
-import { type CommitOffsets, type CommitOffsetsResult } from "#core/log/features/groups/format.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+import { type CommitOffsets, type CommitOffsetsResult } from "#core/log/features/groups/feature.ts"
 
 /**
  * The coordinator's result for a commit that may be late (commit-order.ts). Only an agent that has sent the request's

@@ -22,7 +22,7 @@ import { type LogState, type PartitionState } from "#core/log/state/log-state.ts
 import { type DecodedPage, decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type AbortPage, decodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
 import { abortsStartOf } from "#core/log/state/transaction-log.ts"
-import { abortPageKeyOf, generationAt, type PageKey, pageKeyOf } from "#core/log/state/generations.ts"
+import { abortPageKeyOf, generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { currentPart, searchPages } from "#core/log/tail/current-pages.ts"
 import { SharedPageReads } from "#core/log/tail/shared-page-reads.ts"
 import { limits } from "#core/model/limits.ts"
@@ -33,6 +33,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { fetchLimits } from "./limits.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 
 export class IndexPageUnreadable extends Schema.TaggedError<IndexPageUnreadable>()("IndexPageUnreadable", {
   reason: Schema.Literals([
@@ -204,7 +205,7 @@ type StoredPage = Pick<DecodedPage, "baseOffset" | "nextOffset" | "memoryBytes">
 /** A sequence of pages in the database: one generation of a partition's runs, or the partition's abort pages. */
 interface PageSet<Page extends StoredPage = StoredPage> {
   readonly partition: PartitionState
-  readonly key: PageKey
+  readonly key: TopicPartition
   readonly decode: (row: IndexPage) => Page
   /** Returns false if the log state shows that the page of this offset may have been deleted. */
   readonly isNeeded: (offset: number) => boolean

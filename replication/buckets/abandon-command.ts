@@ -13,11 +13,10 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, invalid, unavailable } from "#core/agent/cluster-commands.ts"
-import { type Abandonment, type AbandonRegion } from "#core/log/features/risks/format.ts"
 import { generationAt } from "#core/log/state/generations.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type OpenRewrite, segmentsOfRewrites } from "#core/log/features/rewrites/rewrites.ts"
-import { coversLostOffsets } from "#core/log/features/risks/segment-risks.ts"
+import { type Abandonment, coversLostOffsets } from "#core/log/features/risks/segment-risks.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
@@ -45,6 +44,7 @@ import { findRestorable, type Loss, makeLoss, type Restorable } from "./restorab
 import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-runs.ts"
 import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
+import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">

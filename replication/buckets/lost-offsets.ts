@@ -6,7 +6,6 @@
  */
 import { Effect } from "effect"
 import { isPackId } from "#core/log/features/inline/format.ts"
-import { type Abandonment, type LostOffsets, type LostRange } from "#core/log/features/risks/format.ts"
 import { type PartitionState, type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -16,6 +15,7 @@ import { gcLimits } from "../garbage-collection/limits.ts"
 import { type IndexSource, type WalkError, walkPages } from "../garbage-collection/page-walk.ts"
 import { bucketLimits } from "./limits.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
+import { type Abandonment, type LostOffsets, type LostRange } from "#core/log/features/risks/segment-risks.ts"
 
 export type IsLost = (segment: SegmentRef) => boolean
 

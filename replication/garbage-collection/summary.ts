@@ -16,7 +16,7 @@
  * `[x]` is a count followed by that many x. Numbers without a size are varints (entry-bytes.ts). Periods are those of
  * segment lists.
  */
-import { type EntryReader, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
+import { type EntryReader, EntryWriter, openSealed } from "#core/log/format/entry-bytes.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
@@ -88,9 +88,7 @@ export const encodeSummary = (header: SummaryHeader, partitions: ReadonlyArray<P
       previous = extent
     }
   }
-  writer.u32(0)
-  const bytes = Buffer.from(writer.written())
-  seal(bytes)
+  const bytes = writer.sealed()
   return { ...header, bytes }
 }
 

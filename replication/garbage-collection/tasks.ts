@@ -11,7 +11,7 @@
  * Numbers without a size are varints (entry-bytes.ts).
  */
 import { Effect } from "effect"
-import { CRC_BYTES, EntryError, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
+import { CRC_BYTES, EntryError, EntryWriter, openSealed } from "#core/log/format/entry-bytes.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
@@ -112,9 +112,7 @@ const rowOf = (shard: number, { kind, unitMs, fromMs, beforeMs, atMs, seq }: Tas
   writer.u8(TASK_VERSION)
   writer.u8(KINDS.indexOf(kind))
   for (const field of [unitMs, fromMs, beforeMs, atMs, seq]) writer.varint(field)
-  writer.u32(0)
-  const list = Buffer.from(writer.written())
-  seal(list)
+  const list = writer.sealed()
   // The keys sort by kind, and those of garbage by age. If there are too many tasks to read, the unread ones can wait.
   const periodMs = KINDS.indexOf(kind) * limits.segmentListPeriodMs + (kind === "garbage" ? periodOf(atMs) : 0)
   const startPeriod = (fromMs / limits.segmentListPeriodMs) % 2 ** 20

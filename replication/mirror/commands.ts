@@ -412,7 +412,7 @@ const recordKeys: Act<MirrorResponses["record-key-check"]> = Effect.fnUntraced(f
 
 /**
  * Deletes mirror topics, so that the mirror recreates them. It selects them by id, so that a repeated request does not
- * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/features/ownership/name-rules.ts).
+ * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/features/ownership/reserved-names.ts).
  */
 const restart: Act<void> = Effect.fnUntraced(function* (cluster, args) {
   const { log } = cluster

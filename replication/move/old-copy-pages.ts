@@ -10,7 +10,6 @@
  */
 import { Effect } from "effect"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { type MoveVersion } from "#core/log/features/placement/format.ts"
 import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { oldCopyPageKeysOf, type RewritePiece } from "#core/log/state/generations.ts"
@@ -22,6 +21,7 @@ import { type IndexPage, type MetadataError, type MetadataStore } from "#core/po
 import { walkPages } from "../garbage-collection/page-walk.ts"
 import { decodeIfValid } from "../rewrite/stored-runs.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
+import { type MoveVersion } from "#core/log/features/placement/topic-moves.ts"
 
 type Store = MetadataStore["Service"]
 

@@ -11,10 +11,9 @@
  */
 import { Array as Arr, Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { type SharedRange } from "#core/log/features/placement/format.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
+import { type SharedRange, type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { decodeList, listReader } from "../garbage-collection/garbage-lists.ts"

@@ -12,9 +12,8 @@
  */
 import { Array as Arr, Effect, type Scope } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type SegmentAtRisk } from "#core/log/features/risks/format.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
+import { risksByRegion, type SegmentAtRisk } from "#core/log/features/risks/segment-risks.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"

@@ -8,7 +8,6 @@
 import { Effect } from "effect"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { lastAcceptedSequence } from "#core/log/state/producer-states.ts"
-import { UNTRACKED_KEY } from "#core/log/state/untracked-producers.ts"
 import { topicNameProblem } from "#core/model/topic-name.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { DescribeProducers } from "#core/protocol/api/61-describe-producers.ts"
@@ -20,6 +19,7 @@ import { findPartition, confirmState } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/acl.ts"
 import { TOPIC_DENIED } from "../security/access-checks.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
+import { UNTRACKED_KEY } from "#core/log/state/producer-id-ranges.ts"
 
 type Request = RequestOf<typeof DescribeProducers>
 type PartitionResponse = ResponseInput<typeof DescribeProducers>["topics"][number]["partitions"][number]

@@ -16,12 +16,12 @@
  *
  * The first marker offset is relative to the base offset. Numbers without a size are varints (entry-bytes.ts).
  */
-import { CRC_BYTES, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { AbortList } from "#core/log/state/abort-list.ts"
-import { type PageKey } from "#core/log/state/generations.ts"
-import { type AbortIndex } from "#core/log/state/transaction-log.ts"
+import { logLimits } from "../limits.ts"
+import { AbortList } from "../state/abort-list.ts"
+import { type AbortIndex } from "../state/transaction-log.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
+import { type TopicPartition } from "../format/partition.ts"
+import { openPage, startPage } from "./index-page.ts"
 
 /** The versions of abort pages start at 128, so that neither kind of page can be decoded as the other. */
 export const ABORT_PAGE_VERSION = 128
@@ -37,7 +37,7 @@ export interface AbortPage {
 
 /** Encodes the page that starts with the sealed transaction at index `first`. */
 export const encodeAbortPage = (
-  key: PageKey,
+  key: TopicPartition,
   { resident, pagedOffset, sealedCount, sealedStableOffset }: AbortIndex,
   first: number
 ): { readonly page: IndexPage; readonly count: number } => {
@@ -50,11 +50,7 @@ export const encodeAbortPage = (
     .overlapping({ fromOffset: nextOffset, endOffset: nextOffset })
     .reduce((lowest, { firstOffset }) => Math.min(lowest, firstOffset), Math.min(nextOffset, sealedStableOffset))
 
-  const writer = new EntryWriter()
-  writer.u8(ABORT_PAGE_VERSION)
-  writer.uuid(key.topicId)
-  writer.varint(key.partition)
-  writer.varint(baseOffset)
+  const writer = startPage(ABORT_PAGE_VERSION, { ...key, baseOffset })
   writer.varint(stableOffset)
   writer.varint(end - first)
   let before = baseOffset
@@ -64,8 +60,7 @@ export const encodeAbortPage = (
     writer.varint(lastOffset - firstOffset)
     before = lastOffset
   }
-  const page = Buffer.concat([writer.written(), Buffer.alloc(CRC_BYTES)])
-  seal(page)
+  const page = writer.sealed()
   return { page: { ...key, baseOffset, nextOffset, maxTimestampMs: -1, page }, count: end - first }
 }
 
@@ -74,13 +69,8 @@ const TRANSACTION_MEMORY_BYTES = 80
 
 /** Decodes a page. Throws EntryError unless the row holds exactly one valid page that matches the row's columns. */
 export const decodeAbortPage = (row: IndexPage): AbortPage => {
-  const reader = openSealed(row.page, "index page", [ABORT_PAGE_VERSION])
-  const topicId = reader.uuid("topic id")
-  const partition = reader.varint("partition")
-  const baseOffset = reader.varint("base offset")
-  if (topicId !== row.topicId || partition !== row.partition || baseOffset !== row.baseOffset) {
-    reader.fail(`this is the page of partition ${partition} of topic ${topicId} from offset ${baseOffset}`)
-  }
+  const reader = openPage(row, [ABORT_PAGE_VERSION])
+  const { baseOffset } = row
   const stableOffset = reader.varint("stable offset")
   const count = reader.count("aborted transactions", 3)
   const aborted = new AbortList()

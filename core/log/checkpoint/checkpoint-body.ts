@@ -14,7 +14,7 @@
  *                 version 4+: [resource: type u8, name, [config: key, value]], groups,
  *                 version 5+: format level,
  *                 version 6+: credentials and ACLs,
- *                 version 7+: [kept topic], the deletion of each (kept-topic-codec.ts), rewrites,
+ *                 version 7+: [kept topic], the deletion of each (state/kept-topic.ts), rewrites,
  *                 version 8+: transactional ids, entries with inline runs, tagged sections (checkpoint-sections.ts)
  *     topic       id (16 bytes), name, created at ms, [config: key, value], [partition]
  *     partition   high watermark, flags u8, and then the part for each flag that is set, in this order:
@@ -42,7 +42,6 @@ import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../limits.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
-import { readConfigs, readResource, writeConfigs, writeResource } from "../format/batch-bytes.ts"
 import { checkpointVersionOf, type CheckpointVersion, CHUNK_HEADER_BYTES } from "./checkpoint-chunks.ts"
 import {
   captureFixed,
@@ -62,14 +61,14 @@ import { type RememberedSegment } from "../state/remembered-segments.ts"
 import { keyOfResource, type ResourceConfig } from "../state/resource-configs.ts"
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "../format/run-codec.ts"
 import { RunTable } from "../state/run-table.ts"
-import { type KeptTopic } from "../state/kept-topic.ts"
+import { type KeptTopic, readDeletion, writeDeletion } from "../state/kept-topic.ts"
 import { type TopicLog } from "../state/topic-log.ts"
-import { readDeletion, writeDeletion } from "./kept-topic-codec.ts"
-import { readProducers, writeProducers } from "./producer-codec.ts"
 import { NO_REWRITTEN_RANGES, rewrittenRangesField } from "../state/generations.ts"
-import { readTransactions, writeTransactions } from "./transaction-codec.ts"
-import { type StateScalars } from "#core/log/state/base-state.ts"
-import { type NewTopic } from "#core/log/state/topic-state.ts"
+import { holderField, type StateScalars } from "../state/base-state.ts"
+import { type NewTopic } from "../state/topic-state.ts"
+import { list, number, optional, pair, record, text, uuid } from "../format/field.ts"
+import { configsField, resourceField } from "../format/resource.ts"
+import { readProducers, readTransactions, writeProducers, writeTransactions } from "./partition-codec.ts"
 
 const FLAG_RUNS = 1
 const FLAG_PRODUCERS = 2
@@ -156,7 +155,8 @@ const writeBody = function* (image: StateCapture): Generator<void, Buffer> {
     before = segment
     if (++items % SLICE_ITEMS === 0) yield
   }
-  writeResourceConfigs(writer, image.configs)
+  const resources = image.configs.map(({ resource, configs }) => [resource, [...configs]] as const)
+  resourcesField.write(writer, resources, new Map())
   const version = checkpointVersionOf(image.scalars.formatLevel)
   const writeFixed = function* (added: CheckpointVersion): Generator<void, void> {
     for (const section of version < added ? [] : fixedSectionsOf(added))
@@ -187,7 +187,7 @@ const writeTopics = function* (
   writer.varint(topics.length)
   for (const topic of topics) {
     const { created, partitions } = parts.take(topic)
-    writeTopic(writer, created)
+    createdField.write(writer, created, new Map())
     for (const live of partitions) {
       const partition = parts.take(live)
       writePartitionHead(writer, partition)
@@ -208,36 +208,35 @@ const writeTopics = function* (
 
 const itemsOf = ({ runs, producers }: PartitionImage): number => 1 + (runs?.runCount ?? 0) + (producers?.size ?? 0)
 
+const marksField = record({
+  holder: optional("sequencer", holderField),
+  clusterId: optional("cluster id", uuid("cluster id")),
+  nextProducerId: number("next producer id"),
+  indexedSeq: number("indexed seq"),
+  indexedAtSeq: number("seq of the index flush")
+})
+
+const createdField = record({
+  topicId: uuid("topic id"),
+  name: text("topic name"),
+  createdAtMs: number("topic's creation time"),
+  configs: configsField,
+  partitions: number("partitions")
+})
+
+const resourcesField = list("configured resources", 5, pair(resourceField, configsField))
+
 const writeScalars = (writer: EntryWriter, { scalars, deletedTopicIds }: StateCapture): void => {
-  const { holder, clusterId } = scalars
   writer.uuid(scalars.nonce)
   writer.varint(scalars.epoch)
   writer.varint(scalars.timeMs)
   if (checkpointVersionOf(scalars.formatLevel) >= 5) writer.varint(scalars.producerTimeMs)
-  writer.u8(holder === undefined ? 0 : 1)
-  if (holder !== undefined) {
-    writer.string(holder.name)
-    writer.uuid(holder.session)
-    writer.string(holder.region)
-  }
-  writer.u8(clusterId === undefined ? 0 : 1)
-  if (clusterId !== undefined) writer.uuid(clusterId)
-  writer.varint(scalars.nextProducerId)
-  writer.varint(scalars.indexedSeq)
-  writer.varint(scalars.indexedAtSeq)
+  marksField.write(writer, scalars, new Map())
   writer.varint(deletedTopicIds.size)
   for (const [topicId, seq] of deletedTopicIds) {
     writer.uuid(topicId)
     writer.varint(seq)
   }
-}
-
-const writeTopic = (writer: EntryWriter, created: TopicImage["created"]): void => {
-  writer.uuid(created.topicId)
-  writer.string(created.name)
-  writer.varint(created.createdAtMs)
-  writeConfigs(writer, created.configs)
-  writer.varint(created.partitions)
 }
 
 /** Writes the fields of a partition that precede its runs. */
@@ -280,11 +279,8 @@ export const decodeSlices = function* (
   const epoch = reader.varint("epoch")
   const timeMs = reader.varint("log state's time")
   const producerTimeMs = version < 5 ? timeMs : reader.varint("producers' time")
-  const holder = readHolder(reader)
-  const clusterId = reader.isSet("cluster id") ? reader.uuid("cluster id") : undefined
-  const nextProducerId = reader.varint("next producer id")
-  const indexedSeq = reader.varint("indexed seq")
-  const indexedAtSeq = reader.varint("seq of the index flush")
+  const marks = marksField.read(reader, [])
+  const { indexedSeq, indexedAtSeq } = marks
   const isOrdered = indexedSeq === 0 ? indexedAtSeq === 0 : indexedSeq < indexedAtSeq
   if (!isOrdered || indexedAtSeq > seq) reader.fail(`indexed seq ${indexedSeq} is out of range`)
   const deletedTopicIds = readDeleted(reader, { seq, indexedSeq })
@@ -309,24 +305,14 @@ export const decodeSlices = function* (
   reader.finish()
   if (seq > 0 && nonce === UUID_ZERO) reader.fail("the nonce of the last entry is missing")
   const residentRuns = [...topics, ...keptTopics].reduce((sum, topic) => sum + runsOf(topic), 0)
-  const marks = { seq, nonce, epoch, timeMs, holder, indexedSeq, indexedAtSeq, residentRuns }
-  const scalars = { ...marks, clusterId, nextProducerId, formatLevel, producerTimeMs }
+  const scalars = { ...marks, seq, nonce, epoch, timeMs, residentRuns, formatLevel, producerTimeMs }
   return { scalars, deletedTopicIds, topics, kept, forgottenMs, remembered, configs, fixed, sections }
-}
-
-const writeResourceConfigs = (writer: EntryWriter, all: ReadonlyArray<ResourceConfig>): void => {
-  writer.varint(all.length)
-  for (const { resource, configs } of all) {
-    writeResource(writer, resource)
-    writeConfigs(writer, [...configs])
-  }
 }
 
 const readResourceConfigs = (reader: EntryReader): ReadonlyArray<ResourceConfig> => {
   const all = new Map<string, ResourceConfig>()
-  for (let left = reader.count("configured resources", 5); left > 0; left -= 1) {
-    const resource = readResource(reader)
-    const configs = new Map(readConfigs(reader))
+  for (const [resource, pairs] of resourcesField.read(reader, [])) {
+    const configs = new Map(pairs)
     const key = keyOfResource(resource)
     if (resource.type === "topic" || configs.size === 0 || all.has(key)) reader.fail(`invalid configs for ${key}`)
     all.set(key, { resource, configs })
@@ -351,13 +337,6 @@ export const nonceOfCheckpoint = (first: Uint8Array): Uuid =>
 
 const runsOf = (topic: TopicImage): number =>
   topic.partitions.reduce((sum, partition) => sum + (partition.runs?.runCount ?? 0), 0)
-
-const readHolder = (reader: EntryReader): StateScalars["holder"] => {
-  if (!reader.isSet("sequencer")) return undefined
-  const name = reader.string("sequencer's name")
-  const session = reader.uuid("sequencer's session")
-  return { name, session, region: reader.string("sequencer's region") }
-}
 
 /**
  * Reads the deleted topic ids, in order of deletion. At most `logLimits.deletedTopicIdsKept` ids are accepted, not
@@ -407,17 +386,14 @@ const readTopics = function* (
   let nameBefore = ""
   let items = 0
   for (let left = reader.count("topics", 21); left > 0; left -= 1) {
-    const topicId = reader.uuid("topic id")
-    const name = reader.string("topic name")
+    const created = createdField.read(reader, [])
+    const { topicId, name, partitions: count } = created
     if (topicIds.has(topicId)) reader.fail(`topic id ${topicId} occurs twice`)
     if (which === "live" && name <= nameBefore) reader.fail(`topic ${name} comes after ${nameBefore}`)
     if (which === "live" && collisionKeys.has(collisionKey(name))) reader.fail(`topic ${name} collides with another`)
     topicIds.add(topicId)
     collisionKeys.add(collisionKey(name))
     nameBefore = name
-    const createdAtMs = reader.varint("topic's creation time")
-    const configs = readConfigs(reader)
-    const count = reader.count("partitions", 2)
     if (count < 1 || count > limits.partitionsPerTopicMax) reader.fail(`invalid partition count ${count}`)
     const partitions: Array<PartitionImage> = []
     for (let index = 0; index < count; index += 1) {
@@ -428,7 +404,7 @@ const readTopics = function* (
       items = 0
       yield
     }
-    topics.push({ created: { topicId, name, partitions: count, configs, createdAtMs }, partitions })
+    topics.push({ created, partitions })
   }
   return topics
 }
@@ -453,7 +429,8 @@ const readPartition = function* (
   const runBytes = runs === undefined ? 0 : runs.byteLengthOf(0, runs.runCount)
   if (size !== undefined && runBytes > size.writtenBytes)
     reader.fail(`the runs have ${runBytes} bytes, but only ${size.writtenBytes} were written`)
-  const { logStartOffset, logStartPosition, writtenBytes } = size ?? sizeOfRuns(runs)
+  // The versions that did not count bytes have no size. Only their in-memory runs can be counted.
+  const { logStartOffset = 0, logStartPosition = 0, writtenBytes = runBytes } = size ?? {}
   return {
     highWatermark,
     logStartOffset,
@@ -477,16 +454,6 @@ const readSize = (reader: EntryReader, highWatermark: number): PartitionSize => 
   if (logStartOffset > highWatermark) reader.fail(`the log starts at offset ${logStartOffset} of ${highWatermark}`)
   return { logStartOffset, logStartPosition, writtenBytes }
 }
-
-/**
- * Computes a partition's size for checkpoints from versions that did not count bytes. Only the in-memory runs can be
- * counted.
- */
-const sizeOfRuns = (runs: RunTable | undefined): PartitionSize => ({
-  logStartOffset: 0,
-  logStartPosition: 0,
-  writtenBytes: runs === undefined ? 0 : runs.byteLengthOf(0, runs.runCount)
-})
 
 const readRuns = function* (
   reader: EntryReader,

@@ -8,11 +8,11 @@
  * still valid. Sections are stored and restored in the order of their tags. An unknown tag is an error, because an
  * agent that skipped it would hold a different log state.
  */
-import { EntryReader, EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type FixedSection, type Section } from "#core/log/features/feature.ts"
-import { FEATURES, uniqueMap } from "#core/log/features/registry.ts"
-import { type LogEffect } from "#core/log/format/effect.ts"
+import { EntryReader, EntryWriter } from "../format/entry-bytes.ts"
+import { type MutableLogState } from "../state/log-state.ts"
+import { type FixedSection, type Section } from "../features/feature.ts"
+import { FEATURES, uniqueMap } from "../features/registry.ts"
+import { type LogEffect } from "../format/effect.ts"
 import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 
 const DECLARED = FEATURES.flatMap(({ sections }) => sections ?? []) as ReadonlyArray<Section | FixedSection>

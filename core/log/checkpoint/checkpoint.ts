@@ -21,9 +21,9 @@ import { type MutableLogState, type AppliedEntry } from "../state/log-state.ts"
 import { TopicLog } from "../state/topic-log.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
 import { areSameConfigs, keyOfResource, sortedConfigs } from "../state/resource-configs.ts"
-import { type Configured } from "#core/log/features/configs/format.ts"
-import { type LogStartMoved } from "#core/log/features/topics/format.ts"
-import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
+import { type Configured } from "../features/configs/format.ts"
+import { type LogStartMoved } from "../features/topics/format.ts"
+import { type ConfigResource, type Configs } from "../format/resource.ts"
 
 export { CheckpointError } from "./checkpoint-chunks.ts"
 

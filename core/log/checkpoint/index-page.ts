@@ -14,12 +14,12 @@
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "../limits.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { CRC_BYTES, type EntryReader, EntryWriter, openSealed, seal } from "../format/entry-bytes.ts"
 import { type RunRef } from "../state/log-state.ts"
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "../format/run-codec.ts"
 import { RunTable } from "../state/run-table.ts"
+import { type TopicPartition } from "../format/partition.ts"
 
 export const INDEX_PAGE_VERSION = 2
 
@@ -29,9 +29,7 @@ export const INDEX_PAGE_VERSION = 2
  */
 const FRAME_BYTES_MAX = 1 + 16 + 3 * 8 + CRC_BYTES
 
-export interface PageRuns {
-  readonly topicId: Uuid
-  readonly partition: number
+export interface PageRuns extends TopicPartition {
   readonly runCount: number
   /** Returns the run at an index below `runCount`. Runs are in offset order, without gaps. */
   readonly run: (index: number) => RunRef
@@ -84,11 +82,7 @@ export const encodeIndexPage = (
     runCount += 1
   }
   assert(runCount > 0, "at least one run must fit into a page")
-  const head = new EntryWriter()
-  head.u8(INDEX_PAGE_VERSION)
-  head.uuid(topicId)
-  head.varint(partition)
-  head.varint(baseOffset)
+  const head = startPage(INDEX_PAGE_VERSION, { topicId, partition, baseOffset })
   head.varint(position)
   head.varint(runCount)
   const bytes = Buffer.allocUnsafeSlow(head.byteLength + bodyBytes + CRC_BYTES)
@@ -105,7 +99,7 @@ const PAGE_MEMORY_BYTES = 500
 
 /** Decodes a page. Throws EntryError unless the row holds exactly one valid page that matches the row's columns. */
 export const decodeIndexPage = (row: IndexPage): DecodedPage => {
-  const reader = openPage(row)
+  const reader = openPage(row, [1, INDEX_PAGE_VERSION])
   const position = row.page[0] === 1 ? undefined : reader.varint("byte position")
   const runCount = reader.count("runs", RUN_BYTES_MIN)
   const runs = new RunTable(runCount)
@@ -136,9 +130,22 @@ export const decodeIndexPage = (row: IndexPage): DecodedPage => {
 export const bytePositionInPage = ({ position, runs }: DecodedPage, offset: number): number | undefined =>
   position === undefined ? undefined : position + runs.byteLengthOf(0, runs.runIndexOf(offset))
 
+/** Starts a page of any kind with its version and its key. */
+export const startPage = (
+  version: number,
+  key: Pick<IndexPage, "topicId" | "partition" | "baseOffset">
+): EntryWriter => {
+  const writer = new EntryWriter()
+  writer.u8(version)
+  writer.uuid(key.topicId)
+  writer.varint(key.partition)
+  writer.varint(key.baseOffset)
+  return writer
+}
+
 /** Checks the version, checksum and key, and returns a reader that is positioned after the key. */
-const openPage = (row: IndexPage): EntryReader => {
-  const reader = openSealed(row.page, "index page", [1, INDEX_PAGE_VERSION])
+export const openPage = (row: IndexPage, versions: ReadonlyArray<number>): EntryReader => {
+  const reader = openSealed(row.page, "index page", versions)
   const topicId = reader.uuid("topic id")
   const partition = reader.varint("partition")
   const baseOffset = reader.varint("base offset")

@@ -1,18 +1,17 @@
 /**
- * Encodes and decodes the pages that hold the older jumps of an offset map (features/offset-maps/offset-maps.ts) [pure]. They are
+ * Encodes and decodes the pages that hold the older jumps of an offset map (features/offset-maps) [pure]. They are
  * stored in the `index_pages` table under their own key (`jumpPageKeyOf`), with the page's number as the base offset.
  *
  * Invariants: every agent encodes the same page. A page ends with the first jump of the next page, so one page is
  * enough to translate an offset. A page that is damaged, or is stored under the wrong key, throws EntryError.
  *
  *     page  version u8 = 192 · topic id (16 bytes) · partition number of the key · page number
- *           · jumps (features/offset-maps/format.ts) · crc u32 (big-endian, CRC-32C of all preceding bytes)
+ *           · jumps (`jumpsField`) · crc u32 (big-endian, CRC-32C of all preceding bytes)
  */
-import { CRC_BYTES, EntryWriter, openSealed, seal } from "../format/entry-bytes.ts"
-import { type Jumps, jumpsField } from "../features/offset-maps/format.ts"
 import { jumpPageKeyOf } from "../state/generations.ts"
-import { JUMPS_PER_PAGE, type OffsetMap } from "../features/offset-maps/offset-maps.ts"
+import { type Jumps, JUMPS_PER_PAGE, jumpsField, type OffsetMap } from "../features/offset-maps/offset-maps.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
+import { openPage, startPage } from "./index-page.ts"
 
 /** No other kind of page has this version. */
 const JUMP_PAGE_VERSION = 192
@@ -21,23 +20,14 @@ const JUMP_PAGE_VERSION = 192
 export const encodeJumpPage = ({ topicId, partition, nextPage, jumps }: OffsetMap, number: number): IndexPage => {
   const key = jumpPageKeyOf(topicId, partition)
   const first = (number - nextPage) * JUMPS_PER_PAGE
-  const writer = new EntryWriter()
-  writer.u8(JUMP_PAGE_VERSION)
-  writer.uuid(topicId)
-  writer.varint(key.partition)
-  writer.varint(number)
+  const writer = startPage(JUMP_PAGE_VERSION, { ...key, baseOffset: number })
   jumpsField.write(writer, jumps.slice(2 * first, 2 * (first + JUMPS_PER_PAGE + 1)), new Map())
-  const page = Buffer.concat([writer.written(), Buffer.alloc(CRC_BYTES)])
-  seal(page)
+  const page = writer.sealed()
   return { ...key, baseOffset: number, nextOffset: number + 1, maxTimestampMs: -1, page }
 }
 
 export const decodeJumpPage = (row: IndexPage): Jumps => {
-  const reader = openSealed(row.page, "index page", [JUMP_PAGE_VERSION])
-  const [topicId, partition, number] = [reader.uuid("topic id"), reader.varint("partition"), reader.varint("number")]
-  if (topicId !== row.topicId || partition !== row.partition || number !== row.baseOffset) {
-    reader.fail(`this is page ${number} of partition ${partition} of topic ${topicId}`)
-  }
+  const reader = openPage(row, [JUMP_PAGE_VERSION])
   const jumps = jumpsField.read(reader, [])
   reader.finish()
   if (jumps.length !== 2 * (JUMPS_PER_PAGE + 1)) reader.fail(`it has ${jumps.length / 2} jumps`)

@@ -2,44 +2,24 @@
  * What the features of the log may use of each other [pure types]. Transactions, for example, commit the offsets of
  * groups. A feature is listed here only if another feature reads its state or emits its effects.
  */
-import { type BaseOverlay } from "#core/log/state/base-overlay.ts"
-import { type BaseState, type BaseView } from "#core/log/state/base-state.ts"
+import { type BaseOverlay } from "../state/base-overlay.ts"
+import { type BaseState } from "../state/base-state.ts"
 import { type Configured } from "./configs/format.ts"
-import { type FeedsOverlay, type FeedsState, type FeedsView } from "./feeds/feed-progress.ts"
-import { type OffsetsCommitted } from "./groups/format.ts"
-import { type GroupLogs, type GroupsState, type GroupsView } from "./groups/group-log.ts"
+import { type FeedsOverlay, type FeedsState } from "./feeds/feed-progress.ts"
+import { type GroupLogs, type GroupsState, type OffsetsCommitted } from "./groups/group-log.ts"
 import { type RunsInlined, type RunsPacked } from "./inline/format.ts"
-import { type InlineOverlay, type InlineState, type InlineView } from "./inline/inline-runs.ts"
-import { type LateRecordsCarried } from "./offset-maps/format.ts"
-import { type OffsetMapsState, type OffsetMapsView } from "./offset-maps/offset-maps.ts"
+import { type InlineOverlay, type InlineState } from "./inline/inline-runs.ts"
+import { type LateRecordsCarried, type OffsetMapsState } from "./offset-maps/offset-maps.ts"
 import { type OwnershipOverlay } from "./ownership/topic-ownership.ts"
-import { type PlacementState, type PlacementView } from "./placement/topic-moves.ts"
-import { type ProducerIdsAllocated } from "./producers/format.ts"
+import { type PlacementState } from "./placement/topic-moves.ts"
 import { type RewriteStepped } from "./rewrites/format.ts"
 import { type RewritesOverlay, type RewritesState } from "./rewrites/rewrites.ts"
-import { type PutAtRisk } from "./risks/format.ts"
-import { type RisksOverlay, type RisksState, type RisksView } from "./risks/segment-risks.ts"
+import { type PutAtRisk, type RisksOverlay, type RisksState } from "./risks/segment-risks.ts"
 import { type CommitsOverlay, type SegmentCommitted } from "./segments/format.ts"
 import { type SnapshotsState } from "./snapshots/snapshots.ts"
 import { type TopicCreated, type TopicDeleted } from "./topics/format.ts"
-import {
-  type TransactionsState,
-  type TransactionsView,
-  type TransactionTable
-} from "./transactions/transaction-table.ts"
-
-export interface SharedView
-  extends
-    BaseView,
-    FeedsView,
-    GroupsView,
-    InlineView,
-    OffsetMapsView,
-    PlacementView,
-    Readonly<RewritesState>,
-    RisksView,
-    Readonly<SnapshotsState>,
-    TransactionsView {}
+import { type TransactionsState, type TransactionTable } from "./transactions/transaction-table.ts"
+import { type ProducerIdsAllocated } from "./producers/producers.ts"
 
 export type SharedState = BaseState &
   FeedsState &
@@ -53,7 +33,7 @@ export type SharedState = BaseState &
   TransactionsState
 
 export interface SharedOverlay extends BaseOverlay, FeedsOverlay, OwnershipOverlay, SnapshotsState {
-  readonly applied: BaseState & SharedView
+  readonly applied: SharedState
   readonly carriedOffsets: Map<string, number>
   readonly commits: CommitsOverlay
   readonly groups: GroupLogs

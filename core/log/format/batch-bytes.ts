@@ -1,6 +1,6 @@
 /**
- * Encodes the parts that log entries and commands share [pure]: batches, excluded batches, block offsets, configs and
- * config resources. These bytes are stored in log entries, so the format must never change. See entry.ts for the
+ * Encodes the parts that log entries and commands share [pure]: batches, excluded batches and block offsets.
+ * These bytes are stored in log entries, so the format must never change. See entry.ts for the
  * notation.
  *
  *     batch        offset count, max timestamp ms - segment's created at ms (signed), producer id + 1,
@@ -26,7 +26,6 @@ import {
   type TransactionStep
 } from "./run.ts"
 import { type Field } from "./field.ts"
-import { type ConfigResource, type Configs } from "./resource.ts"
 
 export const writeBatches = (
   writer: EntryWriter,
@@ -225,31 +224,3 @@ export const readBlockOffsets = (reader: EntryReader): ReadonlyArray<number> => 
 }
 
 export const blockOffsetsField: Field<ReadonlyArray<number>> = { write: writeBlockOffsets, read: readBlockOffsets }
-
-/** The array index is the stored number, so an index must never be reused. */
-const RESOURCE_TYPES = ["topic", "broker", "group", "quota"] as const
-
-export const writeResource = (writer: EntryWriter, { type, name }: ConfigResource): void => {
-  writer.u8(RESOURCE_TYPES.indexOf(type))
-  writer.string(name)
-}
-
-export const readResource = (reader: EntryReader): ConfigResource => {
-  const number = reader.u8("configured resource's type")
-  const type = RESOURCE_TYPES[number] ?? reader.fail(`resource type ${number} is unknown to this release`)
-  return { type, name: reader.string("configured resource") }
-}
-
-export const writeConfigs = (writer: EntryWriter, configs: Configs): void => {
-  writer.varint(configs.length)
-  for (const [key, value] of configs) {
-    writer.string(key)
-    writer.string(value)
-  }
-}
-
-export const readConfigs = (reader: EntryReader): Configs =>
-  reader.list("configs", 2, () => [reader.string("config key"), reader.string("config value")] as const)
-
-export const resourceField: Field<ConfigResource> = { write: writeResource, read: readResource }
-export const configsField: Field<Configs> = { write: writeConfigs, read: readConfigs }

@@ -10,12 +10,12 @@
  * These bytes are not stored, but agents of different versions communicate during an upgrade, so they must not change.
  * The declaration of each command gives its number and its fields.
  */
-import { type Wire } from "#core/log/features/feature.ts"
-import { collectKinds, uniqueMap } from "#core/log/features/registry.ts"
+import { type Wire } from "../features/feature.ts"
+import { collectKinds, uniqueMap } from "../features/registry.ts"
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { assertCommand, type ResultOf, type SentCommand } from "./command.ts"
-import { type ByteSubject, EntryError, type EntryReader, EntryWriter, openSealed, seal } from "./entry-bytes.ts"
+import { type ByteSubject, EntryError, type EntryReader, EntryWriter, openSealed } from "./entry-bytes.ts"
 import { type Field } from "./field.ts"
 
 const VERSION = 1
@@ -102,9 +102,7 @@ const startMessage = (id: number): EntryWriter => {
 }
 
 const finishMessage = (writer: EntryWriter): Buffer => {
-  writer.u32(0)
-  const bytes = Buffer.from(writer.written())
-  seal(bytes)
+  const bytes = writer.sealed()
   assert(bytes.length <= portLimits.entryBytesMax, `at most ${portLimits.entryBytesMax} bytes, got ${bytes.length}`)
   return bytes
 }

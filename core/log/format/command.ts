@@ -5,9 +5,9 @@
  * effects (effect.ts), which it writes to an entry. A result is returned only after that entry is confirmed. This also
  * applies to a rejection, which could be wrong if it was decided on a stale log state.
  */
-import { type DecideContext, type Rules } from "#core/log/features/feature.ts"
-import { type AllTypes, collectKinds } from "#core/log/features/registry.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { type DecideContext, type Rules } from "../features/feature.ts"
+import { type AllTypes, collectKinds } from "../features/registry.ts"
+import { logLimits } from "../limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { portLimits } from "#core/ports/limits.ts"
 

@@ -2,9 +2,9 @@
  * All effects, which are the contents of log entries [pure]. The features declare them, and the log state applies them
  * without making any further decisions.
  */
-import { type EffectCodec, type EffectKind } from "#core/log/features/feature.ts"
-import { type AllTypes, collectKinds } from "#core/log/features/registry.ts"
-import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+import { type EffectCodec, type EffectKind } from "../features/feature.ts"
+import { type AllTypes, collectKinds } from "../features/registry.ts"
+import { type SharedOverlay, type SharedState } from "../features/shared.ts"
 
 export type LogEffect = AllTypes["effects"]
 

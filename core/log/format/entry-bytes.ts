@@ -79,6 +79,13 @@ export class EntryWriter {
     return this.bytes.subarray(0, this.length)
   }
 
+  /** Returns a copy of the bytes, followed by their checksum. */
+  sealed(): Buffer {
+    const bytes = Buffer.concat([this.written(), Buffer.alloc(CRC_BYTES)])
+    seal(bytes)
+    return bytes
+  }
+
   u8(value: number): void {
     this.reserve(1)
     this.bytes[this.length] = value

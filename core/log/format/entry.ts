@@ -14,7 +14,7 @@
  * An unknown version or number stops an agent permanently. A new kind is therefore written only once its format level
  * is reached (format-level.ts).
  */
-import { uniqueMap } from "#core/log/features/registry.ts"
+import { uniqueMap } from "../features/registry.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"

@@ -1,5 +1,6 @@
 /** Partitions, their offsets, and the offsets that groups commit for them [pure]. */
 import { type Uuid } from "#core/model/uuid.ts"
+import { number, uuid } from "./field.ts"
 
 /** Identifies a partition, or a group's committed offset for that partition. */
 export interface TopicPartition {
@@ -29,3 +30,5 @@ export interface OffsetToCommit extends TopicPartition {
    */
   readonly expiresAtMs: number
 }
+
+export const PARTITION_FIELDS = { topicId: uuid("topic id"), partition: number("partition") }

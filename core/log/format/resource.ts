@@ -1,4 +1,5 @@
-/** The resources that have configs [pure types]. */
+/** The resources that have configs [pure]. */
+import { type Field, list, oneOf, pair, record, text } from "./field.ts"
 
 /** For a topic, `name` is the topic id. For a broker, an empty `name` means all brokers. */
 export interface ConfigResource {
@@ -11,3 +12,10 @@ export const ALL_BROKERS: ConfigResource = { type: "broker", name: "" }
 
 /** Configs sorted by key, without duplicate keys. */
 export type Configs = ReadonlyArray<readonly [key: string, value: string]>
+
+export const resourceField = record<ConfigResource>({
+  type: oneOf("resource type", ["topic", "broker", "group", "quota"]),
+  name: text("configured resource")
+})
+
+export const configsField: Field<Configs> = list("configs", 2, pair(text("config key"), text("config value")))

@@ -19,9 +19,9 @@
  * `[x]` is a count followed by that many x. Numbers without a size are varints (entry-bytes.ts). A run takes about 60
  * bytes if its segment is new, and about 18 otherwise.
  */
-import { readBlockOffsets, writeBlockOffsets } from "#core/log/format/batch-bytes.ts"
-import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import { readBlockOffsets, writeBlockOffsets } from "./batch-bytes.ts"
+import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
+import { type RunRef, type SegmentRef } from "./run-ref.ts"
 
 const FLAG_APPEND_TIME = 1
 const FLAG_EXCLUDED = 2

@@ -1,5 +1,6 @@
 /** References to stored records, as used by the log state, index pages and joins [pure]. */
 import { type Uuid } from "#core/model/uuid.ts"
+import { number, text, uuid } from "./field.ts"
 
 /**
  * A committed segment. The runs that one entry committed share this object. Compare segments by id, because a pack
@@ -41,4 +42,10 @@ export interface RunRef {
   readonly excluded: ReadonlyArray<number>
   /** Set for a mirrored run, whose stored batches already contain their offsets. */
   readonly isCopied?: true
+}
+
+export const ADDRESS_FIELDS = {
+  segmentId: uuid("segment id"),
+  createdAtMs: number("segment's creation time"),
+  bucketSet: text("bucket set")
 }

@@ -1,6 +1,6 @@
 /** The batches and runs that a command commits, and what the sequencer has decided about them [pure types]. */
-import { type Uuid } from "#core/model/uuid.ts"
 import { type BatchResult } from "./batch-result.ts"
+import { type TopicPartition } from "./partition.ts"
 
 /** The largest sequence number of an idempotent producer. After it, the sequence wraps to 0. */
 export const SEQUENCE_MAX = 0x7fffffff
@@ -44,9 +44,7 @@ export type TransactionRole =
   | { readonly kind: "marker"; readonly outcome: TransactionOutcome }
 
 /** All batches of one partition in one segment. They form one byte range. */
-export interface RunSummary {
-  readonly topicId: Uuid
-  readonly partition: number
+export interface RunSummary extends TopicPartition {
   /** The start of the run within the segment. */
   readonly byteOffset: number
   readonly byteLength: number

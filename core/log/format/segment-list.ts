@@ -20,7 +20,7 @@ import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentList } from "#core/ports/metadata-store.ts"
-import { EntryWriter, openSealed, seal } from "./entry-bytes.ts"
+import { EntryWriter, openSealed } from "./entry-bytes.ts"
 
 const SEGMENT_LIST_VERSION = 1
 
@@ -63,9 +63,7 @@ export const encodeSegmentList = (key: SegmentListKey, segments: Iterable<Listed
     writer.varint(segmentBytes)
     beforeMs = createdAtMs
   }
-  writer.u32(0)
-  const list = Buffer.from(writer.written())
-  seal(list)
+  const list = writer.sealed()
   return { ...key, segmentCount: sorted.length, list }
 }
 

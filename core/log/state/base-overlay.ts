@@ -7,9 +7,9 @@
  *
  * This class covers the base of the log state. The features add their fields to it (`createOverlay` in log-state.ts).
  */
-import { type TopicPartition } from "#core/log/format/partition.ts"
-import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { type TopicPartition } from "../format/partition.ts"
+import { type ConfigResource, type Configs } from "../format/resource.ts"
+import { logLimits } from "../limits.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type BaseState } from "./base-state.ts"

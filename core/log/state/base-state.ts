@@ -2,9 +2,9 @@
  * The part of the log state that belongs to no feature [pure]: the position in the log, its clocks, the topics with
  * their partitions, the configs, and the remembered segments. The features add their fields to it (log-state.ts).
  */
-import { hasFeature } from "#core/log/format/format-level.ts"
-import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { hasFeature } from "../format/format-level.ts"
+import { type ConfigResource, type Configs } from "../format/resource.ts"
+import { logLimits } from "../limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { SortedValues } from "#core/model/collections/sorted-values.ts"
 import { Tally } from "#core/model/collections/tally.ts"
@@ -17,6 +17,7 @@ import { RememberedSegments } from "./remembered-segments.ts"
 import { ResourceConfigs } from "./resource-configs.ts"
 import { NO_CONFIGS, type TopicLog } from "./topic-log.ts"
 import { type TopicState } from "./topic-state.ts"
+import { record, text, uuid } from "../format/field.ts"
 
 /** The agent that is the sequencer of a shard for one epoch. */
 export interface EpochHolder {
@@ -25,6 +26,12 @@ export interface EpochHolder {
   readonly session: Uuid
   readonly region: string
 }
+
+export const holderField = record<EpochHolder>({
+  name: text("sequencer's name"),
+  session: uuid("sequencer's session"),
+  region: text("sequencer's region")
+})
 
 export interface BaseView {
   /** The seq of the last applied entry, or 0 before the first. */

@@ -15,12 +15,11 @@
 import { limits } from "#core/model/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Field, list, number, record, signed } from "#core/log/format/field.ts"
+import { type Field, list, number, record, signed } from "../format/field.ts"
+import { type TopicPartition } from "../format/partition.ts"
 
 /** Consecutive whole runs of one partition that are rewritten into one run. */
-export interface RewritePiece {
-  readonly topicId: Uuid
-  readonly partition: number
+export interface RewritePiece extends TopicPartition {
   /** The generation of the index pages that will hold the piece. */
   readonly generation: number
   readonly baseOffset: number
@@ -151,13 +150,13 @@ assert(
  * Returns the key of a partition's abort pages (abort-page.ts). The low bits hold a partition number that no topic can
  * have, so the key differs from the keys of all generations. The high bits hold the real partition number.
  */
-export const abortPageKeyOf = (topicId: Uuid, partition: number): PageKey => ({
+export const abortPageKeyOf = (topicId: Uuid, partition: number): TopicPartition => ({
   topicId,
   partition: PARTITIONS_PER_GENERATION * (partition + 1) - 1
 })
 
 /** Returns the key of the pages of a partition's offset map (jump-page.ts). It is next to the key of the abort pages. */
-export const jumpPageKeyOf = (topicId: Uuid, partition: number): PageKey => ({
+export const jumpPageKeyOf = (topicId: Uuid, partition: number): TopicPartition => ({
   topicId,
   partition: abortPageKeyOf(topicId, partition).partition - 1
 })
@@ -170,23 +169,18 @@ assert(
 )
 
 /** Returns the keys of the pages that locate a partition's old copies (replication/move/old-copy-pages.ts). */
-export const oldCopyPageKeysOf = (topicId: Uuid, partition: number): ReadonlyArray<PageKey> =>
+export const oldCopyPageKeysOf = (topicId: Uuid, partition: number): ReadonlyArray<TopicPartition> =>
   Array.from({ length: OLD_COPY_KEYS }, (_, index) => ({
     topicId,
     partition: jumpPageKeyOf(topicId, partition).partition - 1 - index
   }))
-
-export interface PageKey {
-  readonly topicId: Uuid
-  readonly partition: number
-}
 
 /**
  * Returns the key of a generation's pages in the `index_pages` table. The generation is stored in the high bits of the
  * partition number, so that merging needs no new table. If the generation does not fit there, its remaining bits are
  * XORed into the last bits of the topic id.
  */
-export const pageKeyOf = (topicId: Uuid, partition: number, generation: number): PageKey => {
+export const pageKeyOf = (topicId: Uuid, partition: number, generation: number): TopicPartition => {
   const rounds = Math.floor(generation / GENERATIONS_PER_ID)
   const number = partition + PARTITIONS_PER_GENERATION * (generation % GENERATIONS_PER_ID)
   if (rounds === 0) return { topicId, partition: number }

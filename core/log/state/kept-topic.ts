@@ -6,8 +6,10 @@
  * of transactions that were open at its deletion.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type OffsetToCommit } from "../format/partition.ts"
 import { type TopicState } from "./topic-state.ts"
+import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
+import { list, number, numberOrNone, record, text } from "../format/field.ts"
 
 export interface KeptTopic<Topic = TopicState> {
   readonly topic: Topic
@@ -43,4 +45,39 @@ export const commitKeptOffsets = <Topic>(
     byGroup.set(groupId, { groupId, offsets: [...byPartition.values()] })
     keptTopics.set(topicId, { ...kept, committedOffsets: [...byGroup.values()] })
   }
+}
+
+type Deletion = Omit<KeptTopic, "topic">
+
+const committedOffset = record({
+  partition: number("committed offset's partition"),
+  offset: numberOrNone("committed offset"),
+  leaderEpoch: numberOrNone("committed offset's leader epoch"),
+  metadata: text("committed offset's metadata")
+})
+
+/** The details of a deletion in a checkpoint, from version 7 on. */
+const deletion = record({
+  deletedAtMs: number("deletion time"),
+  untilMs: number("end of the grace period"),
+  committedOffsets: list(
+    "groups",
+    2,
+    record({ groupId: text("group id"), offsets: list("committed offsets", 4, committedOffset) })
+  )
+})
+
+export const writeDeletion = (writer: EntryWriter, kept: Deletion): void => deletion.write(writer, kept, new Map())
+
+export const readDeletion = (
+  reader: EntryReader,
+  { topicId, partitions }: { readonly topicId: Uuid; readonly partitions: number }
+): Deletion => {
+  const read = deletion.read(reader, [])
+  const committedOffsets = read.committedOffsets.map(({ groupId, offsets }) => {
+    if (offsets.some(({ partition }) => partition >= partitions))
+      reader.fail(`group ${groupId} has an offset for an unknown partition`)
+    return { groupId, offsets: offsets.map((offset) => ({ topicId, ...offset, expiresAtMs: -1 })) }
+  })
+  return { ...read, committedOffsets }
 }

@@ -11,11 +11,11 @@
  *
  * The state is modified in place, because it is large and rows arrive many times per second.
  */
-import { type AllOverlays, type AllStates, type AllViews, FEATURES, uniqueMap } from "#core/log/features/registry.ts"
-import { type SharedEffect } from "#core/log/features/shared.ts"
-import { checkLevel, EFFECT_KINDS, type LogEffect } from "#core/log/format/effect.ts"
-import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
-import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import { type AllOverlays, type AllStates, type AllViews, FEATURES, uniqueMap } from "../features/registry.ts"
+import { type SharedEffect } from "../features/shared.ts"
+import { checkLevel, EFFECT_KINDS, type LogEffect } from "../format/effect.ts"
+import { decodeEntry, encodeEntry } from "../format/entry.ts"
+import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { BaseOverlay } from "./base-overlay.ts"

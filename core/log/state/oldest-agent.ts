@@ -8,7 +8,7 @@
  */
 import { declaredReplicasOf } from "#core/model/topic-id.ts"
 import { type LogState } from "./log-state.ts"
-import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
+import { FEATURE_LEVELS } from "../format/format-level.ts"
 
 export const levelOfOldestAgent = (state: Pick<LogState, "formatLevel" | "topics">): number => {
   const isOfNewerAgents = state.topics().every(({ topicId }) => declaredReplicasOf(topicId) !== undefined)

@@ -11,20 +11,14 @@ import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import { expectedSequence, isDeferredFirstBatch, type ProducerClaim } from "./producer-states.ts"
-import { type Issuer } from "./producer-id-ranges.ts"
-import { withinTrackingLimit } from "./untracked-producers.ts"
+import { type Issuer, withinTrackingLimit } from "./producer-id-ranges.ts"
 import { ProducerTable } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
 import { NO_REWRITTEN_RANGES, type RewritePiece, type RewrittenRange, withSpan } from "./generations.ts"
 import { TransactionLog } from "./transaction-log.ts"
-import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
-import {
-  type BatchSummary,
-  type CommittedRun,
-  type ForwardedBatch,
-  type TransactionStep
-} from "#core/log/format/run.ts"
+import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
+import { type BatchSummary, type CommittedRun, type ForwardedBatch, type TransactionStep } from "../format/run.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
 
 const NOTHING_EXCLUDED: ReadonlyArray<number> = []

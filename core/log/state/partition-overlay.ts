@@ -1,4 +1,4 @@
-/** A partition as it would be after further batches [pure]. It is part of a state overlay (state-overlay.ts). */
+/** A partition as it would be after further batches [pure]. It is part of a state overlay (base-overlay.ts). */
 import { type PartitionLog } from "./partition-log.ts"
 import {
   type AcceptedBatch,
@@ -10,7 +10,7 @@ import {
   rememberBatch,
   startEpoch
 } from "./producer-states.ts"
-import { type BatchSummary, type ForwardedBatch, type ProducerIdentity } from "#core/log/format/run.ts"
+import { type BatchSummary, type ForwardedBatch, type ProducerIdentity } from "../format/run.ts"
 
 export class PartitionOverlay {
   /** The offset that the next accepted record will get. */

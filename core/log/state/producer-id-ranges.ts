@@ -17,10 +17,11 @@ import {
   rememberedRangesOf,
   sequenceResult
 } from "./producer-states.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
-import { type ConfigResource } from "#core/log/format/resource.ts"
-import { type BatchSummary } from "#core/log/format/run.ts"
+import { hasFeature } from "../format/format-level.ts"
+import { type ConfigResource } from "../format/resource.ts"
+import { type BatchSummary, type ForwardedBatch } from "../format/run.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { logLimits } from "../limits.ts"
 
 /** This reserved broker has configs once the ids have moved to the base. */
 export const PRODUCER_IDS_RESOURCE: ConfigResource = { type: "broker", name: "producer-ids" }
@@ -58,6 +59,8 @@ export const hasOwnRange = (issuer: Pick<Issuer, "formatLevel">): boolean => has
 export const isAmbiguousId = (issuer: Issuer, producerId: number): boolean =>
   producerId >= 0 && hasOwnRange(issuer) && producerIdKindOf(issuer, producerId) === "ambiguous"
 
+type ProducerOf = (key: number) => ProducerState | undefined
+
 const COLLISION_KEYS_FROM = 2 ** 51
 
 /** Returns the key under which a partition follows the source's producer with this ambiguous id. */
@@ -69,10 +72,7 @@ export const producerIdOfKey = (key: number): number => key % COLLISION_KEYS_FRO
  * Returns the producer state that decides about a batch. It is the one under the collision key if the batch seems to
  * repeat a write to the source. The agent then compares the records (replication/mirror/forward/shared-ids.ts).
  */
-export const decidingProducerOf = (
-  producerOf: (key: number) => ProducerState | undefined,
-  batch: BatchSummary
-): ProducerState | undefined => {
+export const decidingProducerOf = (producerOf: ProducerOf, batch: BatchSummary): ProducerState | undefined => {
   const here = producerOf(batch.producerId)
   if (batch.transaction !== undefined || batch.producerId >= BASE_MIN) return here
   const there = producerOf(collisionKeyOf(batch.producerId))
@@ -89,3 +89,34 @@ const seemsToRepeat = (there: ProducerState, here: ProducerState | undefined, ba
   const result = sequenceResult(here, batch)
   return result === "outOfOrderSequence" || (result === "accepted" && endOffsetOf(here) <= baseOffset)
 }
+
+/**
+ * The log tracks a limited number of the producers of mirrors' sources. Beyond the limit, a partition keeps one
+ * placeholder for all further producers, which expires when the last of them would have. Until then, the first batch of
+ * any producer from another cluster may be a retry, and is refused. The placeholder's key is above all collision keys.
+ * Checkpoints store it, so it must never change.
+ */
+export const UNTRACKED_KEY = 2 ** 51 + 2 ** 40
+
+const isStranger = (issuer: Issuer, producerOf: ProducerOf, producerId: number): boolean =>
+  producerOf(producerId) === undefined &&
+  producerOf(collisionKeyOf(producerId)) === undefined &&
+  producerIdKindOf(issuer, producerId) !== "own"
+
+/** Returns the batch itself, or the placeholder's batch if the log has no room for its producer. */
+export const withinTrackingLimit = (
+  issuer: Issuer,
+  producerOf: ProducerOf,
+  trackedCount: number,
+  batch: ForwardedBatch
+): ForwardedBatch =>
+  batch.owner === SOURCE_OWNER &&
+  trackedCount >= logLimits.sourceProducersMax &&
+  isStranger(issuer, producerOf, producerIdOfKey(batch.producerId))
+    ? { ...batch, producerId: UNTRACKED_KEY, producerEpoch: 0, baseSequence: 0 }
+    : batch
+
+export const hasUntracked = (producerOf: ProducerOf): boolean => producerOf(UNTRACKED_KEY)?.owner === SOURCE_OWNER
+
+export const mayBeUntracked = (issuer: Issuer, producerOf: ProducerOf, { producerId }: BatchSummary): boolean =>
+  isStranger(issuer, producerOf, producerId) && hasUntracked(producerOf)

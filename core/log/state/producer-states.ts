@@ -8,8 +8,8 @@ import { logLimits } from "../limits.ts"
 import { type BatchResult, isDeferred } from "../format/batch-result.ts"
 import { SEQUENCES } from "#core/records/batch-header.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/producer-owner.ts"
-import { type OffsetRange, type TopicPartition } from "#core/log/format/partition.ts"
-import { type BatchSummary, type ProducerIdentity, SEQUENCE_MAX } from "#core/log/format/run.ts"
+import { type OffsetRange, type TopicPartition } from "../format/partition.ts"
+import { type BatchSummary, type ProducerIdentity, SEQUENCE_MAX } from "../format/run.ts"
 
 /**
  * The cap on `acceptedCount`. The cap is half of the sequence space. With a larger count, a future sequence could look

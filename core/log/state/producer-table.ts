@@ -23,7 +23,7 @@ import {
   rememberBatch,
   startEpoch
 } from "./producer-states.ts"
-import { type BatchSummary, type ForwardedBatch } from "#core/log/format/run.ts"
+import { type BatchSummary, type ForwardedBatch } from "../format/run.ts"
 import { type TransactionView } from "./transaction-log.ts"
 
 /** A table gets an index when it has more producers than this. */

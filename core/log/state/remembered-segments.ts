@@ -14,7 +14,7 @@
  */
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 
 export interface RememberedSegment {

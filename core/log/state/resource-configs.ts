@@ -3,7 +3,7 @@
  *
  * Invariant: it contains only resources that have at least one config.
  */
-import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
+import { type ConfigResource, type Configs } from "../format/resource.ts"
 
 /** The key is unique, because a type never contains a colon. */
 export const keyOfResource = ({ type, name }: ConfigResource): string => `${type}:${name}`

@@ -14,7 +14,7 @@
  * Each lookup of a run creates a new `RunRef`, which the caller must not hold for long.
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
-import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
+import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
 
 /** The distance between rows, and the index of each number in a row. */
 const ROW = 5

@@ -1,7 +1,7 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { PartitionLog } from "./partition-log.ts"
 import { type Captures } from "./captures.ts"
-import { type Configs } from "#core/log/format/resource.ts"
+import { type Configs } from "../format/resource.ts"
 import { type NewTopic, type TopicState } from "./topic-state.ts"
 
 /** Shared by all resources that have no configs. */

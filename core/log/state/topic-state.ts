@@ -1,10 +1,10 @@
 /** The read-only views of a topic and its partitions in the log state [pure types]. */
-import { type RunRef } from "#core/log/format/run-ref.ts"
+import { type RunRef } from "../format/run-ref.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type ProducerTable } from "./producer-table.ts"
 import { type TransactionView } from "./transaction-log.ts"
 import { type RewrittenRange } from "./generations.ts"
-import { type Configs } from "#core/log/format/resource.ts"
+import { type Configs } from "../format/resource.ts"
 
 export interface PartitionState {
   readonly topic: TopicState

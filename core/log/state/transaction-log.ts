@@ -13,9 +13,9 @@
  *   start moves or the format level rises during a flush.
  * - An aborted transaction is in memory or in a page for as long as any of its records can be read.
  */
-import { logLimits } from "#core/log/limits.ts"
+import { logLimits } from "../limits.ts"
 import { type AbortedTransaction, AbortList } from "./abort-list.ts"
-import { type TransactionStep } from "#core/log/format/run.ts"
+import { type TransactionStep } from "../format/run.ts"
 
 /** Describes where the aborted transactions of a partition are. */
 export interface AbortIndex {

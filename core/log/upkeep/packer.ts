@@ -24,10 +24,11 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { CommitLog, type CommitLogError } from "../commit-log.ts"
 import { logLimits } from "../limits.ts"
 import { SequencerView } from "../sequenced-log.ts"
-import { type DeferredPack, packIdOf, type PackRuns } from "../features/inline/format.ts"
+import { type DeferredPack, packIdOf } from "../features/inline/format.ts"
 import { inSlices } from "../tail/in-slices.ts"
 import { type AppliedEntry } from "../state/log-state.ts"
 import { packSlices } from "./pack-builder.ts"
+import { type PackRuns } from "../features/inline/feature.ts"
 
 interface PackerOptions {
   readonly bucketSet: string

@@ -12,9 +12,9 @@
  * put-if-absent loses none.
  */
 import { Effect } from "effect"
-import { CRC_BYTES, EntryError, EntryWriter, openSealed, seal } from "#core/log/format/entry-bytes.ts"
-import { logLimits } from "#core/log/limits.ts"
-import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
+import { EntryError, EntryWriter, openSealed } from "../format/entry-bytes.ts"
+import { logLimits } from "../limits.ts"
+import { deletePagesBefore, readPageRanges, writePages } from "../tail/bulk-pages.ts"
 import { type Uuid, UUID_ZERO } from "#core/model/uuid.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -63,8 +63,7 @@ const encodeRow = (shard: number, seq: number, deletions: ReadonlyArray<Deletion
   writer.u8(BACKLOG_VERSION)
   writer.varint(deletions.length)
   for (const { topicId } of deletions) writer.uuid(topicId)
-  const page = Buffer.concat([writer.written(), Buffer.alloc(CRC_BYTES)])
-  seal(page)
+  const page = writer.sealed()
   return { topicId: UUID_ZERO, partition: shard, baseOffset: seq, nextOffset: seq + 1, maxTimestampMs: -1, page }
 }
 

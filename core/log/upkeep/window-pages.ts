@@ -21,7 +21,8 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage, type MetadataError } from "#core/ports/metadata-store.ts"
-import { isOvertaken, type PartitionKey, type Share, type Window, type WindowParts } from "./window.ts"
+import { isOvertaken, type Share, type Window, type WindowParts } from "./window.ts"
+import { type TopicPartition } from "../format/partition.ts"
 
 export interface WindowPlan {
   readonly shares: ReadonlyArray<Share>
@@ -56,9 +57,9 @@ export function* planShares(state: MutableLogState, { through }: Window): Genera
   return { shares: shares.map(({ first, last }) => ({ first: keyOf(first), last: keyOf(last) })), runCount }
 }
 
-const keyOf = ({ topic, partition }: PartitionLog): PartitionKey => ({ topicId: topic.topicId, partition })
+const keyOf = ({ topic, partition }: PartitionLog): TopicPartition => ({ topicId: topic.topicId, partition })
 
-interface RunPlace extends PartitionKey {
+interface RunPlace extends TopicPartition {
   /** An index into the partition's runs of the window, followed by its sealed aborted transactions. */
   readonly index: number
 }
@@ -92,7 +93,7 @@ interface Batch {
 const encodeBatch = Effect.fnUntraced(function* (
   parts: WindowParts,
   from: RunPlace,
-  last: PartitionKey
+  last: TopicPartition
 ): Effect.fn.Return<Batch> {
   const pages: Array<IndexPage> = []
   let bytes = 0
@@ -114,7 +115,7 @@ const encodeBatch = Effect.fnUntraced(function* (
 function* encodePages(
   { state, window, pageRuns }: WindowParts,
   from: RunPlace,
-  last: PartitionKey
+  last: TopicPartition
 ): Generator<{ readonly page: IndexPage; readonly count: number; readonly next: RunPlace }> {
   for (const log of partitionsBetween(state(), from, last)) {
     const { topicId, partition } = keyOf(log)
@@ -140,7 +141,11 @@ function* encodePages(
   }
 }
 
-function* partitionsBetween(state: MutableLogState, first: PartitionKey, last: PartitionKey): Generator<PartitionLog> {
+function* partitionsBetween(
+  state: MutableLogState,
+  first: TopicPartition,
+  last: TopicPartition
+): Generator<PartitionLog> {
   for (const { topicId, partitions } of state.storedTopics()) {
     if (topicId < first.topicId || topicId > last.topicId) continue
     const start = topicId === first.topicId ? first.partition : 0

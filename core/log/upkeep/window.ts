@@ -6,8 +6,8 @@
  * whatever its options are. An existing page is never overwritten, and pages never overlap.
  */
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type TopicPartition } from "../format/partition.ts"
 
 /** The log entries with `after` < seq <= `through`. */
 export interface Window {
@@ -24,15 +24,10 @@ export const nextWindowOf = ({ indexedSeq, indexedAtSeq }: MutableLogState): Win
 /** Returns whether the window's flush is complete, so that its runs have left memory. */
 export const isOvertaken = (state: MutableLogState, window: Window): boolean => state.indexedSeq !== window.after
 
-export interface PartitionKey {
-  readonly topicId: Uuid
-  readonly partition: number
-}
-
 /** The partitions from `first` to `last`, inclusive, in order of topic id and partition (window-pages.ts). */
 export interface Share {
-  readonly first: PartitionKey
-  readonly last: PartitionKey
+  readonly first: TopicPartition
+  readonly last: TopicPartition
 }
 
 /** What an agent needs to write a part of a window. */

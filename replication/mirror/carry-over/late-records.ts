@@ -6,7 +6,7 @@
  * this cluster, or has done so already. If the source was lost, or if no record of the promotion shows that it took a
  * hold, the write may have been acknowledged. It is then left out only if the producer's sequences show that this
  * cluster has it. The same applies to a batch that a switched producer has sent to both clusters. A retry may also
- * come later, so the log gets the sequences of the carried batches (core/log/features/offset-maps/carried-sequences.ts).
+ * come later, so the log gets the sequences of the carried batches (core/log/features/offset-maps/carry-over.ts).
  */
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { type PromotionRecord } from "#core/log/features/ownership/topic-ownership.ts"
@@ -16,13 +16,13 @@ import { CARRIED_EPOCH, isCarriedBatch } from "#core/records/carried-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { hasOwnRange, type Issuer, producerIdOfKey } from "#core/log/state/producer-id-ranges.ts"
 import { sequenceAfter } from "#core/log/state/producer-states.ts"
-import { mayHaveRetried } from "#core/log/features/offset-maps/carried-sequences.ts"
 import { findForwarded, listedAs } from "../forward/copied-sequences.ts"
 import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { type ForwardedBatch } from "#core/log/format/run.ts"
+import { mayHaveRetried } from "#core/log/features/offset-maps/carry-over.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"

@@ -9,7 +9,7 @@
  *   batch fails, the batches behind it fail too, because the source would accept any of them as the first.
  */
 import { type LogState } from "#core/log/state/log-state.ts"
-import { isAmbiguousId } from "#core/log/state/producer-id-ranges.ts"
+import { isAmbiguousId, mayBeUntracked } from "#core/log/state/producer-id-ranges.ts"
 import { isSequenceAfter } from "#core/log/state/producer-states.ts"
 import {
   isHeldForPromotion,
@@ -19,7 +19,6 @@ import {
   termOf
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
-import { mayBeUntracked } from "#core/log/state/untracked-producers.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { type BatchOutcome, DECLINED, type Waiting } from "#core/produce/lanes.ts"
 import { ForwardError } from "#core/produce/forward-error.ts"

@@ -5,10 +5,9 @@
  * Such a producer is forwarded under the id that the source already knows. The source then sees one sequence, whichever
  * way each batch takes, but only the forwarding agents know that the producer has moved.
  */
-import { hasOwnRange, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { hasOwnRange, hasUntracked, type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
-import { hasUntracked } from "#core/log/state/untracked-producers.ts"
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type MirrorReport, type SwitchedProducer } from "../status/mirror-report.ts"

@@ -6,10 +6,9 @@
  */
 import { Effect } from "effect"
 import { decodeJumpPage, encodeJumpPage } from "#core/log/checkpoint/jump-page.ts"
-import { type Jumps } from "#core/log/features/offset-maps/format.ts"
 import { jumpPageKeyOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { fullPagesOf, type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
+import { fullPagesOf, type Jumps, type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
 import { lastPromotionsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { deletePagesBefore, writePages } from "#core/log/tail/bulk-pages.ts"
 import { mirrorLimits } from "../limits.ts"

@@ -9,10 +9,9 @@
  * - The position is below the log start offset in this cluster, and its page has been deleted. The result is 0.
  */
 import { Effect } from "effect"
-import { type Jumps } from "#core/log/features/offset-maps/format.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
+import { type Jumps, type OffsetMap } from "#core/log/features/offset-maps/offset-maps.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"

@@ -10,9 +10,8 @@
  */
 import { Effect } from "effect"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { type FeedProgress } from "#core/log/features/feeds/format.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
+import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { lastUnpackedMarkerSeqOf } from "#core/log/features/inline/inline-runs.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf, isMirrored, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"

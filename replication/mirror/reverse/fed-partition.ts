@@ -7,14 +7,6 @@
  * the acknowledged position (source-check.ts). No batch is ever sent again. After any failure or surprise, the partition
  * drops its queue and reads from the source what has arrived there, as it does when it starts.
  */
-import {
-  type FeedPosition,
-  type FeedProgress,
-  type FeedStop,
-  type FeedUpdate,
-  type ForeignRange,
-  type OffsetPair
-} from "#core/log/features/feeds/format.ts"
 import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -30,6 +22,14 @@ import { MarkerGate } from "./marker-gate.ts"
 import { type Outgoing } from "./outgoing-batches.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
 import { isRecreatedStop } from "./stop-text.ts"
+import {
+  type FeedPosition,
+  type FeedProgress,
+  type FeedStop,
+  type FeedUpdate,
+  type ForeignRange,
+  type OffsetPair
+} from "#core/log/features/feeds/feed-progress.ts"
 
 /** The broker and topic in which the source's end offset was checked. */
 export interface Route {

@@ -1,6 +1,5 @@
 /** Builds the status of a mirror's reverse feed from the log state and the agents' reports [pure]. */
-import { type FeedStop, type ForeignRange } from "#core/log/features/feeds/format.ts"
-import { progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import { type FeedStop, type ForeignRange, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { type MirrorReport } from "../status/mirror-report.ts"

@@ -1,5 +1,5 @@
 /** Operations on the ranges of source offsets that a feed did not write (core/log/features/feeds/format.ts) [pure]. */
-import { type ForeignRange } from "#core/log/features/feeds/format.ts"
+import { type ForeignRange } from "#core/log/features/feeds/feed-progress.ts"
 
 type Ranges = ReadonlyArray<ForeignRange>
 

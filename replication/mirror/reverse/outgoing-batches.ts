@@ -8,7 +8,6 @@
  * Invariant: a record's sequence number is the number of records that were fed before it, however the batches are cut.
  * The source therefore accepts each record once and in order, from any number of agents.
  */
-import { type FeedPosition } from "#core/log/features/feeds/format.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { BatchJoiner } from "#core/records/batch-joiner.ts"
 import { CODEC_NONE } from "#core/records/codec-id.ts"
@@ -17,6 +16,7 @@ import { type ProducerFields, setProducer, unstampBatch } from "#core/records/st
 import { type CommittedRead } from "./committed-reads.ts"
 import { feedLimits } from "./limits.ts"
 import { PositionWalk, type Step } from "./position-walk.ts"
+import { type FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
 
 /** A step without `bytes` only skips offsets. */
 export interface Outgoing extends Step {

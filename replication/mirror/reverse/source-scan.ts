@@ -8,7 +8,7 @@
  *     no record was fed meanwhile                                 others wrote them
  */
 import { isPlaceholder } from "#core/fetch/end-marker.ts"
-import { type FeedPosition } from "#core/log/features/feeds/format.ts"
+import { type FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 
 /** Consecutive offsets at the source. */

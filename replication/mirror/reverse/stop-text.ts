@@ -1,8 +1,8 @@
 /** Explains why the feed of a partition has stopped, and how to fix it [pure]. */
 import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
-import { type FeedProgress, type FeedStop } from "#core/log/features/feeds/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
+import { type FeedProgress, type FeedStop } from "#core/log/features/feeds/feed-progress.ts"
 
 /** This text is stored in the log, where it distinguishes the stop from the other kinds of divergence. */
 const RECREATED = "the source has recreated the topic"

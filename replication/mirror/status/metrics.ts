@@ -8,7 +8,7 @@ import { Mirrors } from "../mirrors.ts"
 import { sumsOf } from "../copy/missed-offsets.ts"
 import { sumOfLags } from "./partition-lag.ts"
 import { buildFeedStatus, type FedPartitionStatus } from "../reverse/feed-status.ts"
-import { STOP_KINDS } from "#core/log/features/feeds/format.ts"
+import { STOP_KINDS } from "#core/log/features/feeds/feed-progress.ts"
 
 type Observations = ReadonlyArray<Observation>
 

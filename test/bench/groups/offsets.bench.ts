@@ -13,7 +13,6 @@ import { randomBytes } from "node:crypto"
 import { Effect } from "effect"
 import { checkpointSlices, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type Command } from "#core/log/format/command.ts"
-import { type CommitOffsets } from "#core/log/features/groups/format.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -21,6 +20,7 @@ import { agentOf, makeWorld } from "../../unit/log/log-harness.ts"
 import { type Figures, isMet, median, printTable, quantile, rounded } from "../benchmark.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
 import { load } from "./groups.bench.ts"
+import { type CommitOffsets } from "#core/log/features/groups/feature.ts"
 
 const startMs = 1_790_000_000_000
 const partitionsPerTopic = 100

@@ -16,9 +16,9 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type SourceCluster } from "../outside/source/source-cluster.ts"
 import { type SourceBatch, type SourceLog } from "../outside/source/source-log.ts"
 import { type CopyChange, type PartitionTruth } from "./truth.ts"
-import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
 import { type LogStartMoved } from "#core/log/features/topics/format.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/group-log.ts"
 
 /** Whether the group belongs to the source cluster. */
 export const isOfSource = (groupId: string): boolean => groupId.startsWith("old-")

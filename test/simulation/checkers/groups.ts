@@ -9,7 +9,7 @@
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type PartitionTruth } from "./truth.ts"
 import { Memberships } from "./memberships.ts"
-import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
+import { type OffsetsCommitted } from "#core/log/features/groups/group-log.ts"
 
 export interface CommitAttempt {
   readonly groupId: string

@@ -2,7 +2,7 @@
 import { memberKey } from "#core/groups/consumer/consumer-group.ts"
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/group-record.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
-import { type GroupChanged } from "#core/log/features/groups/format.ts"
+import { type GroupChanged } from "#core/log/features/groups/group-log.ts"
 
 /** The documented 7 s, and a margin for clocks that run slow. */
 const STALE_MS_MAX = 7_500

@@ -8,12 +8,12 @@
  *     Meridian     c c c c | o o m o   | c c       c: copied   o: own         m: marker
  *                  promotion           rollback    The third `f` is late: its producer has retried it in Meridian.
  */
-import { type FeedProgress } from "#core/log/features/feeds/format.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { CheckFailed, type CheckName } from "../engine/check-failed.ts"
 import { type SourceBatch, type SourceLog } from "../outside/source/source-log.ts"
 import { type Entry, Ledger, type Origin } from "./ledger.ts"
+import { type FeedProgress } from "#core/log/features/feeds/feed-progress.ts"
 
 export type Side = "source" | "meridian"
 

@@ -170,7 +170,7 @@ it("records that were lost before they were fed are not reported", () => {
   })
   m.until(
     "the feed has passed the gap",
-    () => m.state.feeds.get(m.state.topicByName("orders").topicId, 0)?.offset === 4
+    () => m.state.feeds.find(m.state.topicByName("orders").topicId, 0)?.progress.offset === 4
   )
   m.pass(3_000)
   assert.notMatch(m.statusText(), LACKS)

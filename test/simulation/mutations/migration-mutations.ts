@@ -277,7 +277,7 @@ export const MIGRATION_MUTATIONS: ReadonlyArray<Mutation> = [
     doc: "a step of a carry-over is accepted although another request has already taken it",
     edits: [
       {
-        file: "core/log/features/offset-maps/feature.ts",
+        file: "core/log/features/offset-maps/carry-over.ts",
         find: "carriedOffsetOf(overlay, place) === step.afterOffset",
         replace: "true"
       }

@@ -1,6 +1,5 @@
 /** Checks that a move ends only when the buckets have no copy of the topic's records in its former bucket sets. */
 import { type LogEffect } from "#core/log/format/effect.ts"
-import { type MoveEnded } from "#core/log/features/placement/format.ts"
 import { type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
@@ -8,6 +7,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { bucketSetOf } from "./history.ts"
 import { type CommitEffect } from "#core/log/features/segments/format.ts"
+import { type MoveEnded } from "#core/log/features/placement/feature.ts"
 
 export class OldCopies {
   readonly #simulation: Simulation

@@ -10,7 +10,6 @@
 import { Effect, Exit } from "effect"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
-import { type LostOffsets, type LostRange } from "#core/log/features/risks/format.ts"
 import { INLINE_CONFIG, localSetOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import type { AbandonResponse } from "#replication/buckets/abandon-command.ts"
@@ -24,6 +23,7 @@ import { type Simulation } from "../simulation.ts"
 import { RETRY_MS_MAX } from "../workload/actor.ts"
 import { fetch } from "../workload/fetcher.ts"
 import { alterTopic } from "./changer.ts"
+import { type LostOffsets, type LostRange } from "#core/log/features/risks/segment-risks.ts"
 
 /** The PUTs of the other regions have ended by then, so the set of lost segments no longer changes. */
 const OPERATOR_MS = [10_000, 20_000] as const

@@ -1,12 +1,12 @@
 /** Checks the snapshots in the log against the transactions that the applications run, at every effect. */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { piecesOf, type RewriteStep } from "#core/log/features/rewrites/format.ts"
-import { type SnapshotRequested } from "#core/log/features/snapshots/format.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
+import { type SnapshotRequested } from "#core/log/features/snapshots/snapshots.ts"
 
 export interface TakenSnapshot {
   readonly name: string

@@ -1,12 +1,11 @@
 /** A command that wraps a command of another feature, and takes effect only if some configs are unchanged [pure]. */
 import { hash } from "node:crypto"
-import { CONFIGS } from "#core/log/features/configs/feature.ts"
-import { type DecideContext, type LogFeature, type Rules, type Sent, type Wire } from "#core/log/features/feature.ts"
-import { SECURITY } from "#core/log/features/security/feature.ts"
-import { TOPICS } from "#core/log/features/topics/feature.ts"
-import { resourceField } from "#core/log/format/batch-bytes.ts"
+import { CONFIGS } from "../configs/feature.ts"
+import { type DecideContext, type LogFeature, type Rules, type Sent, type Wire } from "../feature.ts"
+import { SECURITY } from "../security/feature.ts"
+import { TOPICS } from "../topics/feature.ts"
 import { type Field, list, record, text } from "#core/log/format/field.ts"
-import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
+import { type ConfigResource, type Configs, resourceField } from "#core/log/format/resource.ts"
 
 /** The declarations of the commands that can be wrapped. */
 const INNER = {

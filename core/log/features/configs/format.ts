@@ -1,6 +1,7 @@
 /** The commands and the effect that change the configs of a resource [pure types]. */
 import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type Verdict } from "#core/log/format/result-bytes.ts"
 
 /** Replaces all configs of a resource, by compare-and-set. */
 export interface Configure {
@@ -10,13 +11,11 @@ export interface Configure {
   readonly after: Configs
 }
 
-export interface ConfigureResult {
-  /**
-   * `changed` means that the configs match neither `before` nor `after`, so there was a concurrent change. `unknown`
-   * means that the topic does not exist. `full` means that too many resources have configs.
-   */
-  readonly result: "configured" | "changed" | "unknown" | "full"
-}
+/**
+ * `changed` means that the configs match neither `before` nor `after`, so there was a concurrent change. `unknown`
+ * means that the topic does not exist. `full` means that too many resources have configs.
+ */
+export type ConfigureResult = Verdict<"configured" | "changed" | "unknown" | "full">
 
 /** Like Configure, but changes several topics atomically, in one entry. Requires format level 3. */
 export interface ConfigureTopics {

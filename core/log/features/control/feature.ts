@@ -1,19 +1,19 @@
 /** The log's own bookkeeping [pure]: its first entry, epochs, format level, clocks and index flushes. */
-import { type DecideContext, type Internal, type LogFeature, type Sent } from "#core/log/features/feature.ts"
-import { type OffsetsCommitted } from "#core/log/features/groups/format.ts"
-import { changesBucketSet } from "#core/log/features/placement/topic-moves.ts"
-import { passProducerTime } from "#core/log/features/producers/producer-expiry.ts"
-import { withoutListed } from "#core/log/features/rewrites/rewrites.ts"
-import { pagedRisksAtLevel, pagedRisksThrough } from "#core/log/features/risks/sole-copies.ts"
-import { type SharedState } from "#core/log/features/shared.ts"
+import { type DecideContext, type Internal, type LogFeature, type Sent } from "../feature.ts"
+import { changesBucketSet } from "../placement/topic-moves.ts"
+import { withoutListed } from "../rewrites/rewrites.ts"
+import { pagedRisksAtLevel, pagedRisksThrough } from "../risks/sole-copies.ts"
+import { type SharedState } from "../shared.ts"
 import { isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { number, record, text, uuid } from "#core/log/format/field.ts"
+import { number, record, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, FORMAT_LEVEL, hasFeature } from "#core/log/format/format-level.ts"
 import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type EpochHolder } from "#core/log/state/base-state.ts"
+import { type EpochHolder, holderField } from "#core/log/state/base-state.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type OffsetsCommitted } from "../groups/group-log.ts"
+import { passProducerTime } from "../producers/producers.ts"
 
 /** Raises the format level. The sequencer submits this command when all live agents can read the new level. */
 export interface RaiseFormat {
@@ -21,10 +21,8 @@ export interface RaiseFormat {
   readonly level: number
 }
 
-export interface RaiseFormatResult {
-  /** The result is `raised` even if the log was already at this format level. */
-  readonly result: "raised"
-}
+/** The result is `raised` even if the log was already at this format level. */
+export type RaiseFormatResult = Verdict<"raised">
 
 /** Appends an entry that only advances the log's time. */
 export interface NoteTime {
@@ -37,13 +35,11 @@ export interface NoteIndexFlushed {
   readonly throughSeq: number
 }
 
-export interface NoteIndexFlushedResult {
-  /**
-   * `behind` means that the log has already recorded a flush up to `throughSeq`, has not reached that seq yet, or still
-   * has inline runs up to that seq.
-   */
-  readonly result: "indexed" | "behind"
-}
+/**
+ * `behind` means that the log has already recorded a flush up to `throughSeq`, has not reached that seq yet, or still
+ * has inline runs up to that seq.
+ */
+export type NoteIndexFlushedResult = Verdict<"indexed" | "behind">
 
 /** The first entry of shard 0. */
 interface Genesis {
@@ -139,13 +135,7 @@ export const CONTROL: LogFeature<{
     "epoch-begun": {
       number: 7,
       level: 1,
-      fields: record({
-        holder: record({
-          name: text("sequencer's name"),
-          session: uuid("sequencer's session"),
-          region: text("sequencer's region")
-        })
-      }),
+      fields: record({ holder: holderField }),
       check: (_overlay, { holder }) => assert(holder.name.length > 0, "an epoch has no sequencer"),
       apply: (state, { holder }) => void (state.holder = holder)
     },

@@ -2,27 +2,40 @@
  * Declares and decides the command that stores the progress of a reverse feed [pure]. Several agents may feed one
  * partition, and any of them may be frozen, so an update must continue the stored revision of the current term.
  */
-import { type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
-import { residentJumpsOf } from "#core/log/features/offset-maps/offset-maps.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type LogFeature, type Section, type Sent } from "../feature.ts"
+import { residentJumpsOf } from "../offset-maps/offset-maps.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { assertCounts, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
-import { flag, list, number, oneOf, optional, record, text, uuid } from "#core/log/format/field.ts"
+import { flag, list, number, oneOf, optional, record, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
 import { resultCodec } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
-import { feedProgressInEntry, Feeds, type FeedsOverlay, type FeedsState, type FeedsView } from "./feed-progress.ts"
 import {
-  type AdvanceFeed,
-  type AdvanceFeedResult,
   type FeedAdvanced,
   type FeedProgress,
+  feedProgressInEntry,
+  type FeedsOverlay,
+  type FeedsState,
+  type FeedsView,
   type FeedUpdate,
   type PartitionFeed,
   STOP_KINDS
-} from "./format.ts"
+} from "./feed-progress.ts"
+import { PartitionMap } from "#core/log/state/partition-map.ts"
+
+/** Stores the progress of some partitions. A repeated command changes nothing. */
+export interface AdvanceFeed {
+  readonly kind: "advance-feed"
+  readonly updates: ReadonlyArray<FeedUpdate>
+}
+
+export interface AdvanceFeedResult {
+  /** For each update, whether this command stored it. */
+  readonly areStored: ReadonlyArray<boolean>
+}
 
 const isDue = (overlay: SharedOverlay, update: FeedUpdate): boolean => {
   const { topicId, partition, progress } = update
@@ -47,8 +60,7 @@ const assertFeedUpdate = ({ topicId, partition, progress, jumps, bytes }: FeedUp
 const offsets = { offset: number("feed's offset"), sourceOffset: number("feed's source offset") }
 
 const PARTITION_FEED_FIELDS = {
-  topicId: uuid("feed's topic"),
-  partition: number("feed's partition"),
+  ...PARTITION_FIELDS,
   progress: record<FeedProgress>({
     term: number("feed's term"),
     revision: number("feed's revision"),
@@ -107,16 +119,12 @@ export const FEEDS: LogFeature<{
       fields: updatesField,
       check: nothingToCheck,
       apply: ({ feeds, offsetMaps }, effect) => {
-        feeds.advance(effect)
+        for (const { topicId, partition, progress } of effect.updates) feeds.set({ topicId, partition, progress })
         offsetMaps.noteFed(effect)
       }
     }
   },
-  createState: (base) => {
-    const feeds = new Feeds()
-    base.onPurged((topicId) => feeds.notePurged(topicId))
-    return { feeds }
-  },
+  createState: (base) => ({ feeds: new PartitionMap(base) }),
   createOverlay: () => ({ advancedFeeds: new Map() }),
   sections: [FEEDS_SECTION]
 }

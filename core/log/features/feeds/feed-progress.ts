@@ -1,57 +1,84 @@
 /**
  * The progress of reverse feeds in the log state [pure]. A feed writes the new records of a promoted topic to the
- * source of its mirror (replication/mirror/reverse).
+ * source of its mirror (docs/internals/decisions/0045-reverse-feed.md).
  *
  * Invariant: the records from a partition's stored `offset` on are neither deleted nor compacted while it is fed back.
  * An agent that takes over counts them to find out which of them the source already has.
  */
-import { type FeedAdvanced, type FeedProgress, type PartitionFeed } from "./format.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type OwnershipOverlay, promotionOf, type PromotionRecord } from "../ownership/topic-ownership.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type BaseOverlay } from "#core/log/state/base-overlay.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
+import { type PartitionMap } from "#core/log/state/partition-map.ts"
 
-/** The last stored progress of each partition, which may belong to a feed that has ended. */
-export class Feeds {
-  readonly #byTopic = new Map<Uuid, Map<number, FeedProgress>>()
+/** An offset in this cluster, and the offset at the source that corresponds to it. */
+export interface OffsetPair {
+  readonly offset: number
+  readonly sourceOffset: number
+}
 
-  get(topicId: Uuid, partition: number): FeedProgress | undefined {
-    return this.#byTopic.get(topicId)?.get(partition)
-  }
+/** All committed records below `offset` are at the source, below `sourceOffset`. */
+export interface FeedPosition extends OffsetPair {
+  /** The number of records that were fed in this term. It determines the next sequence number. */
+  readonly records: number
+}
 
-  advance({ updates }: FeedAdvanced): void {
-    for (const update of updates) this.#set(update)
-  }
+/** Offsets at the source that the feed did not write. They precede the fed records from `offset` on. */
+export interface ForeignRange extends OffsetPair {
+  readonly count: number
+}
 
-  notePurged(topicId: Uuid): void {
-    this.#byTopic.delete(topicId)
-  }
+export const STOP_KINDS = [
+  /** Another producer has written to the source. The feed resumes when the foreign ranges have been carried over. */
+  "foreign",
+  /** The source no longer has the history that was fed. The feed never resumes. */
+  "diverged",
+  /** The source rejects the feed's requests. The feed retries them. */
+  "refused"
+] as const
 
-  capture(): ReadonlyArray<PartitionFeed> {
-    return [...this.#byTopic].flatMap(([topicId, partitions]) =>
-      Array.from(partitions, ([partition, progress]) => ({ topicId, partition, progress }))
-    )
-  }
+export interface FeedStop {
+  readonly kind: (typeof STOP_KINDS)[number]
+  readonly detail: string
+}
 
-  replaceWith(all: ReadonlyArray<PartitionFeed>): void {
-    this.#byTopic.clear()
-    for (const each of all) this.#set(each)
-  }
+export interface FeedProgress extends FeedPosition {
+  /** The term in which the topic was promoted. */
+  readonly term: number
+  /** The number of updates in this term. An update is stored only if it has the next revision. */
+  readonly revision: number
+  readonly stop: FeedStop | undefined
+  /** The foreign ranges that have not been carried over, in ascending order. They lie below `sourceOffset`. */
+  readonly foreign: ReadonlyArray<ForeignRange>
+}
 
-  #set({ topicId, partition, progress }: PartitionFeed): void {
-    this.#byTopic.set(topicId, (this.#byTopic.get(topicId) ?? new Map()).set(partition, progress))
-  }
+export interface PartitionFeed extends TopicPartition {
+  readonly progress: FeedProgress
+}
+
+export interface FeedUpdate extends PartitionFeed {
+  /**
+   * The points since the previous revision at which the difference between the two offsets changes, in ascending
+   * order. Each jump skips offsets in only one of the two clusters, and follows them.
+   */
+  readonly jumps: ReadonlyArray<OffsetPair>
+  /** The bytes that were fed since the previous revision. Other agents charge them to the mirror's rate limit. */
+  readonly bytes: number
+}
+
+export interface FeedAdvanced {
+  readonly kind: "feed-advanced"
+  readonly updates: ReadonlyArray<FeedUpdate>
 }
 
 export interface FeedsView {
-  /** The stored progress of reverse feeds. Read it with `feedProgressOf`. */
-  readonly feeds: Pick<Feeds, "get">
+  /** The last stored progress of each partition, whose feed may have ended. Read it with `feedProgressOf`. */
+  readonly feeds: Pick<PartitionMap<PartitionFeed>, "find">
 }
 
 export interface FeedsState extends FeedsView {
-  readonly feeds: Feeds
+  readonly feeds: PartitionMap<PartitionFeed>
 }
 
 export interface FeedsOverlay {
@@ -87,7 +114,7 @@ export const progressSince = (
   { topicId, term, offsets, sourceOffsets }: PromotionRecord,
   partition: number
 ): FeedProgress => {
-  const stored = feeds.get(topicId, partition)
+  const stored = feeds.find(topicId, partition)?.progress
   if (stored?.term === term) return stored
   const [offset, sourceOffset] = [offsets[partition] ?? 0, sourceOffsets[partition] ?? 0]
   return { term, revision: 0, offset, sourceOffset, records: 0, stop: undefined, foreign: [] }

@@ -1,7 +1,7 @@
 /** The commands, effects and checkpoint section of groups [pure]. group-log.ts has the state. */
-import { type Coordinated, type FixedSection, type LogFeature } from "#core/log/features/feature.ts"
-import { dueCopiedOffsets } from "#core/log/features/ownership/mirror-rules.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type Coordinated, type FixedSection, type LogFeature } from "../feature.ts"
+import { dueCopiedOffsets } from "../ownership/mirror-rules.ts"
+import { type SharedOverlay } from "../shared.ts"
 import {
   assertCounts,
   assertOffset,
@@ -28,22 +28,73 @@ import {
   text,
   topic
 } from "#core/log/format/field.ts"
-import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 import { type Verdict } from "#core/log/format/result-bytes.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
-import {
-  type ChangeGroup,
-  type ChangeGroupResult,
-  type CommitOffsets,
-  type CommitOffsetsResult,
-  type GroupChanged,
-  type OffsetsCommitted,
-  type OffsetsRemoved,
-  type RemoveOffsets
-} from "./format.ts"
 import { readGroups, writeGroups } from "./group-codec.ts"
 import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
-import { type GroupLog, GroupLogs, type GroupsState, type GroupsView } from "./group-log.ts"
+import {
+  type GroupChanged,
+  type GroupLog,
+  GroupLogs,
+  type GroupsState,
+  type GroupsView,
+  type OffsetsCommitted,
+  type OffsetsRemoved
+} from "./group-log.ts"
+
+/**
+ * Changes a group's records, which core/groups writes and the log treats as opaque. A key without a value is deleted.
+ *
+ * This command, CommitOffsets, StageOffsets and RemoveOffsets come from the group coordinator, which runs on the
+ * sequencer's agent. They are decided only in the coordinator's epoch. The result `deposed` means that the epoch has
+ * ended, although the command may have taken effect before that.
+ */
+export interface ChangeGroup {
+  readonly kind: "change-group"
+  readonly epoch: number
+  readonly groupId: string
+  readonly records: ReadonlyArray<readonly [key: string, value: Uint8Array | undefined]>
+  /** True to delete the group with all its records and offsets. `records` must then be empty. */
+  readonly ends: boolean
+}
+
+/** `full` means that a limit on groups was reached (group-limits.ts), and nothing was changed. */
+type ChangeGroupResult = Verdict<"changed" | "deposed" | "full">
+
+export interface CommitOffsets {
+  readonly kind: "commit-offsets"
+  readonly epoch: number
+  readonly groupId: string
+  readonly offsets: ReadonlyArray<OffsetToCommit>
+  /**
+   * Set if a mirror copied these offsets. The sequencer then skips the offsets that are out of date (mirror-rules.ts).
+   */
+  readonly copy?: { readonly readAtSeq: number | undefined } | undefined
+}
+
+export interface CommitOffsetsResult {
+  readonly result: "committed" | "deposed" | "full"
+  /** The indexes of the offsets whose partition does not exist. All other offsets were written. */
+  readonly unknown: ReadonlyArray<number>
+}
+
+export interface RemoveOffsets {
+  readonly kind: "remove-offsets"
+  readonly epoch: number
+  readonly groupId: string
+  readonly offsets: ReadonlyArray<TopicPartition>
+  /**
+   * An offset is removed only if it was committed at or before this log time. With `Number.MAX_SAFE_INTEGER`, all
+   * listed offsets are removed.
+   */
+  readonly committedByMs: number
+  /**
+   * If true, offsets that open transactions have staged for these partitions are removed too. Otherwise a partition
+   * with a staged offset is skipped.
+   */
+  readonly includesStaged?: boolean
+}
 
 const groupIdField = text("group id")
 

@@ -12,10 +12,10 @@
  * A committed offset takes about 9 bytes.
  */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type EntryReader, type EntryWriter } from "../../format/entry-bytes.ts"
+import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { GroupLog } from "./group-log.ts"
 import { NUMBERS_PER_OFFSET, type TopicOffsets } from "./group-offsets.ts"
-import { type BodyHead } from "#core/log/features/feature.ts"
+import { type BodyHead } from "../feature.ts"
 import { type NewTopic } from "#core/log/state/topic-state.ts"
 
 /** The number of offsets and groups that are processed between yields. This takes a few milliseconds. */

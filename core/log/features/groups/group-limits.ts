@@ -7,12 +7,14 @@
  */
 import { GiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
-import { logLimits } from "../../limits.ts"
-import { bytesOfRecord, type GroupLogs } from "./group-log.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { bytesOfRecord, type GroupChanged, type GroupLogs } from "./group-log.ts"
 import { type OffsetToCommit } from "#core/log/format/partition.ts"
-import { type ChangeGroup } from "./format.ts"
 
-export const hasRoomForRecords = (groups: GroupLogs, { groupId, records, ends }: ChangeGroup): boolean => {
+export const hasRoomForRecords = (
+  groups: GroupLogs,
+  { groupId, records, ends }: Pick<GroupChanged, "groupId" | "records" | "ends">
+): boolean => {
   if (ends) return true
   const group = groups.get(groupId)
   let added = group === undefined ? groupId.length : 0

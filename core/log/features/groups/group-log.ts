@@ -10,7 +10,32 @@
 import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type GroupOffsets, OffsetTable } from "./group-offsets.ts"
-import { type GroupChanged, type OffsetsCommitted, type OffsetsRemoved } from "./format.ts"
+import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+
+/** See ChangeGroup. */
+export interface GroupChanged {
+  readonly kind: "group-changed"
+  readonly groupId: string
+  readonly records: ReadonlyArray<readonly [key: string, value: Uint8Array | undefined]>
+  readonly ends: boolean
+  /** The time of the append. */
+  readonly changedAtMs: number
+}
+
+export interface OffsetsCommitted {
+  readonly kind: "offsets-committed"
+  readonly groupId: string
+  /** Contains only offsets of partitions that exist. */
+  readonly offsets: ReadonlyArray<OffsetToCommit>
+  /** The time of the append. */
+  readonly committedAtMs: number
+}
+
+export interface OffsetsRemoved {
+  readonly kind: "offsets-removed"
+  readonly groupId: string
+  readonly offsets: ReadonlyArray<TopicPartition>
+}
 
 export interface GroupRecord {
   readonly groupId: string

@@ -1,17 +1,8 @@
 /** The commands, effects and checkpoint sections of inline runs and their packs [pure]. format.ts explains them. */
-import {
-  type Applying,
-  type FixedSection,
-  type Local,
-  type LogFeature,
-  type Section,
-  type Sent
-} from "#core/log/features/feature.ts"
-import { readRunSummaries, writeRunSummaries } from "#core/log/features/segments/commit-bytes.ts"
-import { readCommittedRuns, writeCommittedRuns } from "#core/log/features/segments/committed-bytes.ts"
-import { commitRuns, rememberCommit } from "#core/log/features/segments/feature.ts"
-import { type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { commitResult } from "#core/log/features/segments/run-results.ts"
+import { type Applying, type FixedSection, type Local, type LogFeature, type Section, type Sent } from "../feature.ts"
+import { commitRuns, rememberCommit } from "../segments/feature.ts"
+import { type CommitSegmentResult } from "../segments/format.ts"
+import { commitResult } from "../segments/run-results.ts"
 import {
   addressBytesMax,
   assertSegment,
@@ -19,8 +10,8 @@ import {
   checkRun,
   RUN_BYTES_MAX,
   runsBytesMax
-} from "#core/log/features/segments/segment-check.ts"
-import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+} from "../segments/segment-check.ts"
+import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import { assertPartition, EFFECT_BYTES_MAX, isTime, nothingToCheck, stringsBytesMax } from "#core/log/format/checks.ts"
 import {
@@ -40,19 +31,15 @@ import { type Verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { isUuid } from "#core/model/uuid.ts"
+import { isUuid, type Uuid } from "#core/model/uuid.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import {
   type CommitInline,
-  type ConfirmPack,
+  type DeferredPack,
   type InlineCommitted,
   type InlineDeclined,
   type Pack,
-  type PackDeferred,
   type PackedPartition,
-  type PackRuns,
-  type PackRunsResult,
-  type PackWritten,
   type RunsInlined,
   type RunsPacked
 } from "./format.ts"
@@ -70,6 +57,42 @@ import {
   placeInPack,
   UnpackedEntries
 } from "./inline-runs.ts"
+import { ADDRESS_FIELDS } from "#core/log/format/run-ref.ts"
+import {
+  readCommittedRuns,
+  readRunSummaries,
+  writeCommittedRuns,
+  writeRunSummaries
+} from "../segments/segment-bytes.ts"
+
+export interface PackRuns {
+  readonly kind: "pack-runs"
+  readonly pack: Pack
+  /** The whole segment, if the pack is deferred. */
+  readonly deferredBytes?: Uint8Array
+}
+
+/**
+ * `overtaken` means that `firstSeq` is not the oldest entry with inline runs, because this pack or another one has
+ * already been accepted. `too-late` means that the pack's creation time is outside the orphan horizon.
+ */
+export type PackRunsResult = Verdict<"packed" | "overtaken" | "too-late">
+
+/** Follows the `runs-packed` effect of its pack. */
+interface PackDeferred extends DeferredPack {
+  readonly kind: "pack-deferred"
+}
+
+/** Reports that a deferred pack has reached its quorum. Any other pack is ignored, so the command is safe to repeat. */
+export interface ConfirmPack {
+  readonly kind: "confirm-pack"
+  readonly segmentId: Uuid
+  readonly ackedBuckets: ReadonlyArray<string>
+}
+
+interface PackWritten extends Omit<ConfirmPack, "kind"> {
+  readonly kind: "pack-written"
+}
 
 const identityField = record<InlineIdentity>({
   segmentId: uuid("inline commit's id"),
@@ -108,13 +131,8 @@ const runsField: Field<Omit<RunsInlined, "kind">> = {
   }
 }
 
-const address = {
-  segmentId: uuid("segment id"),
-  createdAtMs: number("segment's creation time"),
-  bucketSet: text("bucket set")
-}
 const ackedBucketsField = list("acked buckets", 1, text("acked bucket"))
-const deferredPack = { ...address, bytes: byteArray("deferred pack") }
+const deferredPack = { ...ADDRESS_FIELDS, bytes: byteArray("deferred pack") }
 
 const packedPartitionField = record<PackedPartition>({
   topicId: topic("packed topic"),
@@ -126,7 +144,7 @@ const packedPartitionField = record<PackedPartition>({
 const packField = record<Pack>({
   firstSeq: number("pack's first seq"),
   throughSeq: number("pack's last seq"),
-  ...address,
+  ...ADDRESS_FIELDS,
   ackedBuckets: ackedBucketsField,
   segmentBytes: number("segment bytes"),
   blockOffsets: blockOffsetsField,
@@ -233,12 +251,8 @@ export const INLINE: LogFeature<{
         overlay.inline.pack(pack)
         emit({ kind: "runs-packed", pack })
         if (bytes !== undefined) {
-          const deferred = {
-            segmentId: pack.segmentId,
-            createdAtMs: pack.createdAtMs,
-            bucketSet: pack.bucketSet,
-            bytes
-          }
+          const { segmentId, createdAtMs, bucketSet } = pack
+          const deferred = { segmentId, createdAtMs, bucketSet, bytes }
           overlay.inline.defer(deferred)
           emit({ kind: "pack-deferred", ...deferred })
         }
@@ -323,7 +337,7 @@ export const INLINE: LogFeature<{
     "pack-written": {
       number: 56,
       level,
-      fields: record({ segmentId: address.segmentId, ackedBuckets: ackedBucketsField }),
+      fields: record({ segmentId: uuid("segment id"), ackedBuckets: ackedBucketsField }),
       check: nothingToCheck,
       apply: ({ unpacked }, { segmentId }) => void unpacked.deferred.delete(segmentId)
     }

@@ -71,21 +71,6 @@ export interface Pack extends SegmentAddress {
   readonly partitions: ReadonlyArray<PackedPartition>
 }
 
-export interface PackRuns {
-  readonly kind: "pack-runs"
-  readonly pack: Pack
-  /** The whole segment, if the pack is deferred. */
-  readonly deferredBytes?: Uint8Array
-}
-
-/**
- * `overtaken` means that `firstSeq` is not the oldest entry with inline runs, because this pack or another one has
- * already been accepted. `too-late` means that the pack's creation time is outside the orphan horizon.
- */
-export interface PackRunsResult {
-  readonly result: "packed" | "overtaken" | "too-late"
-}
-
 export interface RunsPacked {
   readonly kind: "runs-packed"
   readonly pack: Pack
@@ -93,20 +78,4 @@ export interface RunsPacked {
 
 export interface DeferredPack extends SegmentAddress {
   readonly bytes: Uint8Array
-}
-
-/** Follows the `runs-packed` effect of its pack. */
-export interface PackDeferred extends DeferredPack {
-  readonly kind: "pack-deferred"
-}
-
-/** Reports that a deferred pack has reached its quorum. Any other pack is ignored, so the command is safe to repeat. */
-export interface ConfirmPack {
-  readonly kind: "confirm-pack"
-  readonly segmentId: Uuid
-  readonly ackedBuckets: ReadonlyArray<string>
-}
-
-export interface PackWritten extends Omit<ConfirmPack, "kind"> {
-  readonly kind: "pack-written"
 }

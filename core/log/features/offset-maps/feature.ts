@@ -1,51 +1,61 @@
 /**
- * Declares and decides the commands that maintain the offset maps of mirrors, and the steps of a carry-over [pure].
+ * Declares and decides the commands that maintain the offset maps of mirrors [pure].
  * Several agents may do the same work, and any of them may be frozen, so each command states what it expects to find.
  */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/checks.ts"
-import { list, number, record, text, uuid } from "#core/log/format/field.ts"
+import { list, number, record, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
 import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type CarryStep } from "#core/log/format/run.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import {
-  assertCarryStep,
-  CARRY_STEP_BYTES_MAX,
-  carryStepField,
-  type FedOffset,
-  ITEM_BYTES_MAX,
   jumpsField,
-  type JumpsPaged,
   type LateRecordsCarried,
-  type MarkFedOffsets,
-  type PagedRange,
-  type PageJumps,
-  type SkipLateRecords
-} from "./format.ts"
-import { type OffsetMap, OffsetMaps, type OffsetMapsState, type OffsetMapsView } from "./offset-maps.ts"
+  type OffsetMap,
+  OffsetMaps,
+  type OffsetMapsState,
+  type OffsetMapsView,
+  type PagedRange
+} from "./offset-maps.ts"
+import { assertCarryStep, CARRY_STEP_BYTES_MAX, carryStepField, isNextCarryStep, takeCarryStep } from "./carry-over.ts"
 
-/** Returns the source offset at which the last step of a partition's carry-over ended. */
-const carriedOffsetOf = ({ carriedOffsets, applied }: SharedOverlay, place: TopicPartition): number =>
-  carriedOffsets.get(partitionKeyOf(place)) ?? applied.offsetMaps.get(place.topicId, place.partition).carriedOffset
-
-export const isNextCarryStep = (overlay: SharedOverlay, place: TopicPartition, step: CarryStep): boolean =>
-  overlay.hasPartition(place) &&
-  !overlay.isMirrored(place.topicId) &&
-  carriedOffsetOf(overlay, place) === step.afterOffset
-
-export const takeCarryStep = (
-  { overlay, emit }: DecideContext,
-  { topicId, partition }: TopicPartition,
-  { afterOffset, fromOffset, nextOffset }: CarryStep,
-  endOffset: number
-): void => {
-  const step = { afterOffset, fromOffset, nextOffset }
-  overlay.carriedOffsets.set(partitionKeyOf({ topicId, partition }), step.nextOffset)
-  emit({ kind: "late-records-carried", topicId, partition, step, endOffset })
+/** Drops jumps from the log state, after they were written to pages. Page numbers only move forward. */
+export interface PageJumps {
+  readonly kind: "page-jumps"
+  readonly ranges: ReadonlyArray<PagedRange>
 }
+
+/** Identifies one commit of a group's offset. */
+export interface FedOffset extends TopicPartition {
+  readonly offset: number
+  readonly committedAtMs: number
+}
+
+/**
+ * Marks committed offsets as copied (core/model/copied-offset.ts), because the source has received them. The sequencer
+ * skips an offset that a client has committed again since.
+ */
+export interface MarkFedOffsets {
+  readonly kind: "mark-fed-offsets"
+  readonly groups: ReadonlyArray<{ readonly groupId: string; readonly offsets: ReadonlyArray<FedOffset> }>
+}
+
+/** A step without records to carry over. A step with records is part of their run (`RunSummary.carried`). */
+export interface SkipLateRecords extends TopicPartition {
+  readonly kind: "skip-late-records"
+  readonly step: CarryStep
+}
+
+interface JumpsPaged {
+  readonly kind: "jumps-paged"
+  readonly ranges: ReadonlyArray<PagedRange>
+}
+
+/** An upper bound for one encoded item of a command: a topic id and four numbers. */
+const ITEM_BYTES_MAX = 48
 
 /** A commit discards the offset that an open transaction has staged, so such a partition is not marked. */
 const markFedOffsets = (
@@ -72,10 +82,13 @@ const assertItem = ({ topicId, ...numbers }: TopicPartition): void => {
   assertCounts(numbers)
 }
 
-const place = { topicId: uuid("topic id"), partition: number("partition") }
-const pagedRange = { ...place, firstPage: number("first page"), nextPage: number("next page") }
+const pagedRange = { ...PARTITION_FIELDS, firstPage: number("first page"), nextPage: number("next page") }
 const pagedRanges = record({ ranges: list("paged ranges", 19, record<PagedRange>(pagedRange)) })
-const fedOffset = record<FedOffset>({ ...place, offset: number("offset"), committedAtMs: number("commit time") })
+const fedOffset = record<FedOffset>({
+  ...PARTITION_FIELDS,
+  offset: number("offset"),
+  committedAtMs: number("commit time")
+})
 const detour = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })
 
 const OFFSET_MAPS_SECTION: Section<OffsetMap, OffsetMapsState> = {
@@ -136,7 +149,7 @@ export const OFFSET_MAPS: LogFeature<{
     },
     "skip-late-records": {
       number: 72,
-      fields: record({ ...place, step: carryStepField }),
+      fields: record({ ...PARTITION_FIELDS, step: carryStepField }),
       result: verdict("skipped", "notNext"),
       check: ({ topicId, partition, step }) => {
         assertItem({ topicId, partition })
@@ -161,16 +174,12 @@ export const OFFSET_MAPS: LogFeature<{
     "late-records-carried": {
       number: 72,
       level: FEATURE_LEVELS.sourceWrites,
-      fields: record({ ...place, step: carryStepField, endOffset: number("end offset") }),
+      fields: record({ ...PARTITION_FIELDS, step: carryStepField, endOffset: number("end offset") }),
       check: nothingToCheck,
       apply: ({ offsetMaps }, effect) => offsetMaps.carry(effect)
     }
   },
-  createState: (base) => {
-    const offsetMaps = new OffsetMaps()
-    base.onPurged((topicId) => offsetMaps.notePurged(topicId))
-    return { offsetMaps }
-  },
+  createState: (base) => ({ offsetMaps: new OffsetMaps(base) }),
   createOverlay: () => ({ carriedOffsets: new Map() }),
   sections: [OFFSET_MAPS_SECTION]
 }

@@ -14,12 +14,46 @@
  *
  * Invariant: a jump is recorded in the same entry as the change that causes it, and never changes afterwards.
  */
-import { type FeedAdvanced, type OffsetPair } from "../feeds/format.ts"
-import { type Jumps, type LateRecordsCarried, type PagedRange } from "./format.ts"
-import { logLimits } from "../../limits.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type PromotionRecord, shiftOf, termOf, termStartOf } from "../ownership/topic-ownership.ts"
-import { type TopicState } from "../../state/topic-state.ts"
+import { type TopicState } from "#core/log/state/topic-state.ts"
+import { type FeedAdvanced, type OffsetPair } from "../feeds/feed-progress.ts"
+import { type Field } from "#core/log/format/field.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type CarryStep } from "#core/log/format/run.ts"
+import { PartitionMap } from "#core/log/state/partition-map.ts"
+
+/** Pairs of an offset and the corresponding source offset, flattened to save memory. Neither offset ever decreases. */
+export type Jumps = ReadonlyArray<number>
+
+/** The database holds the pages of a partition's offset map from `firstPage` up to `nextPage`. */
+export interface PagedRange extends TopicPartition {
+  readonly firstPage: number
+  readonly nextPage: number
+}
+
+export interface LateRecordsCarried extends TopicPartition {
+  readonly kind: "late-records-carried"
+  readonly step: CarryStep
+  /** The offset after the carried records in this cluster, or 0 if the step had none. */
+  readonly endOffset: number
+}
+
+/** A count, followed by the distance of each offset from the same offset of the previous jump. */
+export const jumpsField: Field<Jumps> = {
+  write: (writer, jumps) => {
+    writer.varint(jumps.length / 2)
+    for (const [index, offset] of jumps.entries()) writer.varint(offset - (jumps[index - 2] ?? 0))
+  },
+  read: (reader) => {
+    const jumps: Array<number> = []
+    for (let left = 2 * reader.count("jumps", 2); left > 0; left -= 1) {
+      jumps.push((jumps.at(-2) ?? 0) + reader.varint("jump"))
+    }
+    return jumps
+  }
+}
 
 /**
  * Late records that were carried over. They start at `sourceOffset` at the source, but follow the records that this
@@ -56,11 +90,9 @@ export interface OffsetMapsState extends OffsetMapsView {
 }
 
 /** Maps are replaced instead of modified, so a reader can keep one while it waits for a page. */
-export class OffsetMaps {
-  readonly #byTopic = new Map<Uuid, Map<number, OffsetMap>>()
-
+export class OffsetMaps extends PartitionMap<OffsetMap> {
   get(topicId: Uuid, partition: number): OffsetMap {
-    return this.#byTopic.get(topicId)?.get(partition) ?? { topicId, partition, ...IDENTICAL }
+    return this.find(topicId, partition) ?? { topicId, partition, ...IDENTICAL }
   }
 
   noteFed({ updates }: FeedAdvanced): void {
@@ -84,20 +116,6 @@ export class OffsetMaps {
     }
   }
 
-  notePurged(topicId: Uuid): void {
-    this.#byTopic.delete(topicId)
-  }
-
-  /** Returns the maps of all partitions that have one. */
-  capture(): ReadonlyArray<OffsetMap> {
-    return [...this.#byTopic.values()].flatMap((partitions) => [...partitions.values()])
-  }
-
-  replaceWith(all: ReadonlyArray<OffsetMap>): void {
-    this.#byTopic.clear()
-    for (const map of all) this.#set(map)
-  }
-
   /** Adds the points that lie ahead of the last jump, and that it does not already imply. */
   #extend(topicId: Uuid, partition: number, points: ReadonlyArray<OffsetPair>): void {
     const map = this.get(topicId, partition)
@@ -106,14 +124,14 @@ export class OffsetMaps {
       const [here, there] = [offset - added.at(-2)!, sourceOffset - added.at(-1)!]
       if (here >= 0 && there >= 0 && here !== there) added.push(offset, sourceOffset)
     }
-    if (added.length > 2) this.#set({ ...map, jumps: map.jumps.concat(added.slice(2)) })
+    if (added.length > 2) this.set({ ...map, jumps: map.jumps.concat(added.slice(2)) })
   }
 
   page({ topicId, partition, firstPage, nextPage }: PagedRange): void {
     const map = this.get(topicId, partition)
     const pages = Math.min(nextPage - map.nextPage, fullPagesOf(map))
     if (pages <= 0) return
-    this.#set({
+    this.set({
       ...map,
       firstPage: Math.min(Math.max(firstPage, map.firstPage), map.nextPage + pages),
       nextPage: map.nextPage + pages,
@@ -125,11 +143,7 @@ export class OffsetMaps {
     const map = this.get(topicId, partition)
     const detours =
       endOffset === 0 ? map.detours : withDetour(map, { offset: endOffset, sourceOffset: step.fromOffset })
-    this.#set({ ...map, carriedOffset: step.nextOffset, detours })
-  }
-
-  #set(map: OffsetMap): void {
-    this.#byTopic.set(map.topicId, (this.#byTopic.get(map.topicId) ?? new Map()).set(map.partition, map))
+    this.set({ ...map, carriedOffset: step.nextOffset, detours })
   }
 }
 

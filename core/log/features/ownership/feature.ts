@@ -1,12 +1,12 @@
 /**
  * The ownership of mirrored topics, and of their forwarded producers [pure]. A topic's owner is stored in configs
  * (topic-ownership.ts, reserved-names.ts), so it needs no command of its own. The features that write to topics call
- * mirror-rules.ts and name-rules.ts.
+ * mirror-rules.ts and reserved-names.ts.
  *
  * The log learns of a forwarded producer when a mirror copies its batches, which do not name a principal. The agent
  * that has forwarded a batch therefore claims the producer, so that `max.producers.per.principal` applies.
  */
-import { type LogFeature, type Sent } from "#core/log/features/feature.ts"
+import { type LogFeature, type Sent } from "../feature.ts"
 import {
   assertIdentity,
   assertOwner,
@@ -14,7 +14,7 @@ import {
   EFFECT_BYTES_MAX,
   nothingToCheck
 } from "#core/log/format/checks.ts"
-import { list, number, record, uuid } from "#core/log/format/field.ts"
+import { list, number, record } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type ProducerClaim } from "#core/log/state/producer-states.ts"
@@ -22,6 +22,7 @@ import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { LOCAL, type TopicOwnership } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { ownershipOf, type OwnershipOverlay } from "./topic-ownership.ts"
+import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
 
 /** A claim has no effect on a producer that has an owner, or on a topic that is not a mirror topic. */
 export interface ClaimProducers {
@@ -38,8 +39,7 @@ const CLAIM_BYTES_MIN = 20
 const CLAIM_BYTES_MAX = 48
 
 const claimField = record<ProducerClaim>({
-  topicId: uuid("claim's topic"),
-  partition: number("claim's partition"),
+  ...PARTITION_FIELDS,
   producerId: number("claim's producer id"),
   producerEpoch: number("claim's epoch"),
   owner: number("claim's owner")

@@ -5,13 +5,33 @@
  *
  * Older agents preserve reservations but never remove them. A reservation therefore applies only while its mirror
  * exists and the name has no topic. Without its mirror, it counts as a retired name.
+ *
+ * Invariant: the entry that deletes a topic which the source may own also reserves its name, and the entry that gives
+ * the name a topic ends the reservation. No command can therefore find the name free in between.
  */
-import { asRetired, FREE, type Reservation, type RetiredName, type Vacancy } from "#core/model/ownership.ts"
+import {
+  admits,
+  afterDeletion,
+  asRetired,
+  FREE,
+  type Reservation,
+  type RetiredName,
+  type TopicOwnership,
+  type Vacancy
+} from "#core/model/ownership.ts"
 import { collisionKey } from "#core/model/topic-name.ts"
-import { isReservationResource, RESERVATION_PREFIX, sortedConfigs } from "../../state/resource-configs.ts"
-import { type Configure } from "#core/log/features/configs/format.ts"
+import {
+  areSameConfigs,
+  isReservationResource,
+  RESERVATION_PREFIX,
+  sortedConfigs
+} from "#core/log/state/resource-configs.ts"
+import { type Configure } from "../configs/format.ts"
 import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+import { placementOf, placementText } from "#core/model/topic-placement.ts"
+import { type Uuid } from "#core/model/uuid.ts"
+import { type DecideContext } from "../feature.ts"
 
 /** The log state, or the sequencer's overlay. */
 interface ConfigReader {
@@ -95,3 +115,27 @@ export const reservationsOf = (state: ConfigLister, mirror: string): ReadonlyArr
 /** Returns the retired names, oldest first. */
 export const retiredNamesOf = (state: ConfigLister): ReadonlyArray<RetiredName> =>
   vacanciesOf(state).filter((each) => each.kind === "retired")
+
+/** Returns whether a new or undeleted topic gets the name. If so, the caller must add the topic in this entry. */
+export const takeName = (context: DecideContext, name: string, first: TopicOwnership): boolean => {
+  if (!admits(vacancyOf(context.overlay, name), first)) return false
+  store(context, name, FREE)
+  return true
+}
+
+/** The topic must be deleted next. Its reservation replaces it, so the limit on config resources does not apply. */
+export const vacateName = (
+  context: DecideContext,
+  { topicId, name }: { readonly topicId: Uuid; readonly name: string }
+): void => {
+  const { overlay } = context
+  const placement = placementText(placementOf(new Map(overlay.configsOf({ type: "topic", name: topicId }))))
+  store(context, name, afterDeletion(overlay.ownershipOf(topicId), { name, placement }))
+}
+
+const store = ({ overlay, emit }: DecideContext, name: string, vacancy: Vacancy): void => {
+  const [resource, configs] = [reservationResource(name), encodeVacancy(vacancy)]
+  if (areSameConfigs(overlay.configsOf(resource), configs)) return
+  overlay.configure(resource, configs)
+  emit({ kind: "configured", resource, configs })
+}

@@ -9,7 +9,7 @@ import { decodeOwnership } from "#core/model/mirror-config.ts"
 import { numbersIn, numbersText } from "#core/model/number-list.ts"
 import { type Hold, isSuspended, linkIn, type MirrorLink, type TopicOwnership } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type TopicState } from "../../state/topic-state.ts"
+import { type TopicState } from "#core/log/state/topic-state.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
 

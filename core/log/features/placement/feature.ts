@@ -1,5 +1,5 @@
 /** The commands, effects and checkpoint sections of placements [pure]. topic-moves.ts explains how a topic moves. */
-import { type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
+import { type LogFeature, type Section, type Sent } from "../feature.ts"
 import {
   assertCounts,
   assertPartition,
@@ -12,17 +12,38 @@ import { list, number, pair, record, text, uuid } from "#core/log/format/field.t
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { assertCount } from "#core/model/assert.ts"
-import {
-  type EndMove,
-  type EndMoveResult,
-  type ListSharedRanges,
-  type MoveEnded,
-  type MoveVersion,
-  type SharedRange,
-  type SharedRangesListed
-} from "./format.ts"
 import { type MisplacedRange } from "./misplaced-ranges.ts"
-import { type PlacementState, type PlacementView, type TopicMove, TopicMoves } from "./topic-moves.ts"
+import {
+  type MoveVersion,
+  type PlacementState,
+  type PlacementView,
+  type SharedRange,
+  type TopicMove,
+  TopicMoves
+} from "./topic-moves.ts"
+import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
+
+/** Reports that the old copies of a move have been deleted. It is safe to repeat. */
+export interface EndMove extends MoveVersion {
+  readonly kind: "end-move"
+}
+
+/** `outdated` means that the move has changed or ended since the sender checked it. */
+export type EndMoveResult = Verdict<"ended" | "outdated">
+
+export interface MoveEnded extends MoveVersion {
+  readonly kind: "move-ended"
+}
+
+/** Requests that the ranges be rewritten, so that their segments become garbage. It is safe to repeat. */
+export interface ListSharedRanges {
+  readonly kind: "list-shared-ranges"
+  readonly ranges: ReadonlyArray<SharedRange>
+}
+
+interface SharedRangesListed extends Omit<ListSharedRanges, "kind"> {
+  readonly kind: "shared-ranges-listed"
+}
 
 const moveVersionField = record<MoveVersion>({
   topicId: uuid("moved topic"),
@@ -37,8 +58,7 @@ const span = {
 }
 
 const sharedRange = record<SharedRange>({
-  topicId: uuid("range's topic"),
-  partition: number("range's partition"),
+  ...PARTITION_FIELDS,
   ...span
 })
 const sharedRangesField = record({ ranges: list("shared ranges", 21, sharedRange) })
@@ -131,10 +151,6 @@ export const PLACEMENT: LogFeature<{
       apply: ({ moves }, { ranges }) => ranges.forEach((each) => moves.addShared(each))
     }
   },
-  createState: (base) => {
-    const moves = new TopicMoves(base)
-    base.onPurged((topicId) => moves.notePurged(topicId))
-    return { moves, usedLocalSets: new Set() }
-  },
+  createState: (base) => ({ moves: new TopicMoves(base), usedLocalSets: new Set() }),
   sections: [MOVES_SECTION, LOCAL_SETS_SECTION]
 }

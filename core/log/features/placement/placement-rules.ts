@@ -7,10 +7,10 @@
 import { DEFAULT_PLACEMENT_CONFIG } from "#core/config/placement-config.ts"
 import { bucketMembersIn, evacuatedRegionsOf, REGIONS_RESOURCE } from "./quorum-members.ts"
 import { bucketSetOfTopic, localSetOf, parsePlacement, pinnedRegionOf } from "#core/model/topic-placement.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
-import { type Configure } from "#core/log/features/configs/format.ts"
-import { isWrittenOff } from "#core/log/features/risks/sole-copies.ts"
-import { type SharedEffect, type SharedView } from "#core/log/features/shared.ts"
+import { type DecideContext } from "../feature.ts"
+import { type Configure } from "../configs/format.ts"
+import { isWrittenOff } from "../risks/sole-copies.ts"
+import { type SharedEffect, type SharedState } from "../shared.ts"
 import { ALL_BROKERS, type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 
 /** A recovery must pin a topic whatever the state of its region, or agents would copy its records to all regions. */
@@ -51,7 +51,7 @@ const regionPinnedIn = (effect: SharedEffect): string | undefined => {
 }
 
 /** Returns whether a topic is placed in the bucket set, or has misplaced records there. */
-export const mayHaveRecordsIn = (state: SharedView, bucketSet: string): boolean =>
+export const mayHaveRecordsIn = (state: SharedState, bucketSet: string): boolean =>
   state.storedTopics().some((topic) => {
     if (isWrittenOff(state, topic, bucketSet)) return false
     const { topicId, configs } = topic

@@ -8,7 +8,6 @@
  *
  * A topic that shares segments with old copies is rewritten in the same way. Its move has no sources.
  */
-import { type MoveVersion, type SharedRange } from "./format.ts"
 import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
@@ -21,11 +20,22 @@ import {
   withStoredSpan,
   withSharedSpan
 } from "./misplaced-ranges.ts"
-import { type Configured } from "#core/log/features/configs/format.ts"
+import { type Configured } from "../configs/format.ts"
 import { type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
-import { type BaseView } from "#core/log/state/base-state.ts"
+import { type BaseState, type BaseView } from "#core/log/state/base-state.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+
+/** Identifies one state of a move. */
+export interface MoveVersion {
+  readonly topicId: Uuid
+  /** See `TopicMove.changedSeq`. */
+  readonly changedSeq: number
+}
+
+/** Offsets of a partition that are in the same segments as another topic's old copies, and their byte positions. */
+export interface SharedRange extends TopicPartition, OffsetSpan {}
 
 export interface TopicMove extends MoveVersion {
   /** The log's time when the placement last changed, or when misplaced records appeared. */
@@ -81,11 +91,12 @@ export const changesBucketSet = (state: Pick<BaseView, "storedTopicById">, effec
 const NONE: MisplacedRanges = []
 
 export class TopicMoves {
-  readonly #state: Pick<BaseView, "seq" | "timeMs" | "storedTopicById">
+  readonly #state: BaseState
   readonly #moves = new Map<Uuid, MutableMove>()
 
-  constructor(state: Pick<BaseView, "seq" | "timeMs" | "storedTopicById">) {
+  constructor(state: BaseState) {
     this.#state = state
+    state.onPurged((topicId) => this.#moves.delete(topicId))
   }
 
   /** The result is valid until the next entry is applied. */
@@ -151,10 +162,6 @@ export class TopicMoves {
   end(version: MoveVersion): void {
     // An earlier effect of the same entry may have changed the move, which then continues.
     if (this.canEnd(version)) this.#moves.delete(version.topicId)
-  }
-
-  notePurged(topicId: Uuid): void {
-    this.#moves.delete(topicId)
   }
 
   /** Returns a copy that later entries do not affect. */

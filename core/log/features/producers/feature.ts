@@ -1,14 +1,18 @@
 /** Allocates producer ids from this cluster's range (state/producer-id-ranges.ts), and expires idle producers [pure]. */
-import { type Configured } from "#core/log/features/configs/format.ts"
-import { type DecideContext, type LogFeature, type Sent } from "#core/log/features/feature.ts"
+import { type Configured } from "../configs/format.ts"
+import { type DecideContext, type LogFeature, type Sent } from "../feature.ts"
 import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { number, record } from "#core/log/format/field.ts"
 import { resultCodec } from "#core/log/format/result-bytes.ts"
 import { baseOf, hasOwnRange, type Issuer, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { type AllocateProducerIds, type ProducerIdBlock, type ProducerIdsAllocated } from "./format.ts"
-import { expireProducers } from "./producer-expiry.ts"
+import {
+  type AllocateProducerIds,
+  expireProducers,
+  type ProducerIdBlock,
+  type ProducerIdsAllocated
+} from "./producers.ts"
 
 /** Returns the effects that move the ids to the base, and the next id after them. */
 export const buildMoveToBase = ({ clusterId, nextProducerId: first }: Pick<Issuer, "clusterId" | "nextProducerId">) => {

@@ -1,6 +1,6 @@
 /** The command, effect and checkpoint section of rewrites [pure]. format.ts explains them, and rewrites.ts has the rules. */
-import { type FixedSection, type LogFeature, type Sent } from "#core/log/features/feature.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
 import { type Field, inOneSlice, list, number, record, text, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
@@ -10,12 +10,12 @@ import { type Rewrite, REWRITE_RESULTS, type RewriteResult, type RewriteStepped 
 import { planField, stepField, writtenField } from "./rewrite-bytes.ts"
 import { assertStep, stepBytesMax } from "./rewrite-check.ts"
 import { applyStep, NO_REWRITES, type RewritesImage, RewritesOverlay, type RewritesState } from "./rewrites.ts"
+import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
 
 const buckets = list("buckets", 1, text("bucket"))
 
 const hidden = record({
-  topicId: uuid("topic of hidden pages"),
-  partition: number("partition of hidden pages"),
+  ...PARTITION_FIELDS,
   generations: list("hidden generations", 1, number("generation")),
   offset: number("end of hidden pages")
 })

@@ -3,10 +3,11 @@
  * moves are rewrites (docs/internals/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
  * segments, which are called "outputs". All steps of a rewrite use the same command kind and the same effect kind.
  */
-import { type RunRef } from "../../format/run-ref.ts"
+import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
+import { type Verdict } from "#core/log/format/result-bytes.ts"
 
 export interface PlannedOutput {
   readonly segmentId: Uuid
@@ -85,14 +86,12 @@ export interface RewriteStepped {
 
 export const REWRITE_RESULTS = ["done", "later", "refused", "differs"] as const
 
-export interface RewriteResult {
-  /**
-   * `later` means that the step may become possible after other steps. `refused` means that the step will never be
-   * possible, or that the plan has finished. `differs` means that two buckets stored different bytes for the same
-   * output, so the plan is dropped.
-   */
-  readonly result: (typeof REWRITE_RESULTS)[number]
-}
+/**
+ * `later` means that the step may become possible after other steps. `refused` means that the step will never be
+ * possible, or that the plan has finished. `differs` means that two buckets stored different bytes for the same
+ * output, so the plan is dropped.
+ */
+export type RewriteResult = Verdict<(typeof REWRITE_RESULTS)[number]>
 
 export const piecesOf = ({ outputs, joined }: RewritePlan): ReadonlyArray<RewritePiece> =>
   joined ?? outputs.flatMap(({ pieces }) => pieces)

@@ -14,10 +14,10 @@
  *
  * `[x]` is a count followed by that many x.
  */
-import { RUN_BYTES_MIN, RunReader, RunWriter } from "../../format/run-codec.ts"
-import { type RunRef } from "../../format/run-ref.ts"
-import { blockOffsetsField } from "../../format/batch-bytes.ts"
-import { type Field, list, number, oneOf, record, signed, text, uuid } from "../../format/field.ts"
+import { RUN_BYTES_MIN, RunReader, RunWriter } from "#core/log/format/run-codec.ts"
+import { type RunRef } from "#core/log/format/run-ref.ts"
+import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
+import { type Field, list, number, oneOf, record, signed, text, uuid } from "#core/log/format/field.ts"
 import {
   type JoinedPiece,
   REWRITE_KINDS,
@@ -27,10 +27,10 @@ import {
   type WrittenRun
 } from "./format.ts"
 import { parametersField, type RewritePiece } from "#core/log/state/generations.ts"
+import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
 
 const pieceField = record<RewritePiece>({
-  topicId: uuid("piece's topic"),
-  partition: number("piece's partition"),
+  ...PARTITION_FIELDS,
   generation: number("generation"),
   baseOffset: number("piece's base offset"),
   nextOffset: number("piece's next offset"),

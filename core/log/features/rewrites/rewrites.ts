@@ -14,7 +14,7 @@
  *   pages that the log specifies.
  */
 import { passOf } from "#core/compaction/pass.ts"
-import { logLimits } from "../../limits.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
   piecesOf,
@@ -26,11 +26,11 @@ import {
   type WrittenOutput
 } from "./format.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { type PartitionLog } from "../../state/partition-log.ts"
-import { isNextSpan, type RewritePiece } from "../../state/generations.ts"
+import { type PartitionLog } from "#core/log/state/partition-log.ts"
+import { isNextSpan, type RewritePiece } from "#core/log/state/generations.ts"
 import { isMisplaced, type TopicMoves } from "../placement/topic-moves.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-import { partitionKeyOf } from "#core/log/format/partition.ts"
+import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 
@@ -47,9 +47,7 @@ export interface OpenRewrite {
 }
 
 /** Pages of these generations that end at or below `offset` are permanently superseded. */
-export interface HiddenPages {
-  readonly topicId: Uuid
-  readonly partition: number
+export interface HiddenPages extends TopicPartition {
   readonly generations: ReadonlyArray<number>
   readonly offset: number
 }
@@ -286,7 +284,7 @@ export const applyStep = (
   return { ...later, swapped: [...later.swapped, { planId: step.planId, hidden }] }
 }
 
-/** Tracks the rewrite steps within one entry (state-overlay.ts). */
+/** Tracks the rewrite steps within one entry (state/base-overlay.ts). */
 export class RewritesOverlay {
   private readonly state: RewrittenState
   private rewrites: RewritesImage

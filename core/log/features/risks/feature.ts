@@ -1,15 +1,15 @@
 /**
- * Declares and decides the commands that end a segment's risk [pure]. See format.ts.
+ * Declares and decides the commands that end a segment's risk [pure]. See segment-risks.ts.
  *
  * Invariant: an abandonment is accepted only if its list of lost offsets is still exact, and it stays exact. No later
  * entry commits an abandoned segment, or swaps in a rewrite that has read one: unsealed plans are dropped, and a sealed
  * plan that would bring listed offsets back makes the list outdated. A move can save lost offsets, so the list
  * is also outdated if the move of one of its topics has advanced since `seenSeq`. The sender checks for earlier swaps.
  */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
-import { isOutputId } from "#core/log/features/rewrites/format.ts"
-import { outputsOf } from "#core/log/features/rewrites/rewrites.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
+import { isOutputId } from "../rewrites/format.ts"
+import { outputsOf } from "../rewrites/rewrites.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { assertTopicId } from "#core/log/format/checks.ts"
 import { type Field, flag, list, number, numberOrNone, record, text, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
@@ -20,25 +20,59 @@ import { localSetOf } from "#core/model/topic-placement.ts"
 import { isUuid, type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import {
-  type Abandonment,
-  type AbandonRegion,
-  type AbandonRegionResult,
-  type ConfirmCopies,
-  type LostOffsets,
-  type LostRange,
-  type PagedRisk,
-  type RiskEffect,
-  type SegmentAtRisk
-} from "./format.ts"
-import {
   Abandoned,
+  type Abandonment,
   coversLostOffsets,
   itemsOfAbandonment,
+  type LostOffsets,
+  type LostRange,
   NOTHING_ABANDONED,
+  type PagedRisk,
+  type PutAtRisk,
   RisksOverlay,
   type RisksState,
-  type RisksView
+  type RisksView,
+  type SegmentAtRisk
 } from "./segment-risks.ts"
+import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
+import { ADDRESS_FIELDS } from "#core/log/format/run-ref.ts"
+
+/**
+ * Reports that these segments have reached a quorum. Segments that are not at risk are ignored, so the command is safe
+ * to repeat. The sequencer lets it wait for an entry that other commands cause (command-queue.ts).
+ */
+export interface ConfirmCopies {
+  readonly kind: "confirm-copies"
+  readonly segmentIds: ReadonlyArray<Uuid>
+}
+
+interface CopiesConfirmed {
+  readonly kind: "copies-confirmed"
+  readonly segmentIds: ReadonlyArray<Uuid>
+}
+
+export interface AbandonRegion {
+  readonly kind: "abandon-region"
+  /** The seq of the log state from which the lost offsets were listed, and the number of abandonments in that state. */
+  readonly seenSeq: number
+  readonly seenCount: number
+  /** The number of ids at the end of `segmentIds` that belong to the local set. It is absent if there are none. */
+  readonly localIdCount?: number
+  readonly abandonment: Abandonment
+}
+
+/**
+ * `changed` means that the list of lost offsets may be outdated, or that an earlier delivery of the command has taken
+ * effect. `full` means that the log state has no room for the list.
+ */
+export type AbandonRegionResult = Verdict<"abandoned" | "changed" | "full">
+
+interface RegionAbandoned {
+  readonly kind: "region-abandoned"
+  readonly abandonment: Abandonment
+}
+
+type RiskEffect = PutAtRisk | CopiesConfirmed | RegionAbandoned
 
 const abandonRegion = (
   { overlay, emit }: DecideContext<RiskEffect>,
@@ -119,9 +153,7 @@ const RANGE_BYTES_MAX = 28
 const segmentIdsField = list("segment ids", 16, uuid("segment id"))
 
 const segmentAtRiskField: Field<SegmentAtRisk> = record({
-  segmentId: uuid("segment id"),
-  createdAtMs: number("segment's creation time"),
-  bucketSet: text("bucket set"),
+  ...ADDRESS_FIELDS,
   segmentBytes: number("segment bytes"),
   ackedBuckets: list("acked buckets", 1, text("acked bucket")),
   region: text("segment's region")
@@ -169,8 +201,7 @@ const ABANDONED_SECTION: Section<Abandonment, RisksState> = {
 }
 
 const pagedRisk = record<PagedRisk>({
-  topicId: uuid("topic id"),
-  partition: number("partition at risk"),
+  ...PARTITION_FIELDS,
   baseOffset: number("first offset at risk"),
   nextOffset: number("end of the offsets at risk"),
   region: text("region of the offsets at risk"),

@@ -13,19 +13,20 @@
  * Where the log state does not show the original's place, the rules refuse, and the agent looks it up
  * (core/produce/retries/retry-review.ts). The agent also checks that its own region still has an original.
  */
-import { type BatchResult } from "../../format/batch-result.ts"
-import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
-import { endOffsetOf, originalOffsetsOf } from "../../state/producer-states.ts"
+import { type BatchResult } from "#core/log/format/batch-result.ts"
+import { decidingProducerOf } from "#core/log/state/producer-id-ranges.ts"
+import { endOffsetOf, originalOffsetsOf } from "#core/log/state/producer-states.ts"
 import { overlaps } from "./segment-risks.ts"
 import { type TransactionalProducer } from "../transactions/transaction-table.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
-import { type SharedOverlay, type SharedView } from "#core/log/features/shared.ts"
+import { type DecideContext } from "../feature.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { type PartitionRange, type TopicPartition } from "#core/log/format/partition.ts"
-import { type CommitBatches } from "#core/log/features/segments/format.ts"
+import { type CommitBatches } from "../segments/format.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
 import { soleRegionsOf } from "./sole-copies.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
 
 /** Returns the reason why a duplicate must not be acknowledged, or undefined if it may be. */
 export const duplicateRefusal = (
@@ -92,7 +93,7 @@ const spansOf = (overlay: SharedOverlay, { producerId, open }: TransactionalProd
   })
 
 /** Returns the partition's high watermark after an earlier entry, or 0 if the runs in memory do not show it. */
-const endOffsetAt = (state: SharedView, { topicId, partition: index }: TopicPartition, seq: number): number => {
+const endOffsetAt = (state: BaseView, { topicId, partition: index }: TopicPartition, seq: number): number => {
   const partition = state.storedTopicById(topicId)?.partitions[index]
   if (partition === undefined || seq < state.indexedSeq) return 0
   const count = partition.countThrough(seq)

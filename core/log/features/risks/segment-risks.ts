@@ -1,10 +1,71 @@
-/** The part of the log state that knows which segments are at risk, and which are abandoned [pure]. See format.ts. */
-import { type Abandonment, type LostRange, type PagedRisk, type SegmentAtRisk } from "./format.ts"
+/**
+ * Tracks the committed segments that have no quorum [pure].
+ *
+ *     commit-segment with `atRiskIn` ──▶ at risk ── confirm-copies ──▶ durable
+ *                                           └────── abandon-region ──▶ abandoned
+ *
+ * A segment is "at risk" if it was committed when only its writer's region had it, and the log has not recorded its
+ * quorum yet. A segment is "abandoned" if an operator has given it up. Its runs stay in the index, and are read as gaps.
+ */
 import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type OffsetRange, partitionKeyOf, type PartitionRange } from "#core/log/format/partition.ts"
+
+export interface SegmentAtRisk extends SegmentAddress {
+  readonly segmentBytes: number
+  readonly ackedBuckets: ReadonlyArray<string>
+  /** The only region that is known to have the segment. */
+  readonly region: string
+}
+
+/**
+ * Spans the runs of a partition that left memory while they were at risk in one region. The topic id zero stands for
+ * runs that left it below format level 6, which may be in any index page.
+ */
+export interface PagedRisk extends PartitionRange {
+  readonly region: string
+  /** The latest creation time of their segments. The risk ends when the region has no segment at risk that is as old. */
+  readonly newestMs: number
+}
+
+/** Follows the `segment-committed` effect of its segment. */
+export interface PutAtRisk {
+  readonly kind: "segment-at-risk"
+  readonly segment: SegmentAtRisk
+}
+
+/** The offsets [baseOffset, nextOffset) of a partition, of which the first and the last are lost. */
+export interface LostRange {
+  readonly partition: number
+  readonly baseOffset: number
+  readonly nextOffset: number
+  /** The number of lost offsets. The other offsets of the range are transaction markers (but see `isJoined`). */
+  readonly offsetCount: number
+}
+
+export interface LostOffsets {
+  readonly topicId: Uuid
+  /** The topic's name at the time of the loss. */
+  readonly name: string
+  /** The ranges in order of partition and offset. */
+  readonly ranges: ReadonlyArray<LostRange>
+}
+
+/** What one run of `meridian region abandon` has given up. */
+export interface Abandonment {
+  readonly region: string
+  readonly abandonedAtMs: number
+  /** The segments that were at risk in the region and, from format level 6, single segments of its local set. */
+  readonly segmentIds: ReadonlyArray<Uuid>
+  /** The segments of the region's local set that were created up to this time, or -1 for none. */
+  readonly localThroughMs: number
+  /** The offsets are recorded because the index forgets them when it is rewritten. */
+  readonly topics: ReadonlyArray<LostOffsets>
+  /** True if there were too many ranges to record. Each partition then has one range, which may span intact records. */
+  readonly isJoined: boolean
+}
 
 /** A partition of the log state, as far as this file needs it. */
 interface Partition {
@@ -152,7 +213,7 @@ export const risksByRegion = (
     })
   ).sort((left, right) => (left.region < right.region ? -1 : 1))
 
-/** Tracks the changes of one entry (state-overlay.ts). */
+/** Tracks the changes of one entry (state/base-overlay.ts). */
 export class RisksOverlay {
   abandoned: Abandoned
   readonly #atRisk: ReadonlyMap<Uuid, SegmentAtRisk>

@@ -4,24 +4,25 @@
  * A run in memory refers to its segment. For a run in an index page, the topic's placement and move show whether it
  * is in a local set, and `pagedRisks` shows whether it is at risk. Both may include too many offsets, but never too few.
  */
-import { type PagedRisk } from "./format.ts"
 import { bucketSetOfTopic, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { type MisplacedRanges, withoutSpan } from "../placement/misplaced-ranges.ts"
-import { overlaps } from "./segment-risks.ts"
-import { liveSpanOf } from "../placement/topic-moves.ts"
+import { overlaps, type PagedRisk, type RisksView } from "./segment-risks.ts"
+import { liveSpanOf, type PlacementView } from "../placement/topic-moves.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 import { type PartitionRange } from "#core/log/format/partition.ts"
-import { type SharedView } from "#core/log/features/shared.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
+import { type BaseView } from "#core/log/state/base-state.ts"
+
+type State = BaseView & PlacementView & RisksView
 
 /** Returns the only region that is known to have the segment, or undefined if the segment has a quorum of regions. */
-export const soleRegionOf = ({ atRisk }: SharedView, { segmentId, bucketSet }: SegmentAddress): string | undefined =>
+export const soleRegionOf = ({ atRisk }: State, { segmentId, bucketSet }: SegmentAddress): string | undefined =>
   atRisk.get(segmentId)?.region ?? regionOfLocalSet(bucketSet)
 
 /** Returns the regions that may have the only copy of some of these offsets. */
-export const soleRegionsOf = (state: SharedView, range: PartitionRange): ReadonlyArray<string> => {
+export const soleRegionsOf = (state: State, range: PartitionRange): ReadonlyArray<string> => {
   const partition = state.storedTopicById(range.topicId)?.partitions[range.partition]
   if (partition === undefined || state.atRisk.size + state.usedLocalSets.size === 0) return []
   const { residentOffset, highWatermark } = partition
@@ -36,7 +37,7 @@ export const soleRegionsOf = (state: SharedView, range: PartitionRange): Readonl
   return regions
 }
 
-const pagedRegionsOf = (state: SharedView, partition: PartitionState, range: PartitionRange): Array<string> => {
+const pagedRegionsOf = (state: State, partition: PartitionState, range: PartitionRange): Array<string> => {
   const risks = pagedRisksOf(state).filter(
     (risk) =>
       risk.topicId === ANYWHERE.topicId ||
@@ -50,7 +51,7 @@ const pagedRegionsOf = (state: SharedView, partition: PartitionState, range: Par
 }
 
 /** Returns the live topics that may have records in the region's segments at risk, whatever their placement is now. */
-export const findTopicsAtRisk = (state: SharedView, region: string): ReadonlyArray<TopicState> => {
+export const findTopicsAtRisk = (state: State, region: string): ReadonlyArray<TopicState> => {
   const paged = stillAtRisk(state, pagedRisksOf(state)).filter((risk) => risk.region === region)
   const pagedIds = new Set(paged.map(({ topicId }) => topicId))
   const isAffected = (partition: PartitionState): boolean => {
@@ -67,7 +68,7 @@ export const findTopicsAtRisk = (state: SharedView, region: string): ReadonlyArr
 const ANYWHERE: PartitionRange = { topicId: UUID_ZERO, partition: 0, baseOffset: 0, nextOffset: 0 }
 
 /** Below format level 6, checkpoints cannot hold `pagedRisks`, so a paged segment at risk may have runs anywhere. */
-const pagedRisksOf = (state: SharedView): ReadonlyArray<PagedRisk> => {
+const pagedRisksOf = (state: State): ReadonlyArray<PagedRisk> => {
   if (hasFeature(state, "lostCopies")) return state.pagedRisks
   const newest = new Map<string, number>()
   for (const { segmentId, region, createdAtMs } of state.atRisk.values()) {
@@ -78,17 +79,17 @@ const pagedRisksOf = (state: SharedView): ReadonlyArray<PagedRisk> => {
 }
 
 /** Returns the next `pagedRisks`. It must be called before the format level is raised to `level`. */
-export const pagedRisksAtLevel = (state: SharedView, level: number): ReadonlyArray<PagedRisk> =>
+export const pagedRisksAtLevel = (state: State, level: number): ReadonlyArray<PagedRisk> =>
   level < FEATURE_LEVELS.lostCopies ? [] : pagedRisksOf(state)
 
 /** Returns all live offsets of the partition, with the bucket sets that may hold them. */
-const storedRangesOf = ({ moves }: SharedView, partition: PartitionState): MisplacedRanges => {
+const storedRangesOf = ({ moves }: State, partition: PartitionState): MisplacedRanges => {
   const misplaced = moves.misplacedOf(partition)
   const live = { ...liveSpanOf(partition), bucketSets: [bucketSetOfTopic(partition.topic.configs)] }
   return [...misplaced, ...misplaced.reduce<MisplacedRanges>(withoutSpan, [live])]
 }
 
-const stillAtRisk = ({ atRisk }: SharedView, risks: ReadonlyArray<PagedRisk>): ReadonlyArray<PagedRisk> => {
+const stillAtRisk = ({ atRisk }: State, risks: ReadonlyArray<PagedRisk>): ReadonlyArray<PagedRisk> => {
   if (risks.length === 0) return risks
   const oldestMs = new Map<string, number>()
   for (const { region, createdAtMs } of atRisk.values()) {
@@ -100,7 +101,7 @@ const stillAtRisk = ({ atRisk }: SharedView, risks: ReadonlyArray<PagedRisk>): R
 const keyOf = ({ topicId, partition, region }: PagedRisk): string => `${topicId}/${partition}/${region}`
 
 /** Returns the next `pagedRisks`. It must be called before the runs of the entries up to `seq` leave memory. */
-export const pagedRisksThrough = (state: SharedView, seq: number): ReadonlyArray<PagedRisk> => {
+export const pagedRisksThrough = (state: State, seq: number): ReadonlyArray<PagedRisk> => {
   if (!hasFeature(state, "lostCopies") || state.atRisk.size === 0) return []
   const risks = new Map(stillAtRisk(state, state.pagedRisks).map((risk) => [keyOf(risk), risk]))
   for (const partition of state.storedTopics().flatMap(({ partitions }) => partitions)) {
@@ -118,7 +119,7 @@ export const pagedRisksThrough = (state: SharedView, seq: number): ReadonlyArray
 }
 
 /** Returns whether the topic is deleted, and an undelete could bring back none of its records in the local set. */
-export const isWrittenOff = (state: SharedView, { topicId, partitions }: TopicState, localSet: string): boolean => {
+export const isWrittenOff = (state: State, { topicId, partitions }: TopicState, localSet: string): boolean => {
   const kept = state.keptTopics.get(topicId)
   if (kept === undefined) return false
   const throughMs = state.abandoned.throughMsOf(localSet)
@@ -126,7 +127,7 @@ export const isWrittenOff = (state: SharedView, { topicId, partitions }: TopicSt
   return throughMs >= 0 && partitions.every((partition) => isAllAbandoned(state, partition, localSet))
 }
 
-const isAllAbandoned = (state: SharedView, partition: PartitionState, localSet: string): boolean =>
+const isAllAbandoned = (state: State, partition: PartitionState, localSet: string): boolean =>
   storedRangesOf(state, partition).every(({ bucketSets, baseOffset, nextOffset }) => {
     if (!bucketSets.includes(localSet)) return true
     const endOffset = Math.min(nextOffset, partition.highWatermark - partition.trailingMarkers)

@@ -1,9 +1,9 @@
 /** The commands, effects and checkpoint section of credentials and ACLs [pure]. See security-tables.ts. */
-import { type FixedSection, type LogFeature, type Sent } from "#core/log/features/feature.ts"
+import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { EFFECT_BYTES_MAX, nothingToCheck, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
 import { list, oneOf, optionalText, pair, record, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-import { verdict } from "#core/log/format/result-bytes.ts"
+import { verdict, type Verdict } from "#core/log/format/result-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import {
@@ -31,15 +31,13 @@ export interface ChangeSecurity {
   }>
 }
 
-interface ChangeSecurityResult {
-  /**
-   * `conflict` means that a row matches neither `before` nor `after`. `too-early` means that the format level has no
-   * security tables yet.
-   */
-  readonly result: "changed" | "conflict" | "full" | "too-early"
-}
+/**
+ * `conflict` means that a row matches neither `before` nor `after`. `too-early` means that the format level has no
+ * security tables yet.
+ */
+type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full" | "too-early">
 
-/** Changes credentials or ACLs. Requires format level 3. */
+/** Changes credentials or ACLs. */
 export interface SecurityChanged {
   readonly kind: "security-changed"
   readonly table: SecurityTableName

@@ -2,11 +2,10 @@
  * The commit of a segment [pure]. This is the cluster's hottest serial code, so its codecs are written by hand.
  * segment-rules.ts decides the command.
  */
-import { type Applying, type LogFeature, type Sent } from "#core/log/features/feature.ts"
-import { type InlineIdentity } from "#core/log/features/inline/inline-id.ts"
-import { noteUseOf } from "#core/log/features/placement/topic-moves.ts"
-import { expirationMsOf } from "#core/log/features/producers/producer-expiry.ts"
-import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+import { type Applying, type LogFeature, type Sent } from "../feature.ts"
+import { type InlineIdentity } from "../inline/inline-id.ts"
+import { noteUseOf } from "../placement/topic-moves.ts"
+import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { stringBytesMax } from "#core/log/format/checks.ts"
 import { text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
@@ -16,8 +15,6 @@ import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { assert } from "#core/model/assert.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { limits } from "#core/model/limits.ts"
-import { readCommit, writeCommit } from "./commit-bytes.ts"
-import { readCommitted, writeCommitted } from "./committed-bytes.ts"
 import {
   type CommitSegment,
   type CommitSegmentResult,
@@ -28,6 +25,8 @@ import {
 import { commitResult } from "./run-results.ts"
 import { addressBytesMax, assertRuns, assertSegment, checkCommit, runsBytesMax } from "./segment-check.ts"
 import { commitSegment } from "./segment-rules.ts"
+import { readCommit, readCommitted, writeCommit, writeCommitted } from "./segment-bytes.ts"
+import { expirationMsOf } from "../producers/producers.ts"
 
 const levelOfRun = ({ batches, copied, excluded, carriedSequences }: CommittedRun): number => {
   if (carriedSequences !== undefined) return FEATURE_LEVELS.switchedProducers

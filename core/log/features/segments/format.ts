@@ -1,5 +1,5 @@
 /** The command, result and effect that commit a segment [pure]. Inline commits share most of them. */
-import { type CommitInline, type InlineCommitted } from "#core/log/features/inline/format.ts"
+import { type CommitInline, type InlineCommitted } from "../inline/format.ts"
 import { type BatchResult } from "#core/log/format/batch-result.ts"
 import { type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type CommittedRun, type RunSummary } from "#core/log/format/run.ts"

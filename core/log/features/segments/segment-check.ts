@@ -1,7 +1,6 @@
 /** Checks the commands and effects that commit batches, and bounds their size [pure]. */
-import { type Pack } from "#core/log/features/inline/format.ts"
-import { assertCarryStep, CARRY_STEP_BYTES_MAX } from "#core/log/features/offset-maps/format.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type Pack } from "../inline/format.ts"
+import { type SharedOverlay } from "../shared.ts"
 import {
   assertIdentity,
   assertOwner,
@@ -24,6 +23,7 @@ import { assert, assertAbout, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { type CommitEffect, type CommitSegment } from "./format.ts"
+import { assertCarryStep, CARRY_STEP_BYTES_MAX } from "../offset-maps/carry-over.ts"
 
 /**
  * The maximum number of bytes that a run takes for its topic index, partition, offsets, sizes and checksum, and for its

@@ -3,21 +3,18 @@
  * admits batches to their transactions.
  */
 import { limits } from "#core/model/limits.ts"
-import { logLimits } from "../../limits.ts"
-import { type BatchResult, isDuplicate } from "../../format/batch-result.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type BatchResult, isDuplicate } from "#core/log/format/batch-result.ts"
 import { resultsOfRun } from "./run-results.ts"
-import { type PartitionOverlay } from "../../state/partition-overlay.ts"
-import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "../../state/producer-states.ts"
+import { type PartitionOverlay } from "#core/log/state/partition-overlay.ts"
+import { duplicateIndexOf, isDeferredFirstBatch, sequenceResult } from "#core/log/state/producer-states.ts"
 import { REGIONS_RESOURCE, removedAtMsOf } from "../placement/quorum-members.ts"
-import { decidingProducerOf } from "../../state/producer-id-ranges.ts"
-import { mayBeUntracked } from "../../state/untracked-producers.ts"
-import { addCarriedSequences, isOvertakenByRetry } from "../offset-maps/carried-sequences.ts"
+import { decidingProducerOf, mayBeUntracked } from "#core/log/state/producer-id-ranges.ts"
 import { duplicateRefusal } from "../risks/lost-copy-rules.ts"
 import { isHeldByRollback, mirrorRefusal } from "../ownership/mirror-rules.ts"
-import { isNextCarryStep, takeCarryStep } from "../offset-maps/feature.ts"
 import { transactionalBatchRefusal } from "../transactions/transaction-rules.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
-import { isHeldBackInEntry } from "#core/log/features/snapshots/snapshots.ts"
+import { type DecideContext } from "../feature.ts"
+import { isHeldBackInEntry } from "../snapshots/snapshots.ts"
 import { type BatchSummary, type CommittedRun, type ExcludedBatch, type RunSummary } from "#core/log/format/run.ts"
 import {
   type CommitBatches,
@@ -26,6 +23,7 @@ import {
   type CommitSegmentResult,
   type SegmentCommitted
 } from "./format.ts"
+import { addCarriedSequences, isNextCarryStep, isOvertakenByRetry, takeCarryStep } from "../offset-maps/carry-over.ts"
 
 type Exclusion = Omit<ExcludedBatch, "index">
 

@@ -1,6 +1,6 @@
 /** Declares and decides the commands of snapshots, and settles the pending snapshot [pure]. See snapshots.ts. */
-import { type DecideContext, type LogFeature, type Section, type Sent } from "#core/log/features/feature.ts"
-import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
+import { type DecideContext, type LogFeature, type Section, type Sent } from "../feature.ts"
+import { type SharedOverlay, type SharedState } from "../shared.ts"
 import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
 import { list, number, oneOf, record, text, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
@@ -9,23 +9,51 @@ import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import {
-  type DeleteSnapshot,
-  REQUEST_RESULTS,
-  type RequestSnapshot,
-  type RequestSnapshotResult,
-  type SettleSnapshot,
-  type SnapshotEffect,
-  type SnapshotRequest
-} from "./format.ts"
-import {
   NO_SNAPSHOTS,
   obstaclesOf,
   type PendingSnapshot,
   type Snapshot,
+  type SnapshotEffect,
+  type SnapshotRequest,
   Snapshots,
   type SnapshotsState,
   waitLeftMs
 } from "./snapshots.ts"
+
+/** Requests a snapshot. It is safe to repeat, because it changes nothing if a snapshot has the name. */
+export interface RequestSnapshot extends SnapshotRequest {
+  readonly kind: "request-snapshot"
+}
+
+/** The array index is the number that agents send to each other, so an index must never be reused. */
+const REQUEST_RESULTS = [
+  "requested",
+  /** A pending or taken snapshot has the name. */
+  "exists",
+  /** Another snapshot is pending. */
+  "busy",
+  /** The snapshots would exceed the limit on their number, or on their partitions. */
+  "full",
+  "unknown-topic",
+  "too-early"
+] as const
+
+export interface RequestSnapshotResult {
+  readonly result: (typeof REQUEST_RESULTS)[number]
+  /** The snapshot that has the name, or the pending snapshot if the result is `busy`. Otherwise it is 0. */
+  readonly snapshotId: number
+}
+
+/** Causes an entry and nothing else. The sequencer settles the pending snapshot at the start of every entry. */
+export interface SettleSnapshot {
+  readonly kind: "settle-snapshot"
+}
+
+/** Removes a snapshot, if it still exists. A repeated command cannot affect a later snapshot with the same name. */
+export interface DeleteSnapshot {
+  readonly kind: "delete-snapshot"
+  readonly snapshotId: number
+}
 
 type Context = DecideContext<SnapshotEffect>
 

@@ -2,6 +2,8 @@
  * The snapshots in a log state [pure]. A snapshot is the offset range of every partition of some topics, at one point
  * of the log (docs/internals/decisions/0043-snapshots.md).
  *
+ * A snapshot's id is the seq of the entry that requested it.
+ *
  * No transaction may have records on both sides of that point, and transactions that overlap continuously never leave
  * such a point. A snapshot is therefore *pending* first. While it is pending, the sequencer holds back transactions
  * that would start to write to its topics, so that the open ones can end:
@@ -14,15 +16,51 @@
  * - The topics of a pending or taken snapshot are not deleted, and no compaction plan is made or sealed for them.
  * - A log start offset never passes the start of a taken snapshot's range.
  */
-import { type SnapshotEffect, type SnapshotRequested } from "./format.ts"
 import { topicIdsOf } from "../rewrites/format.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
-import { lastStableOffsetOf } from "../../state/transaction-log.ts"
+import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-import { type RewritesState } from "#core/log/features/rewrites/rewrites.ts"
+import { type RewritesState } from "../rewrites/rewrites.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+
+export interface RequestedTopic {
+  readonly topicId: Uuid
+  /**
+   * The lowest offset that the snapshot may include, by partition. A range starts at the log start offset if that is
+   * higher, or if the list has no offset for the partition.
+   */
+  readonly startOffsets: ReadonlyArray<number>
+}
+
+export interface SnapshotRequest {
+  readonly name: string
+  /** The snapshot expires this long after it is taken. */
+  readonly ttlMs: number
+  /** The request is abandoned if the snapshot cannot be taken within this time. */
+  readonly waitMs: number
+  readonly topics: ReadonlyArray<RequestedTopic>
+}
+
+export interface SnapshotRequested extends SnapshotRequest {
+  readonly kind: "snapshot-requested"
+  readonly requestedAtMs: number
+}
+
+/** Turns the pending snapshot into a snapshot of the offsets that its topics have before this entry. */
+interface SnapshotTaken {
+  readonly kind: "snapshot-taken"
+  readonly atMs: number
+}
+
+/** Removes a snapshot that was deleted or has expired, or abandons the pending snapshot. */
+interface SnapshotRemoved {
+  readonly kind: "snapshot-removed"
+  readonly snapshotId: number
+}
+
+export type SnapshotEffect = SnapshotRequested | SnapshotTaken | SnapshotRemoved
 
 export interface SnapshotTopic {
   readonly topicId: Uuid

@@ -1,9 +1,8 @@
 /** The commands and effects of topics [pure]. Topics are part of the base state, and topic-rules.ts has the rules. */
-import { type LogFeature, type Sent } from "#core/log/features/feature.ts"
-import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
-import { noteUseOf } from "#core/log/features/placement/topic-moves.ts"
-import { type SharedOverlay, type SharedState } from "#core/log/features/shared.ts"
-import { configsField } from "#core/log/format/batch-bytes.ts"
+import { type LogFeature, type Sent } from "../feature.ts"
+import { type GroupRecord } from "../groups/group-log.ts"
+import { noteUseOf } from "../placement/topic-moves.ts"
+import { type SharedOverlay, type SharedState } from "../shared.ts"
 import {
   assertPartition,
   assertTopicId,
@@ -16,7 +15,7 @@ import {
 } from "#core/log/format/checks.ts"
 import { type Field, list, number, numberOrNone, oneOf, record, text, topic, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { type OffsetToCommit, PARTITION_FIELDS } from "#core/log/format/partition.ts"
 import { resultCodec, type Verdict, verdict } from "#core/log/format/result-bytes.ts"
 import { type KeptGroupOffsets } from "#core/log/state/kept-topic.ts"
 import { TopicLog } from "#core/log/state/topic-log.ts"
@@ -53,6 +52,7 @@ import {
   restoreInOverlay,
   restoreTopic
 } from "./topic-rules.ts"
+import { configsField } from "#core/log/format/resource.ts"
 
 const topicIdField = uuid("topic id")
 const nameField = text("topic name")
@@ -68,8 +68,7 @@ const mayBeDone: Field<boolean> = {
 }
 
 const logStartField = record<LogStart>({
-  topicId: topicIdField,
-  partition: number("partition"),
+  ...PARTITION_FIELDS,
   offset: number("offset"),
   position: number("byte position")
 })

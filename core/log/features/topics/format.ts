@@ -2,6 +2,8 @@
 import { type Configs } from "#core/log/format/resource.ts"
 import { type NewTopic } from "#core/log/state/topic-state.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type Verdict } from "#core/log/format/result-bytes.ts"
 
 export interface CreateTopic {
   readonly kind: "create-topic"
@@ -33,10 +35,8 @@ export interface DeleteTopic {
   readonly mayBeDone: boolean
 }
 
-export interface DeleteTopicResult {
-  /** `in-snapshot` means that the topic is not deleted, because a snapshot includes it. */
-  readonly result: "deleted" | "unknown" | "in-snapshot"
-}
+/** `in-snapshot` means that the topic is not deleted, because a snapshot includes it. */
+export type DeleteTopicResult = Verdict<"deleted" | "unknown" | "in-snapshot">
 
 /** Restores a deleted topic that has not been purged yet (state/kept-topic.ts). Requires format level 4. */
 export interface RestoreTopic {
@@ -45,10 +45,8 @@ export interface RestoreTopic {
   readonly name: string
 }
 
-export interface RestoreTopicResult {
-  /** `exists` means that the name is taken. `full` means that there is no room for the groups' committed offsets. */
-  readonly result: "restored" | "unknown" | "exists" | "full"
-}
+/** `exists` means that the name is taken. `full` means that there is no room for the groups' committed offsets. */
+export type RestoreTopicResult = Verdict<"restored" | "unknown" | "exists" | "full">
 
 /**
  * Permanently removes a deleted topic that was kept for restoring, provided that its deletion time is `deletedAtMs`.
@@ -78,9 +76,7 @@ export interface CreatePartitionsResult {
 }
 
 /** A new log start for a partition. */
-export interface LogStart {
-  readonly topicId: Uuid
-  readonly partition: number
+export interface LogStart extends TopicPartition {
   readonly offset: number
   /** The byte position of the offset. See PartitionState.bytePositionOf. */
   readonly position: number
@@ -147,10 +143,8 @@ export interface PartitionsCreated {
 }
 
 /** Deletes the records below an offset. The log start only moves forward, and never beyond the high watermark. */
-export interface LogStartMoved {
+export interface LogStartMoved extends TopicPartition {
   readonly kind: "log-start-moved"
-  readonly topicId: Uuid
-  readonly partition: number
   readonly logStartOffset: number
   /** The byte position of the offset: the total size of all runs before the run that contains it. */
   readonly position: number

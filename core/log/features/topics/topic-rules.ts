@@ -1,13 +1,12 @@
 /** Decides the commands of topics [pure]. A deleted topic is kept for a later restore (state/kept-topic.ts). */
 import { deleteGraceMsOf } from "#core/config/topic-config.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
-import { hasRoomForOffsets } from "#core/log/features/groups/group-limits.ts"
-import { GroupLogs } from "#core/log/features/groups/group-log.ts"
-import { takeName, vacateName } from "#core/log/features/ownership/name-rules.ts"
-import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { isEvacuated } from "#core/log/features/placement/placement-rules.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
-import { hasRoomForMarkers, writeMarkers } from "#core/log/features/transactions/transaction-rules.ts"
+import { type DecideContext } from "../feature.ts"
+import { hasRoomForOffsets } from "../groups/group-limits.ts"
+import { GroupLogs } from "../groups/group-log.ts"
+import { isMirrored } from "../ownership/topic-ownership.ts"
+import { isEvacuated } from "../placement/placement-rules.ts"
+import { type SharedOverlay } from "../shared.ts"
+import { hasRoomForMarkers, writeMarkers } from "../transactions/transaction-rules.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type Verdict } from "#core/log/format/result-bytes.ts"
@@ -32,6 +31,7 @@ import {
   type TopicEffect,
   type TopicRestored
 } from "./format.ts"
+import { takeName, vacateName } from "../ownership/reserved-names.ts"
 
 type Context = DecideContext<TopicEffect>
 

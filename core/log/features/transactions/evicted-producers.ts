@@ -5,8 +5,8 @@
  * producer that was fenced seconds ago, or let a producer abort and repeat a transaction that has committed. Producer
  * ids only rise, so one number covers all earlier producers of all evicted ids.
  */
-import { type Issuer, producerIdKindOf } from "../../state/producer-id-ranges.ts"
-import { type Configure } from "#core/log/features/configs/format.ts"
+import { type Issuer, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
+import { type Configure } from "../configs/format.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
 

@@ -2,8 +2,8 @@
  * The commands and effects of transactions [pure]. format.ts explains them, transaction-rules.ts decides the commands,
  * and transaction-table.ts has the state.
  */
-import { type Coordinated, type Internal, type LogFeature, type Sent } from "#core/log/features/feature.ts"
-import { type SharedState } from "#core/log/features/shared.ts"
+import { type Coordinated, type Internal, type LogFeature, type Sent } from "../feature.ts"
+import { type SharedState } from "../shared.ts"
 import {
   assertCounts,
   assertIdentity,

@@ -104,15 +104,6 @@ export interface EndRecoveredTransaction extends ProducerIdentity {
   readonly commitsOffsets: boolean
 }
 
-export type TransactionCommand =
-  | InitProducer
-  | ExtendTransaction
-  | StageOffsets
-  | EndTransaction
-  | AbortTransaction
-  | WriteAbortMarker
-  | ExpireTransactionalIds
-
 /** The array index is the number that agents send to each other, so an index must never be reused. */
 export const TRANSACTION_RESULTS = [
   "done",

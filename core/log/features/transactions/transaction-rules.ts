@@ -16,8 +16,8 @@
  * - A transaction does not commit after one of its records has been abandoned.
  */
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
-import { logLimits } from "../../limits.ts"
-import { type BatchResult } from "../../format/batch-result.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { type BatchResult } from "#core/log/format/batch-result.ts"
 import {
   type AbortTransaction,
   type EndRecoveredTransaction,
@@ -47,8 +47,8 @@ import { hasUncheckedRecords, mayHaveLostRecords } from "../risks/lost-copy-rule
 import { isHeldByRollback } from "../ownership/mirror-rules.ts"
 import { allocateProducerIds } from "../producers/feature.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-import { type DecideContext } from "#core/log/features/feature.ts"
-import { type SharedOverlay } from "#core/log/features/shared.ts"
+import { type DecideContext } from "../feature.ts"
+import { type SharedOverlay } from "../shared.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import {
   type BatchSummary,
@@ -56,7 +56,7 @@ import {
   type ProducerIdentity,
   type TransactionOutcome
 } from "#core/log/format/run.ts"
-import { soleRegionsOf } from "#core/log/features/risks/sole-copies.ts"
+import { soleRegionsOf } from "../risks/sole-copies.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { transactionRangeOf } from "#core/log/state/producer-states.ts"
 import { assert } from "#core/model/assert.ts"

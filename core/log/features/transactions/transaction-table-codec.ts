@@ -6,11 +6,11 @@
  *                       last outcome?, last started at ms?, epoch reused u8, initialized seq, ended seq, changed at ms
  *     open transaction  started at ms, started seq, [topic id (16 bytes), partition], [group id, [offset, staged seq]]
  */
-import { type Field, flag, list, number, optional, record, text, uuid } from "../../format/field.ts"
+import { type Field, flag, list, number, optional, record, text, uuid } from "#core/log/format/field.ts"
 import { OpenTransaction } from "./open-transaction.ts"
 import { type TransactionalProducer, type TransactionsState } from "./transaction-table.ts"
 import { identityField, OFFSET_FIELDS, outcomeField } from "./format.ts"
-import { type FixedSection } from "#core/log/features/feature.ts"
+import { type FixedSection } from "../feature.ts"
 
 const topicId = uuid("transaction's topic")
 

@@ -14,7 +14,7 @@ import { isSameIdentity, type ProducerInitialized, type TransactionEnded, type T
 import { type Moment, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommittedRun, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
-import { type GroupLogs } from "#core/log/features/groups/group-log.ts"
+import { type GroupLogs } from "../groups/group-log.ts"
 import { commitKeptOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { type Uuid } from "#core/model/uuid.ts"

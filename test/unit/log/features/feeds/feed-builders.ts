@@ -1,5 +1,4 @@
 /** Builds the commands that promote the topic "orders" with a reverse feed, and the updates of that feed. */
-import { type FeedProgress, type FeedUpdate } from "#core/log/features/feeds/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { sortedConfigs } from "#core/log/state/resource-configs.ts"
 import {
@@ -9,6 +8,7 @@ import {
 } from "#core/log/features/ownership/topic-ownership.ts"
 import { TOPIC } from "../../log-builders.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
+import { type FeedProgress, type FeedUpdate } from "#core/log/features/feeds/feed-progress.ts"
 
 export const promotionRecordOf = (fields: Partial<PromotionRecord> = {}): PromotionRecord => ({
   topicId: TOPIC,

@@ -23,7 +23,7 @@ import {
   nowMs,
   setClock
 } from "../../log-harness.ts"
-import { type CommitOffsets } from "#core/log/features/groups/format.ts"
+import { type CommitOffsets } from "#core/log/features/groups/feature.ts"
 
 type Log = CommitLog["Service"]
 

@@ -1,8 +1,8 @@
 /** Builds the commands of snapshots for the topic "orders" of log-builders.ts. */
-import { type RequestSnapshot } from "#core/log/features/snapshots/format.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type Snapshot } from "#core/log/features/snapshots/snapshots.ts"
 import { settle, TOPIC } from "../../log-builders.ts"
+import { type RequestSnapshot } from "#core/log/features/snapshots/feature.ts"
 
 export const TTL_MS = 60_000
 export const WAIT_MS = 5_000

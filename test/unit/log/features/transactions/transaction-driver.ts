@@ -3,7 +3,7 @@
  */
 import { type Command } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
-import { type TransactionCommand, type TransactionResult } from "#core/log/features/transactions/format.ts"
+import { type TransactionResult } from "#core/log/features/transactions/format.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type TransactionalProducer } from "#core/log/features/transactions/transaction-table.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
@@ -72,7 +72,7 @@ export class ProducerDriver {
   }
 
   readonly commands = {
-    init: (changes: Changes = {}): TransactionCommand => ({
+    init: (changes: Changes = {}): Command => ({
       kind: "init-producer",
       transactionalId: this.transactionalId,
       owner: undefined,
@@ -81,14 +81,14 @@ export class ProducerDriver {
       seenSeq: this.state.seq,
       ...changes
     }),
-    add: (changes: Changes = {}): TransactionCommand => ({
+    add: (changes: Changes = {}): Command => ({
       kind: "extend-transaction",
       ...this.request(),
       partitions: [placeOf(0)],
       groupIds: [GROUP],
       ...changes
     }),
-    stage: (offset: number, changes: Changes = {}): TransactionCommand => ({
+    stage: (offset: number, changes: Changes = {}): Command => ({
       kind: "stage-offsets",
       ...this.request(),
       epoch: this.state.epoch,
@@ -97,15 +97,15 @@ export class ProducerDriver {
       addsGroup: this.protocol === 2,
       ...changes
     }),
-    end: (outcome: TransactionOutcome, changes: Changes = {}): TransactionCommand => ({
+    end: (outcome: TransactionOutcome, changes: Changes = {}): Command => ({
       kind: "end-transaction",
       ...this.request(),
       outcome,
       bumpsEpoch: this.protocol === 2,
       ...changes
     }),
-    timeOut: (): TransactionCommand => ({ kind: "abort-transaction", ...this.request() }),
-    abortMarker: (changes: Changes = {}): TransactionCommand => ({
+    timeOut: (): Command => ({ kind: "abort-transaction", ...this.request() }),
+    abortMarker: (changes: Changes = {}): Command => ({
       kind: "write-abort-marker",
       ...this.identity,
       ...placeOf(0),

@@ -3,7 +3,6 @@
  * Method: stored batches are converted, and the results are parsed again.
  */
 import { assert, describe, it } from "vitest"
-import { type FeedPosition } from "#core/log/features/feeds/format.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, buildEmptyBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { CODEC_GZIP, CODEC_NONE } from "#core/records/codec-id.ts"
@@ -13,6 +12,7 @@ import { committedIn } from "#replication/mirror/reverse/committed-reads.ts"
 import { feedLimits } from "#replication/mirror/reverse/limits.ts"
 import { buildOutgoing } from "#replication/mirror/reverse/outgoing-batches.ts"
 import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
+import { type FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
 
 const PRODUCER_ID = 2 ** 52 + 5
 const START = { offset: 10, sourceOffset: 100, records: 0 }

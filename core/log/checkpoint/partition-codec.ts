@@ -1,7 +1,7 @@
-/** Encodes a partition's producers in a checkpoint [pure]. The format is described in checkpoint-body.ts. */
-import { logLimits } from "#core/log/limits.ts"
-import { readEpochAndOwner, writeEpochAndOwner } from "#core/log/format/batch-bytes.ts"
-import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
+/** Encodes a partition's producers and transactions in a checkpoint [pure]. The format is in checkpoint-body.ts. */
+import { logLimits } from "../limits.ts"
+import { readEpochAndOwner, writeEpochAndOwner } from "../format/batch-bytes.ts"
+import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
 import {
   ACCEPTED_COUNT_MAX,
   countAccepted,
@@ -10,11 +10,14 @@ import {
   NUMBERS_PER_BATCH,
   type ProducerState,
   sequenceCountOf
-} from "#core/log/state/producer-states.ts"
-import { ProducerTable } from "#core/log/state/producer-table.ts"
+} from "../state/producer-states.ts"
+import { ProducerTable } from "../state/producer-table.ts"
 import { type CheckpointVersion } from "./checkpoint-chunks.ts"
-import { SEQUENCE_MAX } from "#core/log/format/run.ts"
-import { type StateScalars } from "#core/log/state/base-state.ts"
+import { SEQUENCE_MAX } from "../format/run.ts"
+import { type StateScalars } from "../state/base-state.ts"
+import { list, number, pair, record } from "../format/field.ts"
+import { type AbortedTransaction, AbortList } from "../state/abort-list.ts"
+import { type AbortIndex, TransactionLog } from "../state/transaction-log.ts"
 
 export const writeProducers = (
   writer: EntryWriter,
@@ -96,4 +99,68 @@ const readAcceptedCount = (
   const max = isNoneForgotten ? batches.remembered : ACCEPTED_COUNT_MAX
   if (acceptedCount >= batches.remembered && acceptedCount <= max) return acceptedCount
   return reader.fail(`${acceptedCount} sequences accepted, ${batches.remembered} of them in ${batches.count} batches`)
+}
+
+const openField = list(
+  "open transactions",
+  2,
+  pair(number("transaction's producer id"), number("transaction's first offset"))
+)
+
+const placesField = record<Omit<AbortIndex, "resident">>({
+  cleanedOffset: number("end of the cleaned aborted transactions"),
+  pagedOffset: number("end of the abort pages"),
+  sealedCount: number("sealed aborted transactions"),
+  sealedStableOffset: number("stable offset of the sealed transactions")
+})
+
+const NO_PLACES = { cleanedOffset: 0, pagedOffset: 0, sealedCount: 0, sealedStableOffset: 0 }
+
+export const writeTransactions = (
+  writer: EntryWriter,
+  { open, aborted, aborts }: TransactionLog,
+  version: CheckpointVersion
+): void => {
+  openField.write(writer, [...open], new Map())
+  writer.varint(aborted.length)
+  for (const { producerId, firstOffset, lastOffset } of aborted) {
+    writer.varint(producerId)
+    writer.varint(firstOffset)
+    writer.varint(lastOffset - firstOffset)
+  }
+  if (version >= 8) placesField.write(writer, aborts, new Map())
+}
+
+export const readTransactions = (
+  reader: EntryReader,
+  highWatermark: number,
+  version: CheckpointVersion
+): TransactionLog => {
+  const open = new Map<number, number>()
+  for (const [producerId, firstOffset] of openField.read(reader, [])) {
+    if (open.has(producerId) || firstOffset >= highWatermark)
+      reader.fail(`invalid open transaction at offset ${firstOffset}`)
+    open.set(producerId, firstOffset)
+  }
+  const aborted: Array<AbortedTransaction> = []
+  let before = -1
+  for (let left = reader.count("aborted transactions", 3); left > 0; left -= 1) {
+    const producerId = reader.varint("transaction's producer id")
+    const firstOffset = reader.varint("transaction's first offset")
+    const lastOffset = firstOffset + reader.varint("transaction's length")
+    // Several transactions can end at the same offset if a mirror skipped their transaction markers.
+    if (lastOffset < before || lastOffset >= highWatermark)
+      reader.fail(`invalid aborted transaction that ends at ${lastOffset}`)
+    before = lastOffset
+    aborted.push({ producerId, firstOffset, lastOffset })
+  }
+  const places = version < 8 ? NO_PLACES : placesField.read(reader, [])
+  const { sealedCount, pagedOffset, cleanedOffset, sealedStableOffset } = places
+  if (sealedCount > aborted.length || Math.max(pagedOffset, cleanedOffset, sealedStableOffset) > highWatermark) {
+    reader.fail("the index of aborted transactions extends beyond its partition")
+  }
+  const transactions = new TransactionLog(open, { ...places, resident: new AbortList(aborted) })
+  return transactions.isEmpty
+    ? reader.fail("a partition is flagged as having transactions, but has none")
+    : transactions
 }

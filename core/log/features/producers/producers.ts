@@ -1,12 +1,26 @@
-/** Expires the idle producers in the log state [pure]. */
+/** The allocation of producer ids, and the expiry of idle producers in the log state [pure]. */
 import { principalLimitsOf } from "#core/config/principal-limits.ts"
 import { producerExpirationMsOf } from "#core/config/broker-config.ts"
-import { logLimits } from "../../limits.ts"
+import { logLimits } from "#core/log/limits.ts"
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { NO_CONFIGS } from "../../state/topic-log.ts"
+import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type BaseState } from "#core/log/state/base-state.ts"
+
+/** Reserves limits.producerIdBlock producer ids for the sender. */
+export interface AllocateProducerIds {
+  readonly kind: "allocate-producer-ids"
+}
+
+export interface ProducerIdBlock {
+  readonly first: number
+  readonly count: number
+}
+
+export interface ProducerIdsAllocated extends ProducerIdBlock {
+  readonly kind: "producer-ids-allocated"
+}
 
 /**
  * Returns the idle time after which producers expire. At format level 1 it is always the default, because some agents
