@@ -5,10 +5,9 @@ import { Effect } from "effect"
 import { certificateNames, hasMatchingName } from "#core/security/certificate-names.ts"
 import { type TopologySecurity } from "#regions/topology/security.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
-import { CLIENT_AUTH, SERVER_AUTH } from "./certificate-authority.ts"
 import { type CheckedCertificate } from "./certificate-check.ts"
 import { loadCertificate } from "./certificate-files.ts"
-import { allowsUsage, isSignedBy } from "./certificate-issuer.ts"
+import { allowsUsage, CLIENT_AUTH, isSignedBy, SERVER_AUTH } from "./certificate-issuer.ts"
 import { readSecrets } from "./shared-secrets.ts"
 
 export const checkCredentials = Effect.fnUntraced(function* ({

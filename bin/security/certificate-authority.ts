@@ -1,6 +1,8 @@
 /**
  * Creates X.509 certificates (RFC 5280) for agents, playgrounds and tests, without openssl. Node itself can read
- * certificates but cannot create them.
+ * certificates but cannot create them, so a library encodes them and Node signs them (decision 58).
+ *
+ * Only an agent with an issuer needs that library, so agents import this file dynamically.
  */
 import {
   createHash,
@@ -12,8 +14,9 @@ import {
   X509Certificate
 } from "node:crypto"
 import { isIP } from "node:net"
-import { element, parseElements, oid, TAG } from "#core/security/der.ts"
-import { subjectOf } from "#core/security/distinguished-name.ts"
+import { AsnConvert, OctetString } from "@peculiar/asn1-schema"
+import * as x509 from "@peculiar/asn1-x509"
+import { canonicalIpv6 } from "#core/model/host.ts"
 
 /** A certificate and its private key, as PEM text. */
 export interface Certificate {
@@ -33,117 +36,79 @@ export interface CertificateRequest {
   readonly privateKey?: KeyObject
 }
 
-const OID = {
-  commonName: "2.5.4.3",
-  ecdsaWithSha256: "1.2.840.10045.4.3.2",
-  rsaWithSha256: "1.2.840.113549.1.1.11",
-  ed25519: "1.3.101.112",
-  subjectKeyIdentifier: "2.5.29.14",
-  keyUsage: "2.5.29.15",
-  subjectAltName: "2.5.29.17",
-  basicConstraints: "2.5.29.19",
-  authorityKeyIdentifier: "2.5.29.35",
-  extendedKeyUsage: "2.5.29.37"
+const COMMON_NAME = "2.5.4.3"
+/** The signature algorithm for each type of signing key. */
+const SIGNATURES = {
+  ec: { algorithm: "1.2.840.10045.4.3.2", hash: "sha256" },
+  rsa: { algorithm: "1.2.840.113549.1.1.11", parameters: null, hash: "sha256" },
+  ed25519: { algorithm: "1.3.101.112", hash: null }
 } as const
-
-/** The identifiers of the extended key usages. */
-export const SERVER_AUTH = "1.3.6.1.5.5.7.3.1"
-export const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2"
-
-const TRUE = element(TAG.boolean, Buffer.of(0xff))
-const VERSION_3 = element(TAG.explicit, element(TAG.integer, Buffer.of(2)))
-/** Key usages are encoded as the count of unused bits, followed by the bits. */
-const SIGNS_CERTIFICATES = Buffer.of(2, 0b0000_0100)
-const SIGNS_HANDSHAKES = Buffer.of(7, 0b1000_0000)
 
 /** Without an issuer, the certificate is self-signed. */
 export const issueCertificate = (request: CertificateRequest, issuer?: Certificate): Certificate => {
-  const {
-    privateKey = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey,
-    hosts = [],
-    isAuthority = false
-  } = request
+  const { privateKey = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey } = request
   const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString()
+  const publicKey = createPublicKey(key).export({ type: "spki", format: "der" })
+  const keyId = new x509.KeyIdentifier(createHash("sha256").update(publicKey).digest().subarray(0, 20))
   const signingKey = issuer?.key ?? key
-  const subject = typeof request.subject === "string" ? commonName(request.subject) : request.subject
-  const { algorithm, hash } = signatureOf(signingKey)
-  const authority = issuer && new X509Certificate(issuer.cert).raw
-  const authorityKeyId = authority === undefined ? keyIdOf(key) : statedKeyIdOf(authority)
-  const extensions = [
-    extension(OID.basicConstraints, isAuthority ? sequence(TRUE) : sequence(), "critical"),
-    extension(OID.keyUsage, element(TAG.bitString, isAuthority ? SIGNS_CERTIFICATES : SIGNS_HANDSHAKES), "critical"),
-    extension(OID.subjectKeyIdentifier, element(TAG.octetString, keyIdOf(key))),
-    ...(authorityKeyId === undefined
-      ? []
-      : [extension(OID.authorityKeyIdentifier, sequence(element(TAG.implicit, authorityKeyId)))]),
-    ...(isAuthority ? [] : [extension(OID.extendedKeyUsage, sequence(oid(SERVER_AUTH), oid(CLIENT_AUTH)))]),
-    ...(hosts.length === 0 ? [] : [extension(OID.subjectAltName, sequence(...hosts.map(alternativeName)))])
-  ]
-  const signed = sequence(
-    VERSION_3,
+  const { hash, ...algorithm } = SIGNATURES[createPublicKey(signingKey).asymmetricKeyType as keyof typeof SIGNATURES]
+  const authority = issuer && AsnConvert.parse(new X509Certificate(issuer.cert).raw, x509.Certificate).tbsCertificate
+  const subject = nameOf(request.subject)
+  const tbsCertificate = new x509.TBSCertificate({
+    version: x509.Version.v3,
     // The first byte keeps the serial number positive.
-    element(TAG.integer, Buffer.of(1), randomBytes(15)),
-    algorithm,
-    authority === undefined ? subject : subjectOf(authority),
-    sequence(time(request.validFromMs), time(request.validToMs)),
+    serialNumber: Uint8Array.of(1, ...randomBytes(15)).buffer,
+    signature: new x509.AlgorithmIdentifier(algorithm),
+    issuer: authority?.subject ?? subject,
+    validity: new x509.Validity({ notBefore: new Date(request.validFromMs), notAfter: new Date(request.validToMs) }),
     subject,
-    publicKeyOf(key),
-    element(TAG.explicit + 3, sequence(...extensions))
-  )
-  const signature = element(TAG.bitString, Buffer.of(0), sign(hash, signed, signingKey))
-  return { cert: new X509Certificate(sequence(signed, algorithm, signature)).toString(), key }
+    subjectPublicKeyInfo: AsnConvert.parse(publicKey, x509.SubjectPublicKeyInfo),
+    extensions: extensionsOf(request, keyId, authority === undefined ? keyId : statedKeyIdOf(authority))
+  })
+  const signatureValue = new Uint8Array(sign(hash, encode(tbsCertificate), signingKey)).buffer
+  const signed = new x509.Certificate({ tbsCertificate, signatureAlgorithm: tbsCertificate.signature, signatureValue })
+  return { cert: new X509Certificate(encode(signed)).toString(), key }
 }
 
-const sequence = (...parts: ReadonlyArray<Buffer>): Buffer => element(TAG.sequence, ...parts)
+const encode = (value: object): Buffer => Buffer.from(AsnConvert.serialize(value))
 
-const commonName = (name: string): Buffer =>
-  sequence(element(TAG.set, sequence(oid(OID.commonName), element(TAG.utf8String, Buffer.from(name)))))
+const nameOf = (subject: string | Buffer): x509.Name => {
+  if (typeof subject !== "string") return AsnConvert.parse(subject, x509.Name)
+  const value = new x509.AttributeValue({ utf8String: subject })
+  const attribute = new x509.AttributeTypeAndValue({ type: COMMON_NAME, value })
+  return new x509.Name([new x509.RelativeDistinguishedName([attribute])])
+}
 
-const extension = (id: string, value: Buffer, critical?: "critical"): Buffer =>
-  sequence(oid(id), ...(critical === undefined ? [] : [TRUE]), element(TAG.octetString, value))
-
-const publicKeyOf = (key: string): Buffer => createPublicKey(key).export({ type: "spki", format: "der" })
-
-const keyIdOf = (key: string): Buffer => createHash("sha256").update(publicKeyOf(key)).digest().subarray(0, 20)
+const extensionsOf = (
+  { hosts = [], isAuthority = false }: CertificateRequest,
+  keyId: x509.KeyIdentifier,
+  authorityKeyId: x509.KeyIdentifier | undefined
+): x509.Extensions => {
+  const extensions = new x509.Extensions()
+  const add = (extnID: string, value: object, { critical = false } = {}): void =>
+    void extensions.push(new x509.Extension({ extnID, critical, extnValue: new OctetString(encode(value)) }))
+  const usage = isAuthority ? x509.KeyUsageFlags.keyCertSign : x509.KeyUsageFlags.digitalSignature
+  add(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: isAuthority }), { critical: true })
+  add(x509.id_ce_keyUsage, new x509.KeyUsage(usage), { critical: true })
+  add(x509.id_ce_subjectKeyIdentifier, keyId)
+  if (authorityKeyId !== undefined) {
+    add(x509.id_ce_authorityKeyIdentifier, new x509.AuthorityKeyIdentifier({ keyIdentifier: authorityKeyId }))
+  }
+  if (!isAuthority)
+    add(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage([x509.id_kp_serverAuth, x509.id_kp_clientAuth]))
+  if (hosts.length > 0) add(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(hosts.map(alternativeName)))
+  return extensions
+}
 
 /**
  * Reads the subject key identifier from a certificate. The identifier cannot be recomputed, because programs derive it
  * in different ways, and verifiers look up a CA by the identifier in the CA's certificate.
  */
-const statedKeyIdOf = (certificate: Buffer): Buffer | undefined => {
-  const [signed] = parseElements(parseElements(certificate)[0]!.content)
-  const extensions = parseElements(signed!.content).find(({ tag }) => tag === TAG.explicit + 3)
-  const fields = (extensions === undefined ? [] : parseElements(parseElements(extensions.content)[0]!.content))
-    .map(({ content }) => parseElements(content))
-    .find(([id]) => id!.whole.equals(oid(OID.subjectKeyIdentifier)))
-  return fields && parseElements(fields.at(-1)!.content)[0]!.content
+const statedKeyIdOf = ({ extensions }: x509.TBSCertificate): x509.KeyIdentifier | undefined => {
+  const stated = extensions?.find(({ extnID }) => extnID === x509.id_ce_subjectKeyIdentifier)
+  return stated && AsnConvert.parse(stated.extnValue, x509.SubjectKeyIdentifier)
 }
 
-const signatureOf = (key: string): { readonly algorithm: Buffer; readonly hash: "sha256" | null } => {
-  const type = createPublicKey(key).asymmetricKeyType
-  if (type === "ed25519") return { algorithm: sequence(oid(OID.ed25519)), hash: null }
-  const parts = type === "rsa" ? [oid(OID.rsaWithSha256), element(TAG.null)] : [oid(OID.ecdsaWithSha256)]
-  return { algorithm: sequence(...parts), hash: "sha256" }
-}
-
-/** Years before 2050 must have two digits. */
-const time = (ms: number): Buffer => {
-  const text = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, "")
-  return text < "2050"
-    ? element(TAG.utcTime, Buffer.from(text.slice(2)))
-    : element(TAG.generalizedTime, Buffer.from(text))
-}
-
-const alternativeName = (host: string): Buffer =>
-  isIP(host) === 0 ? element(TAG.implicit + 2, Buffer.from(host)) : element(TAG.implicit + 7, addressBytes(host))
-
-export const addressBytes = (address: string): Buffer => {
-  if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number))
-  // The URL parser normalises the address to hexadecimal groups. It does not accept a zone, so that is removed.
-  const { hostname } = new URL(`http://[${address.replace(/%.*/, "")}]`)
-  const [head = "", tail = ""] = hostname
-    .slice(1, -1)
-    .split("::")
-    .map((groups) => groups.replace(/(\w+):?/g, (_, group: string) => group.padStart(4, "0")))
-  return Buffer.from(head + tail.padStart(32 - head.length, "0"), "hex")
-}
+/** The library misreads an IPv6 address that ends in dotted notation or has a zone. */
+const alternativeName = (host: string): x509.GeneralName =>
+  new x509.GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress: canonicalIpv6(host) ?? host })

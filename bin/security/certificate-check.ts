@@ -26,8 +26,8 @@ export interface PemFiles {
   readonly key: PemFile
   readonly ca: PemFile | undefined
   readonly keyPassword: string | undefined
-  /** The hosts to issue a certificate for. It is defined only if the certificate and key belong to an issuer. */
-  readonly issuesFor: ReadonlyArray<string> | undefined
+  /** It is defined only if the certificate and key belong to an issuer. */
+  readonly issuing: Pick<Issuer, "hosts" | "issue"> | undefined
   /** Reverse DNS names, which an issuer adds unless it has name constraints. */
   readonly reverseNames: ReadonlyArray<string>
 }
@@ -49,19 +49,19 @@ export interface CheckedCertificate {
 
 export const checkCertificate = (files: PemFiles, nowMs: number): Result.Result<CheckedCertificate, string> =>
   Result.gen(function* () {
+    const { issuing } = files
     const given = yield* certificatesOf(files.certificate)
     const key = yield* keyOf(files)
     const authorities = files.ca === undefined ? [] : yield* certificatesOf(files.ca)
     const fitting = given.filter((certificate) => certificate.checkPrivateKey(key))
     // A CA is often renewed with the same key, so the certificate that expires last is used.
-    const own = files.issuesFor === undefined ? fitting[0] : byExpiry(fitting).at(-1)
+    const own = issuing === undefined ? fitting[0] : byExpiry(fitting).at(-1)
     if (own === undefined) {
       return yield* Result.fail(
         `${files.key.name} is not the key of the certificate ${nameOf(given[0]!)}: give the key that the certificate was issued for`
       )
     }
-    const path = files.issuesFor && pathOf(own, byExpiry(given))
-    const issuer = path && { path, key, hosts: hostsOf(files, path) }
+    const issuer = issuing && withReverseNames({ ...issuing, path: pathOf(own, byExpiry(given)), key }, files)
     const problem = issuer && issuerProblem(issuer)
     if (problem !== undefined) return yield* Result.fail(`${files.certificate.name}: ${nameOf(own)} ${problem}`)
     const chain = issuer?.path ?? given
@@ -136,8 +136,8 @@ export const nameOf = ({ subject }: X509Certificate): string =>
  * The reverse DNS names are omitted if a CA has name constraints, because one name outside those constraints would make
  * every client reject the certificate.
  */
-const hostsOf = ({ issuesFor = [], reverseNames }: PemFiles, path: Issuer["path"]): ReadonlyArray<string> =>
-  path.some(hasNameConstraints) ? issuesFor : [...new Set([...issuesFor, ...reverseNames])]
+const withReverseNames = (issuer: Issuer, { reverseNames }: PemFiles): Issuer =>
+  issuer.path.some(hasNameConstraints) ? issuer : { ...issuer, hosts: [...new Set([...issuer.hosts, ...reverseNames])] }
 
 const expiryText = ({ name }: PemFile, certificate: X509Certificate, nowMs: number): string => {
   const { validToDate } = certificate

@@ -60,8 +60,11 @@ export const readPemFiles = Effect.fnUntraced(function* (
     key: yield* readPem(place(`${within}key`, files.key)),
     ca: ca === undefined ? undefined : yield* readPem(place("ca", ca)),
     keyPassword: keyPassword === undefined ? undefined : yield* resolveText(place(`${within}keyPassword`, keyPassword)),
-    // Names in certificates have no trailing dot.
-    issuesFor: hosts && [...new Set([...advertised, ...hosts].map((host) => host.replace(/\.$/, "")))],
+    issuing: hosts && {
+      // Names in certificates have no trailing dot.
+      hosts: [...new Set([...advertised, ...hosts].map((host) => host.replace(/\.$/, "")))],
+      issue: (yield* Effect.promise(() => import("./certificate-authority.ts"))).issueCertificate
+    },
     reverseNames
   }
 })

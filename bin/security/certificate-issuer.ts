@@ -4,20 +4,25 @@
  * Each certificate has a new key, which is never stored. A certificate never outlives the CA's chain.
  */
 import { type KeyObject, type X509Certificate } from "node:crypto"
-import { oid } from "#core/security/der.ts"
 import { programLimits } from "../limits.ts"
-import { type Certificate, issueCertificate, SERVER_AUTH } from "./certificate-authority.ts"
+import type { Certificate, issueCertificate } from "./certificate-authority.ts"
 
 const SUBJECT = "meridian-agent"
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"]
 const RSA_BITS_MIN = 2_048
-const NAME_CONSTRAINTS = oid("2.5.29.30")
+/** The identifier 2.5.29.30 in DER. */
+const NAME_CONSTRAINTS = Buffer.from("0603551d1e", "hex")
+
+/** The identifiers of the extended key usages. */
+export const SERVER_AUTH = "1.3.6.1.5.5.7.3.1"
+export const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2"
 
 export interface Issuer {
   /** The issuing CA, followed by the CAs above it. */
   readonly path: readonly [X509Certificate, ...ReadonlyArray<X509Certificate>]
   readonly key: KeyObject
   readonly hosts: ReadonlyArray<string>
+  readonly issue: typeof issueCertificate
 }
 
 /**
@@ -71,8 +76,8 @@ export const allowsUsage = ({ keyUsage }: X509Certificate, usage: string): boole
 export const hasNameConstraints = ({ raw }: X509Certificate): boolean => raw.includes(NAME_CONSTRAINTS)
 
 /** The result includes the intermediate CAs, but not the root, which clients already have. */
-export const issueOwn = ({ path, key, hosts }: Issuer, nowMs: number): Certificate => {
-  const issued = issueCertificate(
+export const issueOwn = ({ path, key, hosts, issue }: Issuer, nowMs: number): Certificate => {
+  const issued = issue(
     {
       subject: SUBJECT,
       hosts,

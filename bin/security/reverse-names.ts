@@ -11,11 +11,11 @@
 import { NODATA, NOTFOUND, Resolver } from "node:dns/promises"
 import { isIP } from "node:net"
 import { Effect, type Scope } from "effect"
+import { canonicalIpv6 } from "#core/model/host.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { hostNameProblem } from "#regions/topology/security.ts"
 import { programLimits } from "../limits.ts"
-import { addressBytes } from "./certificate-authority.ts"
 
 /**
  * Returns the names of an address, or an empty list if it has none. If the lookup fails, the error is the resolver's
@@ -94,5 +94,8 @@ const namesInOtherRegions = (name: string, regions: ReadonlyArray<string>): Read
 /** The name of an address's PTR record: 2.1.0.10.in-addr.arpa for 10.0.1.2. */
 export const pointerNameOf = (address: string): string => {
   if (isIP(address) === 4) return `${address.split(".").toReversed().join(".")}.in-addr.arpa`
-  return `${addressBytes(address).toString("hex").split("").toReversed().join(".")}.ip6.arpa`
+  const [head = "", tail = ""] = canonicalIpv6(address)!
+    .split("::")
+    .map((groups) => groups.replace(/(\w+):?/g, (_, group: string) => group.padStart(4, "0")))
+  return `${(head + tail.padStart(32 - head.length, "0")).split("").toReversed().join(".")}.ip6.arpa`
 }

@@ -14,13 +14,18 @@ const IPV4_MAPPED = /^::ffff:([\da-f]{1,4}):([\da-f]{1,4})$/
  * is returned unchanged.
  */
 export const canonicalHost = (host: string): string => {
-  const written = host.includes(":") ? /^\[?([\da-f:.]+)(?:%[^\]]*)?\]?$/i.exec(host)?.[1] : undefined
-  const address = written && URL.parse(`http://[${written}]`)?.hostname.slice(1, -1)
+  const address = canonicalIpv6(host)
   if (address === undefined) return host
   const halves = IPV4_MAPPED.exec(address)
     ?.slice(1)
     .map((half) => Number.parseInt(half, 16))
   return halves?.flatMap((half) => [half >> 8, half & 0xff]).join(".") ?? address
+}
+
+/** Formats an IPv6 address in hexadecimal groups, as in RFC 5952. Returns undefined for any other text. */
+export const canonicalIpv6 = (host: string): string | undefined => {
+  const written = host.includes(":") ? /^\[?([\da-f:.]+)(?:%[^\]]*)?\]?$/i.exec(host)?.[1] : undefined
+  return written && URL.parse(`http://[${written}]`)?.hostname.slice(1, -1)
 }
 
 /** Returns the canonical host of an `address:port` string. */

@@ -79,6 +79,7 @@ export const recordCount = (bytes: Buffer, at: number): number => bytes.readInt3
 
 /** Returns the number of offsets that the batch covers. */
 export const offsetCount = (bytes: Buffer, at: number): number => lastOffsetDelta(bytes, at) + 1
+export const lastOffset = (bytes: Buffer, at: number): number => baseOffset(bytes, at) + lastOffsetDelta(bytes, at)
 /** Returns the offset after the batch. */
 export const nextOffset = (bytes: Buffer, at: number): number => baseOffset(bytes, at) + lastOffsetDelta(bytes, at) + 1
 

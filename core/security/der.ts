@@ -1,27 +1,13 @@
-/** DER (X.690), the encoding of certificates: elements and object identifiers [pure]. Tags have one byte. */
+/** Reads DER (X.690), the encoding of certificates: elements and object identifiers [pure]. Tags have one byte. */
 
 export const TAG = {
-  boolean: 0x01,
-  integer: 0x02,
-  bitString: 0x03,
-  octetString: 0x04,
-  null: 0x05,
-  oid: 0x06,
   utf8String: 0x0c,
   printableString: 0x13,
   t61String: 0x14,
   ia5String: 0x16,
-  utcTime: 0x17,
-  generalizedTime: 0x18,
   generalString: 0x1b,
   bmpString: 0x1e,
-  sequence: 0x30,
-  set: 0x31,
-  /**
-   * Base values for context-specific tags, to which the field's number is added. `implicit` is for a field that holds
-   * bytes, and `explicit` is for a field that holds elements.
-   */
-  implicit: 0x80,
+  /** The first context-specific tag of a field that holds elements. */
   explicit: 0xa0
 } as const
 
@@ -53,12 +39,6 @@ export const parseElements = (bytes: Buffer): ReadonlyArray<DerElement> => {
   return elements
 }
 
-export const element = (tag: number, ...parts: ReadonlyArray<Uint8Array>): Buffer => {
-  const content = Buffer.concat(parts)
-  const length = digitsOf(content.length, 256)
-  return Buffer.concat([Buffer.of(tag, ...(content.length < MORE ? [] : [MORE + length.length]), ...length), content])
-}
-
 /** Returns an OID in dotted form. */
 export const oidText = (content: Buffer): string => {
   const numbers: Array<bigint> = []
@@ -72,18 +52,4 @@ export const oidText = (content: Buffer): string => {
   const [both = 0n, ...rest] = numbers
   const first = both < 80n ? both / 40n : 2n
   return [first, both - 40n * first, ...rest].join(".")
-}
-
-export const oid = (text: string): Buffer => {
-  const [first = 0, second = 0, ...rest] = text.split(".").map(Number)
-  const bytes = [40 * first + second, ...rest].flatMap((number) =>
-    digitsOf(number, MORE).map((digit, index, all) => (index < all.length - 1 ? MORE + digit : digit))
-  )
-  return element(TAG.oid, Buffer.from(bytes))
-}
-
-const digitsOf = (number: number, base: number): ReadonlyArray<number> => {
-  const digits = [number % base]
-  for (let rest = Math.floor(number / base); rest > 0; rest = Math.floor(rest / base)) digits.unshift(rest % base)
-  return digits
 }

@@ -4,9 +4,10 @@
  */
 import { sign, X509Certificate } from "node:crypto"
 import { afterEach, assert, it, vi } from "@effect/vitest"
+import { AsnConvert, OctetString } from "@peculiar/asn1-schema"
+import * as x509 from "@peculiar/asn1-x509"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
-import { element, parseElements, oid, TAG } from "#core/security/der.ts"
 import { type AgentPlan } from "../../../../bin/agent/agent-plan.ts"
 import { type CertificateWatch, watchListenerCertificate } from "../../../../bin/security/certificate-watch.ts"
 import { pointerNameOf, type ReverseLookup } from "../../../../bin/security/reverse-names.ts"
@@ -36,17 +37,14 @@ const namesOf = (certificate: CertificateWatch): ReadonlyArray<string> =>
 
 /** Returns the same CA with a name constraint that permits only example.com. */
 const withNameConstraints = ({ cert, key }: Certificate): Certificate => {
-  const sequence = (...parts: ReadonlyArray<Buffer>) => element(TAG.sequence, ...parts)
-  const [signed, algorithm] = parseElements(parseElements(new X509Certificate(cert).raw)[0]!.content)
-  const fields = parseElements(signed!.content)
-  const permitted = sequence(element(TAG.explicit, sequence(element(TAG.implicit + 2, Buffer.from("example.com")))))
-  const extensions = sequence(
-    parseElements(fields.at(-1)!.content)[0]!.content,
-    sequence(oid("2.5.29.30"), element(TAG.octetString, permitted))
-  )
-  const body = sequence(...fields.slice(0, -1).map(({ whole }) => whole), element(TAG.explicit + 3, extensions))
-  const signature = element(TAG.bitString, Buffer.of(0), sign("sha256", body, key))
-  return { cert: new X509Certificate(sequence(body, algorithm!.whole, signature)).toString(), key }
+  const signed = AsnConvert.parse(new X509Certificate(cert).raw, x509.Certificate)
+  const permitted = new x509.GeneralSubtree({ base: new x509.GeneralName({ dNSName: "example.com" }) })
+  const constraints = new x509.NameConstraints({ permittedSubtrees: new x509.GeneralSubtrees([permitted]) })
+  const extnValue = new OctetString(AsnConvert.serialize(constraints))
+  signed.tbsCertificate.extensions!.push(new x509.Extension({ extnID: x509.id_ce_nameConstraints, extnValue }))
+  const signature = sign("sha256", Buffer.from(AsnConvert.serialize(signed.tbsCertificate)), key)
+  signed.signatureValue = new Uint8Array(signature).buffer
+  return { cert: new X509Certificate(Buffer.from(AsnConvert.serialize(signed))).toString(), key }
 }
 
 it.effect("the certificate has the address's EC2 name with the suffix of every region", () =>
