@@ -204,7 +204,7 @@ const isAborted = (batch: Buffer, aborted: Aborted): boolean => {
   if (ranges === undefined) return false
   // Look up the batch by its last offset, not its first. A mirror topic may start in the middle of a batch, and the
   // recorded start of a transaction is then after the batch's first offset.
-  const offset = batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0)
+  const offset = batchHeader.lastOffset(batch, 0)
   let low = 0
   for (let high = ranges.length; low < high;) {
     const middle = (low + high) >>> 1

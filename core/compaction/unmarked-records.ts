@@ -38,7 +38,7 @@ export class UnmarkedRecords {
   /** Adds a kept batch, or a marker even if it is removed. Batches must be added in offset order. */
   add(batch: Buffer): void {
     if (!batchHeader.isTransactional(batch, 0) || batchHeader.recordCount(batch, 0) === 0) return
-    const lastOffset = batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0)
+    const lastOffset = batchHeader.lastOffset(batch, 0)
     this.#lastOffsets.set(batchHeader.producerId(batch, 0), batchHeader.isControl(batch, 0) ? MARKED : lastOffset)
   }
 

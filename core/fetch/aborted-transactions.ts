@@ -55,7 +55,7 @@ const transactionalSpanOf = (batches: ReadonlyArray<Buffer>, offset: number): Of
   let endOffset = 0
   for (const chunk of batches) {
     batchHeader.walkBatches(chunk, (at) => {
-      const lastOffset = isTransactionalWithRecords(chunk, at) ? lastOffsetOf(chunk, at) : -1
+      const lastOffset = isTransactionalWithRecords(chunk, at) ? batchHeader.lastOffset(chunk, at) : -1
       if (lastOffset < offset) return
       fromOffset = Math.min(fromOffset, lastOffset)
       endOffset = lastOffset + 1
@@ -66,9 +66,6 @@ const transactionalSpanOf = (batches: ReadonlyArray<Buffer>, offset: number): Of
 
 const isTransactionalWithRecords = (chunk: Buffer, at: number): boolean =>
   batchHeader.isTransactional(chunk, at) && batchHeader.recordCount(chunk, at) > 0
-
-const lastOffsetOf = (chunk: Buffer, at: number): number =>
-  batchHeader.baseOffset(chunk, at) + batchHeader.lastOffsetDelta(chunk, at)
 
 /** Adds the aborted transactions to a read_committed read. A partition whose pages are unreadable gets no records. */
 export const withAborted = (pages: IndexPages["Service"], read: FetchRead): Effect.Effect<FetchRead> => {
@@ -130,7 +127,7 @@ export const listAborted = (
     for (let at = 0; at < chunk.length; at += batchHeader.batchBytes(chunk, at)) {
       if (!isTransactionalWithRecords(chunk, at)) continue
       const producerId = batchHeader.producerId(chunk, at)
-      const offset = lastOffsetOf(chunk, at)
+      const offset = batchHeader.lastOffset(chunk, at)
       let current = dropping.get(producerId)
       if (current !== undefined && offset > current.lastOffset) {
         const nextOffset = batchHeader.baseOffset(chunk, at)

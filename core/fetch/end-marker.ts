@@ -18,6 +18,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { buildMarkerRecord } from "#core/records/transaction-marker.ts"
 
 /** Whether a response that ends at `nextOffset` may need the marker. A mirror topic is served exactly as it was copied. */
 export const endsCompacted = (
@@ -42,13 +43,13 @@ export const withEndMarker = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<Buff
   let lastAt = 0
   batchHeader.walkBatches(chunk, (at) => void (lastAt = at))
   const batch = chunk.subarray(lastAt)
-  const lastOffset = batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0)
+  const lastOffset = batchHeader.lastOffset(batch, 0)
   if (hasRecordAt(batch, lastOffset)) return chunks
   const marker = buildBatch({
     baseOffset: lastOffset,
     leaderEpoch: LOG_EPOCH,
     isControl: true,
-    records: [COMMIT_RECORD]
+    records: [buildMarkerRecord("committed")]
   })
   const rest = batchHeader.recordCount(batch, 0) === 0 ? [] : [withoutLastOffset(batch)]
   return [...chunks.slice(0, -1), chunk.subarray(0, lastAt), ...rest, marker].filter(({ length }) => length > 0)
@@ -61,9 +62,6 @@ export const withEndMarker = (chunks: ReadonlyArray<Buffer>): ReadonlyArray<Buff
 export const isPlaceholder = (batches: Buffer, at: number): boolean =>
   batchHeader.producerId(batches, at) < 0 &&
   (batchHeader.recordCount(batches, at) === 0 || batchHeader.isControl(batches, at))
-
-/** The key is version 0 and type 1 (commit). The value is version 0 and coordinator epoch 0. */
-const COMMIT_RECORD = { key: Buffer.from([0, 0, 0, 1]), value: Buffer.alloc(6) }
 
 const hasRecordAt = (batch: Buffer, offset: number): boolean => {
   const count = batchHeader.recordCount(batch, 0)

@@ -27,14 +27,14 @@ export interface NewMarker {
   readonly baseOffset?: number
 }
 
-/**
- * Builds a marker. Its coordinator epoch is 0, because the log fences a deposed sequencer before it writes anything.
- */
-export const buildMarker = ({ outcome, ...header }: NewMarker): Buffer => {
+export const buildMarker = ({ outcome, ...header }: NewMarker): Buffer =>
+  buildBatch({ ...header, records: [buildMarkerRecord(outcome)], isTransactional: true, isControl: true })
+
+/** The coordinator epoch is 0, because the log fences a deposed sequencer before it writes anything. */
+export const buildMarkerRecord = (outcome: Outcome): { readonly key: Buffer; readonly value: Buffer } => {
   const key = Buffer.alloc(KEY_BYTES)
   key.writeInt16BE(OUTCOMES.indexOf(outcome), 2)
-  const records = [{ key, value: Buffer.alloc(VALUE_BYTES) }]
-  return buildBatch({ ...header, records, isTransactional: true, isControl: true })
+  return { key, value: Buffer.alloc(VALUE_BYTES) }
 }
 
 /**

@@ -155,7 +155,7 @@ export const withoutTransactions = (run: RunRef, batches: Buffer): ReadonlyArray
   batchHeader.walkBatches(batches, (at, length) => {
     const isTransactional = batchHeader.isTransactional(batches, at)
     if (isTransactional && at > rest.fromByte) parts.push({ ...rest, nextOffset, toByte: at })
-    nextOffset = batchHeader.baseOffset(batches, at) + batchHeader.lastOffsetDelta(batches, at) + 1
+    nextOffset = batchHeader.nextOffset(batches, at)
     if (isTransactional) rest = { ...rest, baseOffset: nextOffset, fromByte: at + length }
   })
   return rest.fromByte < batches.length ? [...parts, rest] : parts

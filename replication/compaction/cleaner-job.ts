@@ -12,7 +12,7 @@ import { UnmarkedRecords, type UnmarkedState } from "#core/compaction/unmarked-r
 import { isShared } from "#core/model/memory/buffer-pool.ts"
 import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import type { StatefulJob } from "#core/model/job.ts"
-import { baseOffset, lastOffsetDelta, walkBatches } from "#core/records/batch-header.ts"
+import { lastOffset, walkBatches } from "#core/records/batch-header.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { type BatchSummary, summarizeBatches } from "../rewrite/batch-summary.ts"
 
@@ -59,7 +59,7 @@ export class PassCleaner {
     const { fromOffset, aborted } = this.#mapping!
     // A merge may have created a run that starts below `fromOffset`. The transactions that were aborted there are not
     // known, so those batches must not be added again.
-    const isNew = (batch: Buffer): boolean => baseOffset(batch, 0) + lastOffsetDelta(batch, 0) >= fromOffset
+    const isNew = (batch: Buffer): boolean => lastOffset(batch, 0) >= fromOffset
     const readBytes = visitSlice(batches, (batch) => (isNew(batch) ? this.#mapper.add(batch, aborted) : 0))
     const { endOffset, hasTombstones, hasMarkers, keys } = this.#mapper
     return { readBytes, mapped: { endOffset, hasTombstones, hasMarkers, keyCount: keys.keyCount } }

@@ -48,7 +48,7 @@ export class AbortScan {
 
   add(batches: Buffer): void {
     batchHeader.walkBatches(batches, (at) => {
-      const offset = batchHeader.baseOffset(batches, at) + batchHeader.lastOffsetDelta(batches, at)
+      const offset = batchHeader.lastOffset(batches, at)
       if (offset < this.#range.baseOffset || offset >= this.#range.nextOffset) return
       this.#passGaps(offset)
       if (!batchHeader.isTransactional(batches, at) || batchHeader.recordCount(batches, at) === 0) return

@@ -129,7 +129,7 @@ export const copiedRunFrom = (segment: Buffer, run: RunSummary, expectedOffset: 
   const all = bytesOfRun(segment, run)
   let skipped = 0
   batchHeader.walkBatches(all, (at, length) => {
-    if (batchHeader.baseOffset(all, at) + batchHeader.lastOffsetDelta(all, at) < expectedOffset) skipped = at + length
+    if (batchHeader.lastOffset(all, at) < expectedOffset) skipped = at + length
   })
   const rest = all.subarray(skipped)
   const { summary, copied } = buildCopy({ topicId, partition, expectedOffset }, rest).batch

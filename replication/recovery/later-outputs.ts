@@ -67,7 +67,7 @@ export const locateRuns = Effect.fnUntraced(function* (
 
 const locateByHeader = (header: Buffer, address: SegmentAddress, entry: SegmentRun): ReadonlyArray<LocatedRun> => {
   if (batchHeader.magic(header, 0) !== batchHeader.MAGIC_V2) return []
-  const lastOffset = batchHeader.baseOffset(header, 0) + batchHeader.lastOffsetDelta(header, 0)
+  const lastOffset = batchHeader.lastOffset(header, 0)
   const { offsetCount } = entry
   return [{ address, entry, baseOffset: lastOffset + 1 - offsetCount, nextOffset: lastOffset + offsetCount }]
 }

@@ -15,7 +15,7 @@ export const committedBatches = (batches: Buffer, aborts: ReadonlyArray<ListedAb
   const aborting = new Set<number>()
   const kept: Array<Buffer> = []
   batchHeader.walkBatches(batches, (at) => {
-    const lastOffset = batchHeader.baseOffset(batches, at) + batchHeader.lastOffsetDelta(batches, at)
+    const lastOffset = batchHeader.lastOffset(batches, at)
     while ((upcoming.at(-1)?.firstOffset ?? Infinity) <= lastOffset) aborting.add(upcoming.pop()!.producerId)
     const producerId = batchHeader.producerId(batches, at)
     if (batchHeader.isControl(batches, at)) aborting.delete(producerId)

@@ -18,8 +18,6 @@ import { FORWARDED_TERMS, forwardedTermOf } from "../source/source-producer-ids.
 import { isRetriedHere } from "./switched-producers.ts"
 import { acceptedOffsetOf } from "./write-rules.ts"
 
-const lastOffsetOf = (batches: Buffer, at: number): number => batchHeader.nextOffset(batches, at) - 1
-
 /** Returns the offsets of the stale writes among the batches that the mirror copies in `term`. */
 export const findStaleWrites = (
   issuer: Issuer,
@@ -45,7 +43,9 @@ export const replaceStaleWrites = (batches: Buffer, stale: ReadonlyArray<OffsetR
   const [parts, offsets] = [new Array<Buffer>(), new Set(stale.map(({ offset }) => offset))]
   batchHeader.walkBatches(batches, (at, length) => {
     const isStale = offsets.has(batchHeader.baseOffset(batches, at))
-    parts.push(isStale ? buildEmptyBatch({ baseOffset: lastOffsetOf(batches, at) }) : batches.subarray(at, at + length))
+    parts.push(
+      isStale ? buildEmptyBatch({ baseOffset: batchHeader.lastOffset(batches, at) }) : batches.subarray(at, at + length)
+    )
   })
   return Buffer.concat(parts)
 }
@@ -58,14 +58,14 @@ export const separateStaleWrites = (
 ): { readonly copied: Buffer; readonly stale: Buffer } => {
   const emptyOffsets = new Set<number | undefined>()
   batchHeader.walkBatches(here, (at) => {
-    const offset = lastOffsetOf(here, at)
+    const offset = batchHeader.lastOffset(here, at)
     if (batchHeader.recordCount(here, at) === 0 && mayBeReplaced(offset)) emptyOffsets.add(offset)
   })
   if (emptyOffsets.size === 0) return { copied: batches, stale: Buffer.alloc(0) }
   const [copied, stale] = [new Array<Buffer>(), new Array<Buffer>()]
   batchHeader.walkBatches(batches, (at, length) => {
     const mayBeStale = batchHeader.recordCount(batches, at) > 0 && batchHeader.producerId(batches, at) >= 0
-    const list = mayBeStale && emptyOffsets.has(localOffsetOf(lastOffsetOf(batches, at))) ? stale : copied
+    const list = mayBeStale && emptyOffsets.has(localOffsetOf(batchHeader.lastOffset(batches, at))) ? stale : copied
     list.push(batches.subarray(at, at + length))
   })
   return { copied: Buffer.concat(copied), stale: Buffer.concat(stale) }

@@ -97,7 +97,7 @@ const catchUp = Effect.fnUntraced(function* (agent: Agent, partitions: number, b
       read += records.length
       offsets.delete(partitionIndex)
       batchHeader.walkBatches(records, (at) => {
-        offsets.set(partitionIndex, batchHeader.baseOffset(records, at) + batchHeader.lastOffsetDelta(records, at) + 1)
+        offsets.set(partitionIndex, batchHeader.nextOffset(records, at))
       })
     }
   }

@@ -99,7 +99,7 @@ export class KeyedLog {
         }
         offsets.push(nextOffset++)
       }
-      skipTo(batchHeader.baseOffset(records, at) + batchHeader.lastOffsetDelta(records, at) + 1)
+      skipTo(batchHeader.nextOffset(records, at))
     })
     return { offsets, nextOffset }
   }

@@ -471,7 +471,7 @@ const scan = Effect.fnUntraced(function* (
     if (spans.isUsed) checkCommittedRead({ name, logStartOffset: partition.logStartOffset, spans }, offset, answer)
     const bytes = answer.records ?? Buffer.alloc(0)
     batchHeader.walkBatches(bytes, (at) => {
-      offset = batchHeader.baseOffset(bytes, at) + batchHeader.lastOffsetDelta(bytes, at) + 1
+      offset = batchHeader.nextOffset(bytes, at)
       if (batchHeader.isControl(bytes, at)) return
       for (cursor.open(bytes, at); cursor.next();) records.set(cursor.offset, contentAt(cursor, isKeyed(topic.name)))
     })

@@ -59,7 +59,7 @@ export class PartitionTruth {
    * Checks an empty batch, which lets a reader skip the offsets from `offset` to its own. Returns the offset after it.
    */
   checkGap(bytes: Buffer, at: number, offset: number): number {
-    const nextOffset = batchHeader.baseOffset(bytes, at) + batchHeader.lastOffsetDelta(bytes, at) + 1
+    const nextOffset = batchHeader.nextOffset(bytes, at)
     for (let skipped = offset; skipped < nextOffset; skipped++) {
       if (this.lostOffsets.has(skipped) || skipped < this.logStartOffset) continue
       throw new CheckFailed("given-up", "a reader skips an offset that is not given up", {

@@ -149,7 +149,7 @@ export const read = Effect.fnUntraced(function* (user: SwarmUser, place: Place, 
   })
   let nextOffset = fetchOffset
   batchHeader.walkBatches(bytes, (at) => {
-    nextOffset = batchHeader.baseOffset(bytes, at) + batchHeader.lastOffsetDelta(bytes, at) + 1
+    nextOffset = batchHeader.nextOffset(bytes, at)
   })
   user.swarm.model.fetched(place, contents)
   return { contents, nextOffset }

@@ -32,7 +32,7 @@ export const walkFetched = (
   const abortedProducers = new Set<number>()
   batchHeader.walkBatches(records, (at) => {
     const producerId = batchHeader.producerId(records, at)
-    const lastOffset = batchHeader.baseOffset(records, at) + batchHeader.lastOffsetDelta(records, at)
+    const lastOffset = batchHeader.lastOffset(records, at)
     while (pending.length > 0 && pending[0]!.firstOffset <= lastOffset)
       abortedProducers.add(pending.shift()!.producerId)
     if (batchHeader.isControl(records, at)) {

@@ -130,7 +130,7 @@ export class FakeCluster {
   /** Stores a batch as it is, at its own offsets and without checking its producer fields. */
   put(log: Log, batch: Buffer): void {
     log.batches.push(batch)
-    log.nextOffset = batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) + 1
+    log.nextOffset = batchHeader.nextOffset(batch, 0)
   }
 
   metadataAt(port: number, names: ReadonlyArray<string>): ResponseInput<typeof Metadata> {
@@ -181,9 +181,7 @@ export class FakeCluster {
   }
 
   from(partition: number, offset: number, log = this.logs[partition]!): Buffer {
-    const batches = log.batches.filter(
-      (batch) => batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) >= offset
-    )
+    const batches = log.batches.filter((batch) => batchHeader.lastOffset(batch, 0) >= offset)
     return Buffer.concat(this.isAnswerSmall ? batches.slice(0, 1) : batches)
   }
 }

@@ -47,7 +47,7 @@ class Source {
 
   get endOffset(): number {
     const last = this.batches.at(-1)
-    return last === undefined ? 0 : batchHeader.baseOffset(last, 0) + batchHeader.lastOffsetDelta(last, 0) + 1
+    return last === undefined ? 0 : batchHeader.nextOffset(last, 0)
   }
 
   readonly #view = {
@@ -104,8 +104,7 @@ class Source {
     },
     Fetch: ({ topics }) => {
       const { fetchOffset } = topics[0].partitions[0]
-      const isAhead = (batch: Buffer) =>
-        batchHeader.baseOffset(batch, 0) + batchHeader.lastOffsetDelta(batch, 0) >= fetchOffset
+      const isAhead = (batch: Buffer) => batchHeader.lastOffset(batch, 0) >= fetchOffset
       const records = fetchOffset < this.logStartOffset ? null : Buffer.concat(this.batches.filter(isAhead))
       const ends = { highWatermark: this.endOffset, lastStableOffset: this.endOffset }
       return { responses: [{ topic: "orders", partitions: [{ partitionIndex: 0, errorCode: 0, records, ...ends }] }] }
