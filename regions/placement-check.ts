@@ -1,6 +1,5 @@
 /** Determines which placements a topology can provide (core/model/topic-placement.ts) [pure]. */
-import { type PlacementCheck } from "#core/agent/topics/placement-check.ts"
-import { QUORUM_SET } from "#core/model/topic-placement.ts"
+import { type PlacementCheck, QUORUM_SET } from "#core/model/topic-placement.ts"
 import { localPlacementProblem } from "./local-sets.ts"
 import { type BucketSets, type Topology } from "./topology/topology.ts"
 

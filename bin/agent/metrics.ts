@@ -13,7 +13,7 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { SequencerView } from "#core/log/sequenced-log.ts"
 import { agentGroupOf, isProduction } from "#core/model/agent-profile.ts"
-import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type Mirrors } from "#replication/mirror/mirrors.ts"
 import { type MoveProgress, MoveStatus } from "#replication/tiering/tiering.ts"
@@ -29,6 +29,7 @@ import { type InstrumentedMetadata } from "./instrumented-metadata.ts"
 import { observeMirrors } from "#replication/mirror/status/metrics.ts"
 import { observeSnapshots } from "#replication/snapshots/snapshot-metrics.ts"
 import { observeTransactions } from "#replication/status/sections/transactions/metrics.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 interface AgentParts {
   readonly listener: string

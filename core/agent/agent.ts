@@ -54,9 +54,9 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type InlineCheck } from "#core/produce/inline-route.ts"
 import { type AgentServices } from "./handler.ts"
-import { type PlacementCheck } from "./topics/placement-check.ts"
 import { SegmentStore } from "#core/ports/segment-store.ts"
 import { DatabaseOutage } from "#core/ports/database-outage.ts"
+import { type PlacementCheck } from "#core/model/topic-placement.ts"
 
 interface AgentOptions {
   readonly host: string

@@ -33,9 +33,9 @@ import { type AccessRule, type RequiredPermission } from "./security/access-rule
 import { type NameGuard } from "./topics/name-guard.ts"
 import { type Access, FULL_ACCESS } from "#core/authorization/access.ts"
 import { type InlineCheck } from "#core/produce/inline-route.ts"
-import { type PlacementCheck } from "./topics/placement-check.ts"
 import { type AgentGroup } from "#core/model/agent-group.ts"
 import { ReadOnlyAccess, withReadOnlyCause } from "./security/read-only.ts"
+import { type PlacementCheck } from "#core/model/topic-placement.ts"
 
 /** The services of an agent that handlers use. */
 export interface AgentServices {

@@ -7,8 +7,9 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { type Metrics } from "#core/telemetry/metrics.ts"
 import { agentLimits } from "./limits.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 interface TopicCounts {
   produceRecords: number

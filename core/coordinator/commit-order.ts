@@ -15,9 +15,17 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { seedOf } from "#core/model/rendezvous.ts"
-import { type RequestOrigin } from "./group-api.ts"
 import { coordinatorLimits } from "./limits.ts"
 import { type OffsetToCommit, partitionKeyOf } from "#core/log/format/partition.ts"
+
+/** The place of a request among the requests of its client. */
+export interface RequestOrigin {
+  /** Identifies the client's connection in the whole cluster. It is empty if the origin is unknown. */
+  readonly connectionId: string
+  readonly requestNumber: number
+  /** The log had reached this seq before the client sent the request (core/server/connection-history.ts). */
+  readonly sentAfterSeq: number
+}
 
 export interface OrderedCommit {
   readonly groupId: string

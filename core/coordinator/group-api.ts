@@ -7,15 +7,7 @@ import { type Effect } from "effect"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type ActingCoordinator } from "./acting-coordinator.ts"
 import { type ConsumerGroupSettings } from "#core/groups/consumer/consumer-types.ts"
-
-/** The place of a request among the requests of its client (commit-order.ts). */
-export interface RequestOrigin {
-  /** Identifies the client's connection in the whole cluster. It is empty if the origin is unknown. */
-  readonly connectionId: string
-  readonly requestNumber: number
-  /** The log had reached this seq before the client sent the request (core/server/connection-history.ts). */
-  readonly sentAfterSeq: number
-}
+import { type RequestOrigin } from "./commit-order.ts"
 
 export const UNKNOWN_ORIGIN: RequestOrigin = { connectionId: "", requestNumber: 0, sentAfterSeq: 0 }
 

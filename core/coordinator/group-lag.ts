@@ -7,8 +7,8 @@
  * groups share the last observation. So summing a group's observations always gives its total lag.
  */
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
-import { type Observation } from "#core/telemetry/metrics.ts"
 import { truncate } from "#core/model/text/user-text.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 const OTHER_GROUPS = "(other)"
 

@@ -78,3 +78,6 @@ export const isInline = (topicConfigs: Configs): boolean =>
   isInlineValue(topicConfigs.get(INLINE_CONFIG)) && pinnedRegionOf(topicConfigs) === undefined
 
 export const bucketSetOfTopic = (topicConfigs: Configs): string => bucketSetOf(placementOf(topicConfigs))
+
+/** Returns the reason why the topology cannot provide a placement, with the fix, or undefined if it can. */
+export type PlacementCheck = (placement: TopicPlacement) => string | undefined

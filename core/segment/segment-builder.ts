@@ -17,8 +17,8 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { AssertionFailed, assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
-// oxlint-disable-next-line no-restricted-imports -- types only: plain data that the commit log's contract defines
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader, encodeSegmentTail } from "./segment-format.ts"
+// oxlint-disable-next-line no-restricted-imports -- types only: plain data that the commit log's contract defines
 import {
   type BatchSummary,
   type CopiedRun,

@@ -2,7 +2,6 @@
  * Extracts from a segment the data that the log needs to commit it [pure], so that a segment whose entry was lost can
  * be committed again.
  */
-// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
 import { limits } from "#core/model/limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -11,7 +10,9 @@ import { RecordError } from "#core/records/record-error.ts"
 import { blockOffsetsOf } from "./segment-builder.ts"
 import { checkSegmentHeader, decodeFooter, SegmentFormatError, type SegmentRun } from "./segment-format.ts"
 import { inspectSegment } from "./segment-inspect.ts"
+// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
+// oxlint-disable-next-line no-restricted-imports -- type only: plain data that the commit command defines
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
 
 export type SegmentSummary = Pick<CommitSegment, "segmentBytes" | "blockOffsets" | "runs">

@@ -10,19 +10,20 @@
  *
  * This file must not import the SDK or an exporter. The agent provides the MeterProvider.
  */
-import type { Attributes, Histogram, MeterProvider, Observable, ObservableCallback } from "@opentelemetry/api"
+import { type Histogram, type MeterProvider, type Observable, type ObservableCallback } from "@opentelemetry/api"
 import { Context, Effect, Layer, type Scope } from "effect"
 import { truncate } from "#core/model/text/user-text.ts"
 import { BUCKET_METRICS } from "./metrics/buckets.ts"
 import { DATABASE_METRICS } from "./metrics/database.ts"
 import { GROUP_OBSERVED } from "./metrics/groups.ts"
 import {
-  type HistogramSpec,
-  type MetricSpec,
-  type ObservedSpec,
-  histogram,
   counter,
   gauge,
+  histogram,
+  type HistogramSpec,
+  type MetricSpec,
+  type Observation,
+  type ObservedSpec,
   shownAs,
   spec
 } from "./metrics/metric-spec.ts"
@@ -348,11 +349,6 @@ export const HISTOGRAMS = {
 export type Counters = { -readonly [Name in keyof typeof COUNTERS]: number }
 export type Histograms = { readonly [Name in keyof typeof HISTOGRAMS]: (value: number) => void }
 export type ObservedName = keyof typeof OBSERVED
-
-export interface Observation {
-  readonly value: number
-  readonly attributes?: Attributes
-}
 
 export const makeCounters = (): Counters =>
   Object.fromEntries(Object.keys(COUNTERS).map((name) => [name, 0])) as Counters

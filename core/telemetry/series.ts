@@ -3,8 +3,7 @@
  * series vanish. An OpenTelemetry instrument would keep the last value of each series forever, and supports at most
  * 2,000 series.
  */
-import { type ObservedSpec } from "./metrics/metric-spec.ts"
-import { type Observation } from "./metrics.ts"
+import { type Observation, type ObservedSpec } from "./metrics/metric-spec.ts"
 
 export interface SeriesRead {
   readonly spec: ObservedSpec

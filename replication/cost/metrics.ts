@@ -4,7 +4,7 @@
  */
 import { Effect, type Scope } from "effect"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type TopologyBucket } from "#regions/topology/topology.ts"
 import { type OpenedBucket } from "#replication/buckets/ownership.ts"
@@ -13,6 +13,7 @@ import { type BucketCounters } from "#replication/quorum/bucket-state.ts"
 import { CostRate } from "./cost-rate.ts"
 import { LIST_PRICES, priceKindOf } from "./prices.ts"
 import { costLimits } from "./limits.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 const REQUEST_KINDS = COST_KINDS.filter((kind) => kind !== "storage")
 

@@ -1,6 +1,5 @@
 /** The services of an agent that mirrors use. */
 import { type Clock } from "effect"
-import { type PlacementCheck } from "#core/agent/topics/placement-check.ts"
 import { type Cluster } from "#core/client/cluster.ts"
 import { type GroupCoordinator } from "#core/coordinator/group-coordinator.ts"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
@@ -11,6 +10,7 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { type PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type CopyBuffer } from "./copy/copy-buffer.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
+import { type PlacementCheck } from "#core/model/topic-placement.ts"
 
 export interface MirrorServices {
   readonly log: CommitLog["Service"]

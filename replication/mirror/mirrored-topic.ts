@@ -6,6 +6,8 @@ import { agentsForRole } from "#core/model/agent-profile.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
+import { firstItemsText } from "#core/model/text/formatting.ts"
+import { mirrorLimits } from "./limits.ts"
 
 type Topic = Pick<TopicState, "configs">
 
@@ -61,3 +63,9 @@ export const goneText = (mirror: string, topic: string): string =>
 
 const choicesText = (mirror: string, topic: string): string =>
   `discard the mirror topic with \`meridian mirror restart ${mirror} --topic ${topic}\`, or keep it with \`meridian mirror promote ${mirror} --without-source --topic ${topic}\``
+
+export const namesText = (names: ReadonlyArray<string>, total: number = names.length): string =>
+  firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), total)
+
+export const COPY_ADVICE =
+  "if you need those records, copy them with another mirror before you retire the source, and give that mirror topics.rename and the topic's meridian.placement under `settings`"

@@ -6,7 +6,6 @@
  * Mirrors have their own segment buffer, because they write a lot of data and producers must not wait behind them.
  */
 import { Clock, Context, Effect, Fiber, Layer, type Scope } from "effect"
-import { type PlacementCheck } from "#core/agent/topics/placement-check.ts"
 import { type BrokerCheck } from "#core/client/cluster.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
 import { type Settings } from "#core/config/settings.ts"
@@ -38,6 +37,7 @@ import { mirrorsOf, sourceClusterIdOf, topicsOfMirror } from "./mirrors-in-log.t
 import { endExpiredHolds } from "./promotion/promotion.ts"
 import { makeFeeder } from "./reverse/feeder.ts"
 import { brokersOfSource } from "./source/source-identity.ts"
+import { type PlacementCheck } from "#core/model/topic-placement.ts"
 
 export class Mirrors extends Context.Service<
   Mirrors,

@@ -44,20 +44,8 @@ import { type ExpectedSegment } from "../scrub/scrub-plan.ts"
 import { tieringLimits } from "./limits.ts"
 import { StuckSegments } from "./stuck-segments.ts"
 import { type MovingSet, emptiedName, movedName } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering.ts"
 import { findReferenced } from "./verify-copies.ts"
-
-/** The segments that may be referenced, according to one log state. */
-export interface ReferencedSegments {
-  /**
-   * A segment that was created at or before this time is either committed in this log state or can never be committed.
-   */
-  readonly throughMs: number
-  /**
-   * The segments that runs in memory refer to. Any later read of the segment lists finds all other referenced segments.
-   */
-  readonly segments: Iterable<ListedSegment & { readonly bucketSet: string }>
-}
+import { type Tiering } from "./tiering-parts.ts"
 
 export class Copier {
   readonly engine: CopyEngine

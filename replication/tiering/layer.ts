@@ -7,8 +7,8 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { inBackground } from "#core/ports/workers.ts"
 import { topologyAgreement } from "#regions/status/other-topologies.ts"
-import { type ReferencedSegments } from "./copier.ts"
-import { make, type MoveOptions, MoveStatus } from "./tiering.ts"
+import { make, MoveStatus } from "./tiering.ts"
+import { type MoveOptions, type ReferencedSegments } from "./tiering-parts.ts"
 
 export const layer = (
   options: Omit<MoveOptions, "referenced" | "isAbandoned" | "nowMs" | "isTopologyShared"> & {

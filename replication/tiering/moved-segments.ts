@@ -12,7 +12,7 @@ import { incarnationName } from "../buckets/incarnation.ts"
 import { readProgress } from "../copies/progress.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { emptiedName, movedName } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering.ts"
+import { type Tiering } from "./tiering-parts.ts"
 
 export interface MovedSegments {
   /**

@@ -33,8 +33,8 @@ import { logOnce } from "../copies/copy-engine.ts"
 import { noteProgress, readProgress } from "../copies/progress.ts"
 import { tieringLimits } from "./limits.ts"
 import { HOUR_MS, type MovingSet, emptiedName, hoursOf, leavesBefore, movedName, oldKeysOf } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering.ts"
 import { listResidentSegments, filterUndamaged, verifyLeftovers, verifyTimeRange } from "./verify-copies.ts"
+import { type Tiering } from "./tiering-parts.ts"
 
 export interface SourceCleaner {
   readonly set: MovingSet

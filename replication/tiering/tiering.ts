@@ -16,36 +16,17 @@ import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type SegmentAddress } from "#core/ports/segment-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { type IncarnationOf } from "../buckets/incarnation.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
-import { type CopyCounters, type CopyEngine, makeCopyEngine } from "../copies/copy-engine.ts"
+import { type CopyCounters, makeCopyEngine } from "../copies/copy-engine.ts"
 import { type Stay, bucketsOf } from "../quorum/expected-buckets.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
-import { type CopyPlace } from "../copies/copy-sources.ts"
-import { Copier, type ReferencedSegments, copyClosed } from "./copier.ts"
+import { Copier, copyClosed } from "./copier.ts"
 import { tieringLimits } from "./limits.ts"
 import { type MovedSegments, checkMovedSegments } from "./moved-segments.ts"
 import { type SourceCleaner, cleanSource } from "./source-cleaner.ts"
 import { type MovingSet, movingSets, tieringAgentsOf } from "./tiering-plan.ts"
-
-export interface MoveOptions extends CopyPlace {
-  readonly shard: number
-  readonly incarnationOf: IncarnationOf
-  /** The timeout of small reads. */
-  readonly getTimeoutMs: number
-  /** Reads the referenced segments from this agent's log state. */
-  readonly referenced: Effect.Effect<ReferencedSegments>
-  /** Returns whether an operator has given the segment up. Tiering does not wait for such a segment. */
-  readonly isAbandoned: (address: SegmentAddress) => boolean
-  /** Returns the log's time. */
-  readonly nowMs: () => number
-  /**
-   * Returns whether all live agents have this agent's topology. An agent with a different `movesTo` might not find a
-   * moved segment.
-   */
-  readonly isTopologyShared: Effect.Effect<boolean>
-}
+import { type MoveOptions, type Tiering } from "./tiering-parts.ts"
 
 /** The progress for one set and one of its targets, as far as this agent knows it. */
 export interface MoveProgress {
@@ -80,14 +61,6 @@ export class MoveStatus extends Context.Service<
     readonly problems: () => ReadonlyArray<string>
   }
 >()("meridian/replication/tiering/MoveStatus") {}
-
-/** The state that copiers and source cleaners share. */
-export interface Tiering extends MoveOptions {
-  readonly engine: CopyEngine
-  readonly removed: Record<string, number>
-  /** Returns whether this agent owns the given task of the set. */
-  readonly isMine: (set: MovingSet, task: string) => boolean
-}
 
 /** Starts tiering, which runs until the scope closes. */
 export const make = Effect.fnUntraced(function* (

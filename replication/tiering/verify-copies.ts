@@ -32,7 +32,7 @@ import { isNewestLog } from "../scrub/restore-guard.ts"
 import { type ExpectedSegment, ObjectMerge, expectedSegments } from "../scrub/scrub-plan.ts"
 import { tieringLimits } from "./limits.ts"
 import { type MovingSet, type OldKeys } from "./tiering-plan.ts"
-import { type Tiering } from "./tiering.ts"
+import { type Tiering } from "./tiering-parts.ts"
 
 /** Returns the set's segments that runs in memory refer to. */
 export const listResidentSegments = (

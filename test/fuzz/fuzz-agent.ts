@@ -16,19 +16,13 @@ import { uuidFromRandom } from "#core/model/uuid.ts"
 import { Entropy } from "#core/ports/entropy.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Network } from "#core/ports/network.ts"
-import {
-  type Counters,
-  HISTOGRAMS,
-  type Histograms,
-  makeCounters,
-  Metrics,
-  type Observation
-} from "#core/telemetry/metrics.ts"
+import { type Counters, HISTOGRAMS, type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
 import { onLog } from "../support/log-collector.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { ROLES } from "#core/model/agent-profile.ts"
 import { dataPlaneLayer } from "../../bin/agent/composition.ts"
 import { NO_REPAIR, surroundingsOf } from "../support/agent-parts.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 export interface FuzzTopic {
   readonly name: string

@@ -33,12 +33,13 @@ import { decodeCorrelationId, decodeRequestBody, decodeRequestHeader, encodeRequ
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { isServed, makeRegistry } from "#core/protocol/registry.ts"
 import { type Api, type RequestOf } from "#core/protocol/schema.ts"
-import { type Histograms, makeCounters, Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { type Histograms, makeCounters, Metrics } from "#core/telemetry/metrics.ts"
 import { onLog } from "../support/log-collector.ts"
 import { scaled, testSeed } from "../support/random-runs.ts"
 import { FuzzPeer } from "./fuzz-peer.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
 import { mutate } from "./mutation.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 const FRAMES = scaled(6_000)
 const CONNECTIONS_AT_ONCE = 48

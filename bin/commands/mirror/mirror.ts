@@ -12,14 +12,7 @@ import { mirrorTimeoutMs } from "#replication/mirror/command-timeout.ts"
 import { type MirrorResponses } from "#replication/mirror/commands.ts"
 import { isMirrorDocument, parseMirrorDocument } from "#replication/mirror/document/mirror-document.ts"
 import { type SendMirrorCommand } from "#replication/mirror/verify/partition-check.ts"
-import {
-  abandonedCopyLines,
-  feedLossesOf,
-  lossesOf,
-  nameConflictLines,
-  namesText,
-  problemsOf
-} from "#replication/mirror/status/problems.ts"
+import { abandonedCopyLines, feedLossesOf, lossesOf, problemsOf } from "#replication/mirror/status/problems.ts"
 import { EXCLUDING, isSelected } from "#replication/mirror/document/topic-patterns.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
@@ -29,6 +22,8 @@ import { linesText, listed, print, quietly } from "../shared/output.ts"
 import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
 import { type Detail, previewText, summaryText } from "./text.ts"
+import { namesText } from "#replication/mirror/mirrored-topic.ts"
+import { nameConflictLines } from "#replication/mirror/ownership/local-topics.ts"
 
 export type MirrorFlags = ClusterFlags & { readonly name: string }
 

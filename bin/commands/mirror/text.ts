@@ -7,8 +7,8 @@ import { type MirrorSummary } from "#replication/mirror/commands.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
 import { type GroupSync } from "#replication/mirror/status/mirror-report.ts"
 import { type OffsetForecast } from "#replication/mirror/offsets/forecast.ts"
-import { type PlacementChange, subjectOf } from "#replication/mirror/document/placement-changes.ts"
-import { type SourcePreview } from "#replication/mirror/document/preview.ts"
+import { subjectOf } from "#replication/mirror/document/placement-changes.ts"
+import { type PlacementChange, type SourcePreview } from "#replication/mirror/document/preview.ts"
 import { type Lines, linesText, listed, textTable } from "../shared/output.ts"
 
 export interface Detail {

@@ -6,7 +6,16 @@ import { type BucketReport, type ScrubReport, type SetReport } from "#replicatio
 import { type FoundBucket, skipReasonOf } from "#replication/scrub/verdict.ts"
 import { programLimits } from "../../limits.ts"
 import { jsonText, textTable } from "../shared/output.ts"
-import type { ScrubFlags } from "./scrub.ts"
+import { type TopologySource } from "../../process/topology-source.ts"
+
+export interface ScrubFlags {
+  readonly config: TopologySource
+  readonly dryRun: boolean
+  readonly deep: boolean
+  readonly deleteOrphans: boolean
+  readonly set: string | undefined
+  readonly json: boolean
+}
 
 export interface Scrubbed {
   readonly flags: Pick<ScrubFlags, "dryRun" | "deep" | "set">

@@ -13,8 +13,7 @@ import { findOrphanDeletionRisk, type FoundBucket, isOwnKey, isUnresolved } from
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog } from "../shared/offline-log.ts"
-import { type Scrubbed, ScrubFindings } from "./report.ts"
-import type { ScrubFlags } from "./scrub.ts"
+import { type Scrubbed, ScrubFindings, type ScrubFlags } from "./report.ts"
 
 interface ScrubParts {
   readonly flags: Omit<ScrubFlags, "config" | "json">

@@ -13,22 +13,12 @@ import { type Topology, type TopologyBucketSet } from "#regions/topology/topolog
 import { failureOf } from "#replication/scrub/verdict.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
-import { type TopologySource } from "../../process/topology-source.ts"
 import { openToRead } from "../metadata/metadata.ts"
 import { openAll } from "../shared/offline-buckets.ts"
 import { openLog } from "../shared/offline-log.ts"
 import { print, quietly } from "../shared/output.ts"
-import { jsonOf, reportOf } from "./report.ts"
+import { jsonOf, reportOf, type ScrubFlags } from "./report.ts"
 import { scrubOpened } from "./scrub-opened.ts"
-
-export interface ScrubFlags {
-  readonly config: TopologySource
-  readonly dryRun: boolean
-  readonly deep: boolean
-  readonly deleteOrphans: boolean
-  readonly set: string | undefined
-  readonly json: boolean
-}
 
 export const run = Effect.fnUntraced(function* (flags: ScrubFlags): Effect.fn.Return<void, CommandFailed, Scope.Scope> {
   const declared = yield* readTopology(flags.config)

@@ -2,20 +2,11 @@
 import { effectiveBrokerConfigs } from "#core/config/broker-config.ts"
 import { invalid } from "#core/config/config-definition.ts"
 import { topicConfigLevelProblem, topicConfigsProblem } from "#core/config/topic-config.ts"
-import {
-  INLINE_CONFIG,
-  isInline,
-  parsePlacement,
-  PLACEMENT_CONFIG,
-  type TopicPlacement
-} from "#core/model/topic-placement.ts"
+import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type AgentServices } from "../handler.ts"
 import { dynamicConfigsOf } from "./resource-configs.ts"
 
 type Configs = ReadonlyMap<string, string>
-
-/** Returns the reason why the topology cannot provide a placement, with the fix, or undefined if it can. */
-export type PlacementCheck = (placement: TopicPlacement) => string | undefined
 
 /** `before` is empty for a new topic. */
 export interface ConfigChange {

@@ -16,7 +16,9 @@ import { type LogEffect } from "../format/effect.ts"
 import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 
 const DECLARED = FEATURES.flatMap(({ sections }) => sections ?? []) as ReadonlyArray<Section | FixedSection>
-const SECTIONS = DECLARED.filter((each) => "tag" in each).sort((left, right) => left.tag - right.tag)
+const SECTIONS: ReadonlyArray<Section> = DECLARED.filter((each) => "tag" in each).sort(
+  (left, right) => left.tag - right.tag
+)
 const FIXED = DECLARED.filter((each) => "position" in each).sort((left, right) => left.position - right.position)
 uniqueMap(
   "section tag",

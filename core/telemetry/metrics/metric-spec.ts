@@ -1,4 +1,5 @@
 /** Definitions of metrics, for the tables in metrics.ts [pure]. */
+import { type Attributes } from "@opentelemetry/api"
 
 export interface MetricSpec {
   readonly name: string
@@ -56,3 +57,8 @@ export const histogram = (
   doc: string,
   boundaries: ReadonlyArray<number>
 ): HistogramSpec => ({ name, unit, doc, boundaries })
+
+export interface Observation {
+  readonly value: number
+  readonly attributes?: Attributes
+}

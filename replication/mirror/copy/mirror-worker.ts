@@ -37,6 +37,7 @@ import {
   isCurrent,
   isDue,
   newFollower,
+  probeEnds,
   recordEnds,
   reportOf,
   startReading,
@@ -44,7 +45,6 @@ import {
 } from "./partition-follower.ts"
 import { allOf, isMirrorTopic, submitWhile } from "../precondition.ts"
 import { shiftEnds, shiftFetched, shiftProblem } from "./shifted-source.ts"
-import { probeEnds } from "./source-contact.ts"
 
 export interface MirrorWorker {
   /** Runs forever, unless it hits a defect. */

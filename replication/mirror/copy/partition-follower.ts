@@ -17,7 +17,7 @@
  * - A topic is marked as transactional before the first batch of a transaction is written.
  */
 import { Effect } from "effect"
-import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
+import { listOffsetsAt, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { type Fetched, type PartitionEnds, type PartitionProblem, type Reader } from "#core/client/reading/reader.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, shiftOf, termOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -42,6 +42,7 @@ import {
   isRecreated,
   isSealed,
   isTransactional,
+  placeText,
   sourceNameOf,
   sourcePlaceOf
 } from "../mirrored-topic.ts"
@@ -50,7 +51,6 @@ import { markIfTombstonesMissed, missedTombstonesText, unverifiedEndOf } from ".
 import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "../status/partition-lag.ts"
 import { DirectProducers } from "../plan/direct-producers.ts"
-import { updateContact } from "./source-contact.ts"
 import {
   type BatchMark,
   compareHistory,
@@ -91,7 +91,7 @@ export interface Follower {
   /** The source's last reported log start offset. Without topic ids, only `confirmStart` makes it the `sourceStart`. */
   reportedStart: number
   sourceStart: number
-  /** The monotonic time when the source last confirmed the end offset (source-contact.ts). */
+  /** The monotonic time when the source last confirmed the end offset. */
   contactAtMs: number
   /** The monotonic time when this agent was assigned the partition. */
   readonly assignedAtMs: number
@@ -373,3 +373,40 @@ const skipDeleted = Effect.fnUntraced(function* (following: Following, follower:
   if (copier.isSettled && follower.isReading) startReading(following, follower)
   else stopReading(following, follower, copier.failure)
 })
+
+/**
+ * Updates `follower.contactAtMs` from the reader. Returns the time since that contact, or `Infinity` if there has been
+ * none.
+ */
+export const updateContact = ({ reader, clock }: Following, follower: Follower): number => {
+  const { topic, partition } = follower.place
+  follower.contactAtMs = Math.max(follower.contactAtMs, reader.confirmedAtMs(topic, partition) ?? -Infinity)
+  return monotonicMsOf(clock) - follower.contactAtMs
+}
+
+/**
+ * Fetch responses usually confirm a partition's end offset, without which its lag becomes unknown. But the reader does
+ * not fetch a partition whose batches are still waiting to be written, so its end offset is requested with ListOffsets.
+ * Each leader gets its own request, so that a broker that is down affects only its own partitions.
+ */
+export const probeEnds = (following: Following, followers: Iterable<Follower>): Effect.Effect<void> => {
+  const { source, log, clock } = following
+  const { mirrorEndProbeMs } = mirrorLimits
+  const silent = [...followers].filter((each) => updateContact(following, each) >= mirrorEndProbeMs && each.isReading)
+  const byLeader = Map.groupBy(silent, ({ place }) => source.view()?.topics.get(place.topic)?.leaders[place.partition])
+  const probe = Effect.fnUntraced(function* (some: ReadonlyArray<Follower>) {
+    const byPlace = new Map(some.map((follower) => [placeText(follower.place), follower]))
+    const places = some.map(({ place }) => place)
+    for (const end of yield* listOffsetsAt(source, places, "latest", mirrorEndProbeMs)) {
+      const follower = byPlace.get(placeText(end))
+      if (follower === undefined) continue
+      follower.lag.sourceReached(end.offset + follower.shift, log.databaseMs())
+      follower.contactAtMs = monotonicMsOf(clock)
+    }
+  })
+  // Errors are ignored, because the reader already reports why a broker cannot be reached.
+  return Effect.forEach(byLeader.values(), (some) => Effect.ignore(Effect.timeout(probe(some), mirrorEndProbeMs)), {
+    concurrency: mirrorLimits.mirrorCommandsAtOnce,
+    discard: true
+  })
+}

@@ -11,22 +11,13 @@ import { fedBackTopicsOf, holdOf } from "#core/log/features/ownership/topic-owne
 import { pinIn } from "#core/model/ownership.ts"
 import { PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
-import { isSealed } from "../mirrored-topic.ts"
+import { isSealed, namesText } from "../mirrored-topic.ts"
 import { mirrorsOf, mirrorTopicsBySource, storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { makePlacementLookup } from "../ownership/inherited-placement.ts"
-import { type SourcePreview } from "./preview.ts"
-import { namesText } from "../status/problems.ts"
+import { type PlacementChange, type SourcePreview } from "./preview.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { isIncluded, renamed } from "./topic-patterns.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
-
-export interface PlacementChange {
-  /** Undefined for the topics that the mirror creates from now on, unless they inherit a placement. */
-  readonly topic?: string
-  /** Undefined for the future topics of a new mirror. */
-  readonly from: string | undefined
-  readonly to: string
-}
 
 type Placed = Required<Omit<PlacementChange, "to">>
 

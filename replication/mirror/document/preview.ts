@@ -16,12 +16,19 @@ import { isTransactional, placesOf } from "../mirrored-topic.ts"
 import { storedDocumentOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { newTopicForecastOf, type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
 import { checkGroupPermissions } from "../offsets/group-permissions.ts"
-import { type PlacementChange } from "./placement-changes.ts"
 import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
 import { acceptsUnknownProducers } from "../source/source-version.ts"
 import { exclusionOf, unmatchedPatterns, isIncluded, type Patterns } from "./topic-patterns.ts"
 import { type PlannedTopic, surveyTopics } from "../sync/topic-sync.ts"
 import { previewFeed } from "../reverse/feed-preview.ts"
+
+export interface PlacementChange {
+  /** Undefined for the topics that the mirror creates from now on, unless they inherit a placement. */
+  readonly topic?: string
+  /** Undefined for the future topics of a new mirror. */
+  readonly from: string | undefined
+  readonly to: string
+}
 
 export interface SourcePreview {
   readonly topics: ReadonlyArray<{

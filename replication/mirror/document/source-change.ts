@@ -10,10 +10,10 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { mirrorTopicsBySource, sourceClusterIdOf } from "../mirrors-in-log.ts"
-import { namesText } from "../status/problems.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { listSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
 import { clusterIdOf, identityProblem, sourceTopicIdsOf } from "../source/source-identity.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 export interface SourceChange {
   /** The stored cluster id on which the decision is based. */

@@ -11,9 +11,8 @@ import { type PartitionState, type TopicState } from "#core/log/state/topic-stat
 import { SOURCE_OWNER } from "#core/security/producer-owner.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type MirrorReport, type SwitchedProducer } from "../status/mirror-report.ts"
-import { namesText } from "../status/problems.ts"
 import { forwardedIdOf } from "../source/source-producer-ids.ts"
-import { sourceNameOf } from "../mirrored-topic.ts"
+import { namesText, sourceNameOf } from "../mirrored-topic.ts"
 import { hasAccepted } from "./write-rules.ts"
 
 /**

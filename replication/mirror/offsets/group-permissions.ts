@@ -6,10 +6,10 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../status/problems.ts"
 import { type SourceGroups } from "../source/source-groups.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { syncedTopicsOf } from "./two-way-topics.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 /**
  * Checks the selected groups that have offsets for the mirror's topics, in either cluster. `sourceTopic` is any topic

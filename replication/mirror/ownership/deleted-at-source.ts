@@ -11,10 +11,9 @@ import { plural } from "#core/model/text/formatting.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { namesText, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { sharedEndOf, toLocalOffset } from "../offsets/translation.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
-import { namesText } from "../status/problems.ts"
 
 /** The source lacks the partition's offsets from its log start offset up to `nextOffset`. */
 interface Gap {

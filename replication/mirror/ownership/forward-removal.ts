@@ -6,7 +6,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
 import { type SourcePreview } from "../document/preview.ts"
-import { namesText } from "../status/problems.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 export const removesForward = (state: LogState, { name, forward }: MirrorDocument): boolean =>
   forward !== true && mirrorIn(state.configsOf(mirrorResource(name)))?.document.forward === true

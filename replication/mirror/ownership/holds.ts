@@ -12,8 +12,7 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
-import { isSealed } from "../mirrored-topic.ts"
-import { namesText } from "../status/problems.ts"
+import { isSealed, namesText } from "../mirrored-topic.ts"
 import { changeOwnership, type EventOf } from "./topic-changes.ts"
 
 type Services = Pick<MirrorServices, "log" | "entropy">

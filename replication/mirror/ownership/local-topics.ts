@@ -9,9 +9,9 @@ import { type Shortened } from "#replication/mirror/plan/plan-document.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
-import { namesText } from "../status/problems.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { isIncluded, namesBeforeRenaming } from "../document/topic-patterns.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 const localNamesOf = (state: LogState, { topics }: MirrorDocument): ReadonlyArray<string> => {
   const promoted = mirrorsOf(state).flatMap(({ document }) => [...promotedOf(state, document.name).values()])
@@ -48,4 +48,16 @@ export const nameConflictsOf = (
 ): NameConflicts | undefined => {
   const names = observed ?? shortenNames(localNamesOf(state, document))
   return names.total === 0 ? undefined : { ...names, isConfirmed: observed !== undefined }
+}
+
+export const nameConflictLines = ({
+  nameConflicts
+}: {
+  readonly nameConflicts?: NameConflicts | undefined
+}): ReadonlyArray<string> => {
+  if (nameConflicts === undefined) return []
+  const text = nameConflicts.isConfirmed
+    ? "these topics exist in both clusters, and the source's records are not copied"
+    : "these topics were created in this cluster, and it is unknown whether the source has other records under their names"
+  return [`${text}: ${namesText(nameConflicts.shown, nameConflicts.total)}`]
 }

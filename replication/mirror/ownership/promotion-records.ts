@@ -21,9 +21,8 @@ import { sizeProblem } from "#core/log/change-configs.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
-import { isSealed, sourceNameOf } from "../mirrored-topic.ts"
+import { isSealed, namesText, sourceNameOf } from "../mirrored-topic.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
-import { namesText } from "../status/problems.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 
 type Document = Pick<MirrorDocument, "forward" | "reverse">

@@ -16,7 +16,7 @@ import { isReservationResource } from "#core/log/state/resource-configs.ts"
 import { asRetired } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Precondition, submitWhile } from "../precondition.ts"
-import { namesText } from "../status/problems.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 export const retireNames = (
   log: CommitLog["Service"],

@@ -30,7 +30,7 @@ import { formatLevelRefusals } from "../promotion/open-transactions.ts"
 import { claimsOn } from "../ownership/name-claims.ts"
 import { recordRefusals } from "../ownership/promotion-records.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
-import { groupProblemsOf, namesText } from "../status/problems.ts"
+import { groupProblemsOf } from "../status/problems.ts"
 import { type PromotedTopic, promotedOf } from "../promotion/promoted-topics.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
 import { isIncluded, isSelected, namesBeforeRenaming } from "../document/topic-patterns.ts"
@@ -45,6 +45,7 @@ import {
 import { movedGroupsOf, movedProducersOf, readersByTopic, sourceGroupsOf, sourceProducersOf } from "./topic-clients.ts"
 import { findSwitched } from "../forward/switched-producers.ts"
 import { withoutSwitched } from "./direct-producers.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 export interface PlanOptions {
   /** Topic patterns. An empty list selects all topics of the mirror. */

@@ -17,10 +17,10 @@ import { mirrorLimits } from "../limits.ts"
 import { type AbandonedCopy } from "../ownership/abandoned-copies.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type TopicStatus } from "../status/mirror-status.ts"
-import { divergedOf } from "../mirrored-topic.ts"
+import { divergedOf, namesText } from "../mirrored-topic.ts"
 import { isUnverified } from "../copy/missed-tombstones.ts"
 import { hasOpenTransactions } from "../promotion/open-transactions.ts"
-import { contactText, namesText } from "../status/problems.ts"
+import { contactText } from "../status/problems.ts"
 import { type FedTopicStatus } from "../reverse/feed-status.ts"
 
 type Lines = ReadonlyArray<string>

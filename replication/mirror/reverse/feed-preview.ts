@@ -8,8 +8,8 @@ import { fedBackTopicsOf } from "#core/log/features/ownership/topic-ownership.ts
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText } from "../status/problems.ts"
 import { type PlannedTopic } from "../sync/topic-sync.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 export interface FeedPreview {
   readonly problems: ReadonlyArray<Problem>

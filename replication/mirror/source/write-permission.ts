@@ -17,8 +17,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { sourceNameOf } from "../mirrored-topic.ts"
-import { namesText } from "../status/problems.ts"
+import { namesText, sourceNameOf } from "../mirrored-topic.ts"
 
 const NO_PARTITION = 2 ** 31 - 1
 

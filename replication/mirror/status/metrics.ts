@@ -1,6 +1,6 @@
 /** Publishes metrics about the mirrors that this agent works on. */
 import { Effect } from "effect"
-import { Metrics, type Observation } from "#core/telemetry/metrics.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type ControlReport, type Lag, type MirrorReport } from "./mirror-report.ts"
 import { missedOf } from "../mirrors-in-log.ts"
@@ -9,6 +9,7 @@ import { sumsOf } from "../copy/missed-offsets.ts"
 import { sumOfLags } from "./partition-lag.ts"
 import { buildFeedStatus, type FedPartitionStatus } from "../reverse/feed-status.ts"
 import { STOP_KINDS } from "#core/log/features/feeds/feed-progress.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 type Observations = ReadonlyArray<Observation>
 

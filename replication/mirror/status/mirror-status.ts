@@ -13,10 +13,14 @@ import { type Mirror, missedOf, sourceClusterIdOf, topicsOfMirror } from "../mir
 import { type MissedRange, type MissedSums } from "../copy/missed-offsets.ts"
 import { unconfirmedTopicsOf } from "../ownership/confirm-owner.ts"
 import { secondsLeftOf, sumOfLags } from "./partition-lag.ts"
-import { nameConflictLines } from "./problems.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { buildFeedStatus, type FedTopicStatus } from "../reverse/feed-status.ts"
-import { type NameConflicts, nameConflictsOf, unfedTopicWarnings } from "../ownership/local-topics.ts"
+import {
+  nameConflictLines,
+  type NameConflicts,
+  nameConflictsOf,
+  unfedTopicWarnings
+} from "../ownership/local-topics.ts"
 
 export interface Progress {
   /** Undefined if the lag is unknown, because no agent is reading the partition or the source does not respond. */

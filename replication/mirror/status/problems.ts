@@ -1,9 +1,9 @@
 /** Lists the problems of a mirror [pure]. An unknown lag or state is a problem too, and makes `status --check` fail. */
-import { durationText, firstItemsText, isoSeconds, plural } from "#core/model/text/formatting.ts"
-import { mirrorLimits } from "../limits.ts"
+import { durationText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type MirrorStatus, type TopicStatus } from "./mirror-status.ts"
 import { foreignCountOf } from "../reverse/foreign-ranges.ts"
+import { COPY_ADVICE, namesText } from "../mirrored-topic.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -37,14 +37,6 @@ export const lossesOf = ({ name, lateWrites, missed: { ranges, others } }: Mirro
   ...(others.lost === 0 ? [] : [`${plural(others.lost, "more record")} lost before these`])
 ]
 
-export const nameConflictLines = ({ nameConflicts }: Pick<MirrorStatus, "nameConflicts">): Lines => {
-  if (nameConflicts === undefined) return []
-  const text = nameConflicts.isConfirmed
-    ? "these topics exist in both clusters, and the source's records are not copied"
-    : "these topics were created in this cluster, and it is unknown whether the source has other records under their names"
-  return [`${text}: ${namesText(nameConflicts.shown, nameConflicts.total)}`]
-}
-
 /** Warns of the abandoned records of promoted topics that have no way back, or are losing it. */
 export const abandonedCopyLines = (
   { abandonedCopies = [] }: MirrorStatus,
@@ -55,9 +47,6 @@ export const abandonedCopyLines = (
     ? []
     : [`these topics lack abandoned records that the source may still have: ${namesText(names)}: ${COPY_ADVICE}`]
 }
-
-export const COPY_ADVICE =
-  "if you need those records, copy them with another mirror before you retire the source, and give that mirror topics.rename and the topic's meridian.placement under `settings`"
 
 export const contactText = (lastContactAtMs: number | undefined, nowMs: number): string =>
   lastContactAtMs === undefined
@@ -138,9 +127,6 @@ const failedGroupLines = (groups: MirrorStatus["groups"], action: string): Lines
     ? []
     : [`the offsets of ${plural(failed.length, "group")} cannot be ${action}: ${namesText(failed)}`]
 }
-
-export const namesText = (names: Lines, total: number = names.length): string =>
-  firstItemsText(names.slice(0, mirrorLimits.mirrorNamesShown), total)
 
 const lateText = (mirror: string, { topic, partition, records, isUpperBound, producerIds }: LateWrite): string =>
   records === 0

@@ -17,9 +17,9 @@ import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { mirrorTopicsBySource, topicsOfMirror } from "../mirrors-in-log.ts"
 import { allOf, isRunning, type Precondition, submitWhile } from "../precondition.ts"
-import { namesText } from "../status/problems.ts"
 import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
+import { namesText } from "../mirrored-topic.ts"
 
 /**
  * Reads the source's ACLs and derives the local ACLs from them. `planned` lists the mirror topics that do not exist

@@ -25,12 +25,13 @@ import {
   MetadataError,
   MetadataStore
 } from "#core/ports/metadata-store.ts"
-import { makeCounters, Metrics, type Observation, type ObservedName } from "#core/telemetry/metrics.ts"
+import { makeCounters, Metrics, type ObservedName } from "#core/telemetry/metrics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { pageKeyOf } from "#core/log/state/generations.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { lending } from "./made-segment.ts"
+import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
 
 const TOPIC_ID = "a".repeat(32)
 const CACHE_BYTES = 4 * MiB

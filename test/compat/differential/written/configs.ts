@@ -201,8 +201,8 @@ const decided = (): Steps => {
     ask(IncrementalAlterConfigs, 1, {
       [`decided of ${what}: ${name}=${value}`]: validated(changed(BROKER, broker, ["set", name, value]))
     })
-  const others = [...dynamicConfigByName.values()].flatMap(({ name, type, defaultValue, formatLevel }) => {
-    if (formatLevel === undefined || defaultValue === undefined) return []
+  const others = [...dynamicConfigByName.values()].flatMap(({ name, type, defaultValue, feature }) => {
+    if (feature === undefined || defaultValue === undefined) return []
     const isNumber = ["int", "short", "long", "double"].includes(type)
     const values = isNumber ? [defaultValue, "-1", "0", "x"] : [defaultValue]
     return values.flatMap((value) => [...set("all", name, value, ""), ...set("one", name, value, brokerName)])
