@@ -6,9 +6,8 @@
  * it selects the runs to read. Compaction may otherwise forget a transaction whose records the caller has already read.
  */
 import { Effect } from "effect"
-import { type AbortedTransaction, type OffsetSpan } from "#core/log/state/abort-list.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { type AbortIndex } from "#core/log/state/transaction-log.ts"
+import { type AbortedTransaction, type AbortIndex, type OffsetSpan } from "#core/log/state/transaction-log.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"

@@ -5,7 +5,6 @@
  * the socket. So even a thousand consumers that do not read their responses use little more memory than the fetch budget.
  */
 import { Effect } from "effect"
-import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { type Budget } from "#core/model/budget.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
@@ -17,6 +16,7 @@ import { isSparse, LoadedRuns, ResponseViews } from "./fetch-blocks.ts"
 import { type PlannedFetch, type WantedPartition } from "./fetch-plan.ts"
 import { sliceRun } from "./run-bytes.ts"
 import { type RunReader } from "./run-reader.ts"
+import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
 
 export interface PartitionRead {
   readonly errorCode: number

@@ -1,5 +1,5 @@
 /**
- * Lets readers pass the runs of abandoned segments (core/log/features/risks/format.ts) [pure].
+ * Lets readers pass the runs of abandoned segments (core/log/features/risks) [pure].
  *
  * Such a run is read as one empty batch at its last offset, like a run whose records compaction has all removed. A
  * rewrite stores that batch, so consumers see the same gap before and after it.

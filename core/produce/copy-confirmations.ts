@@ -1,5 +1,5 @@
 /**
- * Reports to the log when the segments that this agent committed at risk have reached their quorum (core/log/features/risks/format.ts).
+ * Reports to the log when the segments that this agent committed at risk have reached their quorum (core/log/features/risks).
  *
  * One confirmation is in flight at a time, and the next one carries all segments that have finished meanwhile. Nothing
  * is retried, because repair confirms every segment that stays at risk (replication/repair/at-risk-repair.ts).

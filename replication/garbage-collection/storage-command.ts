@@ -9,7 +9,7 @@
  * 2. The command-line program sends the command to any agent. `undelete` below finds the deleted topic in the log
  *    state, and submits `restore-topic` to the log.
  * 3. The sequencer checks that the grace period has not ended, that no other topic has the name, and that there is room
- *    for the committed offsets. It then appends `topic-restored` (core/log/features/topics/kept-topic-rules.ts). A mirror
+ *    for the committed offsets. It then appends `topic-restored` (core/log/features/topics/topic-rules.ts). A mirror
  *    topic comes back as a normal topic, so it needs a name that the source does not own.
  * 4. Every agent applies the entry. The topic is visible again with the same id, records and offsets, and its groups
  *    get their committed offsets back. No data is copied.

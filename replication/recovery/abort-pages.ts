@@ -7,10 +7,9 @@
  */
 import { Effect } from "effect"
 import { encodeAbortPage } from "#core/log/checkpoint/abort-page.ts"
-import { AbortList } from "#core/log/state/abort-list.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
-import { abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"
+import { AbortList, abortsStartOf, TransactionLog } from "#core/log/state/transaction-log.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"

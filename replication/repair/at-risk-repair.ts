@@ -1,5 +1,5 @@
 /**
- * Brings segments at risk (core/log/features/risks/format.ts) to their quorum, if their writer has died or its PUTs have failed.
+ * Brings segments at risk (core/log/features/risks) to their quorum, if their writer has died or its PUTs have failed.
  *
  * The work queue is the log state's set of segments at risk. In each region, one agent is responsible for a segment, and
  * copies it into the nearest buckets first. No region therefore depends on another region's agents. The task has its own

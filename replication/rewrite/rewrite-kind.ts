@@ -4,11 +4,11 @@
  */
 import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
-import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type JoinedPiece, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
+import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
 
 export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteFailed", {
   /**

@@ -7,7 +7,6 @@
  */
 import { createHash, type Hash } from "node:crypto"
 import { captureSections } from "#core/log/checkpoint/checkpoint-sections.ts"
-import { transactionalProducerField } from "#core/log/features/transactions/transaction-table-codec.ts"
 import { EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { type Field } from "#core/log/format/field.ts"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
@@ -16,6 +15,7 @@ import { copyOfProducerState } from "#core/log/state/producer-states.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { rewritesField } from "#core/log/features/rewrites/feature.ts"
 import { rewrittenRangesField } from "#core/log/state/generations.ts"
+import { transactionalProducerField } from "#core/log/features/transactions/feature.ts"
 
 /** SHA-256 in hex. */
 export const digest = (state: MutableLogState): string => {

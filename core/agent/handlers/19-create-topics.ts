@@ -38,7 +38,7 @@ import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { topicChangeProblem } from "../topics/placement-check.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
 import { type NameRefusal } from "../topics/name-guard.ts"
-import { type CreateTopic } from "#core/log/features/topics/format.ts"
+import { type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
 
 type RequestedTopic = RequestOf<typeof CreateTopics>["topics"][number]
 type TopicResult = ResponseInput<typeof CreateTopics>["topics"][number]

@@ -29,7 +29,7 @@ import { type Certainty, findPartition, findTopic, confirmState } from "#core/se
 import { topicResource } from "#core/security/acl.ts"
 import { auditItems } from "#core/authorization/change-audit.ts"
 import { PER_RESOURCE } from "../security/access-rule.ts"
-import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
+import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/topic-rules.ts"
 
 const HIGH_WATERMARK = -1
 

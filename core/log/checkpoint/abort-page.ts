@@ -17,8 +17,7 @@
  * The first marker offset is relative to the base offset. Numbers without a size are varints (entry-bytes.ts).
  */
 import { logLimits } from "../limits.ts"
-import { AbortList } from "../state/abort-list.ts"
-import { type AbortIndex } from "../state/transaction-log.ts"
+import { type AbortIndex, AbortList } from "../state/transaction-log.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { type TopicPartition } from "../format/partition.ts"
 import { openPage, startPage } from "./index-page.ts"

@@ -16,8 +16,7 @@ import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 import { SEQUENCE_MAX } from "../format/run.ts"
 import { type StateScalars } from "../state/base-state.ts"
 import { list, number, pair, record } from "../format/field.ts"
-import { type AbortedTransaction, AbortList } from "../state/abort-list.ts"
-import { type AbortIndex, TransactionLog } from "../state/transaction-log.ts"
+import { type AbortedTransaction, type AbortIndex, AbortList, TransactionLog } from "../state/transaction-log.ts"
 
 export const writeProducers = (
   writer: EntryWriter,

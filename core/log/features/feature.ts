@@ -105,7 +105,9 @@ export interface Rules<Command, Result, Context> {
   readonly check: (command: Command) => void
   /** Returns an upper bound for the encoded size of the command's effects, without transaction markers. */
   readonly bytesMax: (command: Command) => number
-  /** Set if the command may write transaction markers. It then reserves room for them, and is subject to back-pressure. */
+  /**
+   * Set if the command may write transaction markers. It then reserves room for them, and is subject to back-pressure.
+   */
   readonly writesMarkers?: true
   /** Emits the command's effects, and returns its result. It may change the overlay, but never the log state. */
   readonly decide: (context: Context, command: Command) => Result

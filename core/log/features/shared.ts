@@ -1,6 +1,6 @@
 /**
  * What the features of the log may use of each other [pure types]. Transactions, for example, commit the offsets of
- * groups. A feature is listed here only if another feature reads its state or emits its effects.
+ * groups. A feature is listed here only if another feature reads its state, or emits or reads its effects.
  */
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"

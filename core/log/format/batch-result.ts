@@ -45,13 +45,16 @@ export const BATCH_RESULTS = {
   notInTransaction: 11,
   /** No transactional id has the batch's producer id. */
   unknownTransactionalProducer: 12,
-  /** The batch may have reached its agent before the producer's last transaction ended (transaction.ts). */
+  /** The batch may have reached its agent before the producer's last transaction ended (features/transactions). */
   staleTransaction: 13,
   /** The transaction cannot grow by another partition. */
   transactionTooLarge: 14,
-  /** The batch must be written to a segment instead of inline (inline.ts). This result is never stored in a run. */
+  /** The batch must be written to a segment instead of inline (features/inline). This result is never stored in a run. */
   declined: 15,
-  /** The batch's transaction may not start to write to the topic while a snapshot is pending (features/snapshots/snapshots.ts). */
+  /**
+   * The batch's transaction may not start to write to the topic while a snapshot is pending
+   * (features/snapshots/snapshots.ts).
+   */
   snapshotPending: 16,
   /**
    * A rollback holds the topic's writes, or has made it a mirror topic since the batch was admitted
@@ -59,8 +62,8 @@ export const BATCH_RESULTS = {
    */
   held: 17,
   /**
-   * The batch is a duplicate, but only another region has its original (features/risks/lost-copy-rules.ts). Requires format
-   * level 6.
+   * The batch is a duplicate, but only another region has its original (features/risks/lost-copy-rules.ts). Requires
+   * format level 6.
    */
   originalAtRisk: 18,
   /**

@@ -62,7 +62,9 @@ export const FEATURE_LEVELS = {
   idEviction: 6,
   /** Producer ids are unique among clusters, and the log follows the producers of a mirror's source. */
   switchedProducers: 6,
-  /** `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the abandonment of single local segments. */
+  /**
+   * `originalAtRisk`, `LogState.pagedRisks`, `EndTransaction.checkedSeq`, and the abandonment of single local segments.
+   */
   lostCopies: 6,
   /** A snapshot records which of its topics were mirror topics. */
   snapshotMirrors: 6

@@ -4,7 +4,7 @@ import { number, text, uuid } from "./field.ts"
 
 /**
  * A committed segment. The runs that one entry committed share this object. Compare segments by id, because a pack
- * (inline.ts) holds the runs of many entries, and has one such object for each of them.
+ * (features/inline) holds the runs of many entries, and has one such object for each of them.
  */
 export interface SegmentRef {
   readonly segmentId: Uuid
@@ -18,7 +18,7 @@ export interface SegmentRef {
   readonly blockOffsets: ReadonlyArray<number>
   readonly appendTimeMs: number
   /**
-   * Set if the runs are inline and not packed yet (inline.ts). No bucket has such a segment, and its address is
+   * Set if the runs are inline and not packed yet (features/inline). No bucket has such a segment, and its address is
    * meaningless. The bytes must not be modified.
    */
   readonly inlineBytes?: Uint8Array

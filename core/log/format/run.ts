@@ -68,7 +68,10 @@ export interface CarryStep {
 }
 
 export interface CarriedRun extends CarryStep {
-  /** The source's batches that their producers may still retry, with offsets from the run's start. Requires format level 6. */
+  /**
+   * The source's batches that their producers may still retry, with offsets from the run's start. Requires format level
+   * 6.
+   */
   readonly sequences?: ReadonlyArray<ForwardedBatch>
 }
 

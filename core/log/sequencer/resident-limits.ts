@@ -1,7 +1,7 @@
 /**
  * Derives the limits on in-memory runs from the members' memory [pure]. All agents hold the same runs, so the smallest
- * production agent decides. More runs in memory mean larger windows, and therefore fewer rows in the database, because each
- * window has a page for every partition that received records.
+ * production agent decides. More runs in memory mean larger windows, and therefore fewer rows in the database, because
+ * each window has a page for every partition that received records.
  *
  *     memory of the smallest member   flush at    hold back producers above
  *     1 GiB or less                     400,000     800,000

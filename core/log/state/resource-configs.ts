@@ -10,7 +10,9 @@ export const keyOfResource = ({ type, name }: ConfigResource): string => `${type
 
 export const RESERVATION_PREFIX = "reserved/"
 
-/** Such a resource stands in for a topic (reserved-names.ts), so it does not count towards `limits.configResourcesMax`. */
+/**
+ * Such a resource stands in for a topic (reserved-names.ts), so it does not count towards `limits.configResourcesMax`.
+ */
 export const isReservationResource = ({ type, name }: ConfigResource): boolean =>
   type === "broker" && name.startsWith(RESERVATION_PREFIX)
 

@@ -38,8 +38,8 @@ import { type Configure } from "#core/log/features/configs/format.ts"
 import { type RaiseFormat } from "#core/log/features/control/feature.ts"
 import { buildMoveToBase } from "#core/log/features/producers/feature.ts"
 import { type CommitBatches, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type CreatePartitions, type CreateTopic, type RestoreTopic } from "#core/log/features/topics/format.ts"
 import { type BatchSummary } from "#core/log/format/run.ts"
+import { type CreatePartitions, type CreateTopic, type RestoreTopic } from "../features/topics/topic-rules.ts"
 
 /** Another process is also appending to the log, the database failed, or a step is not possible. */
 export class RecoveryFailed extends Schema.TaggedError<RecoveryFailed>()("RecoveryFailed", {

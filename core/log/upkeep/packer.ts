@@ -1,6 +1,6 @@
 /**
- * Moves inline runs from the log to the buckets (features/inline/format.ts). Every agent starts this task, but only the acting
- * sequencer's agent writes packs.
+ * Moves inline runs from the log to the buckets (features/inline/format.ts). Every agent starts this task, but only the
+ * acting sequencer's agent writes packs.
  *
  * After an idle period, the first inline runs are packed immediately, because a database that loses rows also loses
  * the runs that are not packed yet. Later packs follow at most once per `logLimits.packIntervalMs` if markers are

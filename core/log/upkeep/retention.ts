@@ -33,8 +33,8 @@ import { type PageSource, PageUnusable, RetentionPages } from "./retention-pages
 import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">

@@ -1,4 +1,4 @@
-/** Operations on the ranges of source offsets that a feed did not write (core/log/features/feeds/format.ts) [pure]. */
+/** Operations on the ranges of source offsets that a feed did not write (core/log/features/feeds) [pure]. */
 import { type ForeignRange } from "#core/log/features/feeds/feed-progress.ts"
 
 type Ranges = ReadonlyArray<ForeignRange>

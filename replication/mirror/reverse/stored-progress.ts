@@ -1,4 +1,4 @@
-/** Stores the progress of a feed in the log (core/log/features/feeds/format.ts). */
+/** Stores the progress of a feed in the log (core/log/features/feeds). */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"

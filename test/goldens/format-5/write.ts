@@ -9,7 +9,6 @@ import { type LogEffect } from "#core/log/format/effect.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { packIdOf } from "#core/log/features/inline/format.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
-import { AbortList } from "#core/log/state/abort-list.ts"
 import { abortPageKeyOf } from "#core/log/state/generations.ts"
 import { createLogState } from "#core/log/state/log-state.ts"
 import { buildPack } from "#core/log/upkeep/pack-builder.ts"
@@ -23,6 +22,7 @@ import {
   runOf,
   TOPIC
 } from "../../unit/log/log-builders.ts"
+import { AbortList } from "#core/log/state/transaction-log.ts"
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex")
 const state = createLogState(0)

@@ -54,7 +54,8 @@ it.effect("a new cluster accepts placements and inline topics in its first reque
       { name: "meridian.inline", value: "true" }
     ].map((each) => ({ name: each.name, numPartitions: 1, replicationFactor: -1, assignments: [], configs: [each] }))
     const created = yield* Effect.promise(() => client.request(CreateTopics, 7, { topics }))
-    for (const { errorCode, errorMessage } of created.topics) assert.equal(errorCode, errorCodes.NONE, errorMessage)
+    for (const { errorCode, errorMessage } of created.topics)
+      assert.equal(errorCode, errorCodes.NONE, `${errorMessage}`)
   })
 )
 

@@ -1,15 +1,14 @@
 /** Small commands, rows and seeded randomness for the tests of the log. */
-import { type CommandResult } from "#core/log/format/command.ts"
+import { type Command, type CommandResult } from "#core/log/format/command.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState, type AppliedEntry } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
-import { type Command } from "#core/log/format/command.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
-import { type CreateTopic } from "#core/log/features/topics/format.ts"
 import { type BatchSummary, type RunSummary } from "#core/log/format/run.ts"
+import { type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
 
 export const NOW_MS = 1_790_000_000_000
 

@@ -1,4 +1,4 @@
-/** Builds the command that commits batches inline (inline.ts) [pure]. */
+/** Builds the command that commits batches inline (format.ts) [pure]. */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SealedSegment, type SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"

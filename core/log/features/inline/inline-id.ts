@@ -1,5 +1,5 @@
 /**
- * The ids of inline commits (inline.ts) [pure].
+ * The ids of inline commits (format.ts) [pure].
  *
  *     id   12 random digits · version digit 9 · 7 zeros · 12 digits of the creation time
  *

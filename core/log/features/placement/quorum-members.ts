@@ -47,7 +47,9 @@ export const removedAtMsOf = (
   return member?.sets.includes(set) === true ? member.sinceMs : undefined
 }
 
-/** Returns whether all these buckets are members of the set's quorum. Until the log lists members, every bucket is one. */
+/**
+ * Returns whether all these buckets are members of the set's quorum. Until the log lists members, every bucket is one.
+ */
 export const areQuorumMembers = (
   configs: ReadonlyMap<string, string>,
   buckets: ReadonlyArray<string>,

@@ -1,6 +1,7 @@
 /**
  * The part of the log state that tracks *moves* [pure]. A topic is moving while records of it are stored outside the
- * bucket set of its placement, and until the old copies of those records have been deleted (docs/internals/decisions/0031).
+ * bucket set of its placement, and until the old copies of those records have been deleted
+ * (docs/internals/decisions/0031).
  *
  * No command starts a move. It follows from a change of the placement, from the commit of a segment whose agent had not
  * seen that change yet, or from the swap of a plan that was sealed before the change. No record can therefore be

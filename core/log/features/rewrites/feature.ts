@@ -1,4 +1,6 @@
-/** The command, effect and checkpoint section of rewrites [pure]. format.ts explains them, and rewrites.ts has the rules. */
+/**
+ * The command, effect and checkpoint section of rewrites [pure]. format.ts explains them, and rewrites.ts has the rules.
+ */
 import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
 import { type SharedOverlay } from "../shared.ts"
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"

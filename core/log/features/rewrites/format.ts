@@ -1,7 +1,8 @@
 /**
  * A rewrite copies stored records into new segments, which then replace the old ones [pure]. Merging, compaction and
- * moves are rewrites (docs/internals/decisions/0031). A "plan" describes one rewrite: the records that it copies, and its new
- * segments, which are called "outputs". All steps of a rewrite use the same command kind and the same effect kind.
+ * moves are rewrites (docs/internals/decisions/0031). A "plan" describes one rewrite: the records that it copies, and
+ * its new segments, which are called "outputs". All steps of a rewrite use the same command kind and the same effect
+ * kind.
  */
 import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"

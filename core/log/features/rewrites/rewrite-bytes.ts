@@ -1,18 +1,6 @@
 /**
- * Encodes the steps of a rewrite [pure]. These bytes are stored in entries and checkpoints.
- *
- * Every step starts with its number (u8) and the plan id (16 bytes). The rest depends on the step:
- *
- *     0 planned  kind u8 (0 merge, 1 compact, 2 move), created at ms, bucket set, [parameter (signed)],
- *                [output: segment id (16 bytes), [piece]],
- *                only if there are no outputs: [joined piece: piece, [run] (run-codec.ts)]
- *     1 written  bucket, [output: segment bytes, append time ms, block offsets,
- *                [run: byte length, crc u32, max timestamp ms (signed)]]
- *     2 sealed, 3 swapped, 4 ended, 5 dropped: no further fields
- *
- *     piece      topic id (16 bytes), partition, generation, base offset, next offset, input bytes, byte position
- *
- * `[x]` is a count followed by that many x.
+ * Encodes the steps of a rewrite [pure]. These bytes are stored in entries and checkpoints. Every step starts with its
+ * number and the plan id. Only `planned` and `written` have further fields.
  */
 import { RUN_BYTES_MIN, RunReader, RunWriter } from "#core/log/format/run-codec.ts"
 import { type RunRef } from "#core/log/format/run-ref.ts"

@@ -62,7 +62,9 @@ const soleRegionsInEntry = ({ effects }: DecideContext, range: PartitionRange): 
     return overlaps({ baseOffset: run.baseOffset, nextOffset }, range) ? [region] : []
   })
 
-/** Returns whether offsets were abandoned between the first and the last record of the open transaction in a partition. */
+/**
+ * Returns whether offsets were abandoned between the first and the last record of the open transaction in a partition.
+ */
 export const mayHaveLostRecords = (overlay: SharedOverlay, producer: TransactionalProducer): boolean => {
   const { abandoned } = overlay.risks
   if (abandoned.all.length === 0) return false

@@ -9,7 +9,7 @@ import { type SegmentAddress } from "#core/ports/segment-store.ts"
 
 export interface CommitSegment extends SegmentAddress {
   readonly kind: "commit-segment"
-  /** Set if the segment has no quorum yet, and only this region has it (risk.ts). Requires format level 5. */
+  /** Set if the segment has no quorum yet, and only this region has it (features/risks). Requires format level 5. */
   readonly atRiskIn?: string
   readonly ackedBuckets: ReadonlyArray<string>
   readonly segmentBytes: number

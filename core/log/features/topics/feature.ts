@@ -25,32 +25,27 @@ import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
+import { type TopicCreated, type TopicDeleted, type TopicEffect, type TopicRestored } from "./format.ts"
 import {
+  createPartitions,
   type CreatePartitions,
   type CreatePartitionsResult,
+  createTopic,
   type CreateTopic,
   type CreateTopicResult,
+  deleteRecords,
   type DeleteRecords,
   type DeleteRecordsResult,
+  deleteTopic,
   type DeleteTopic,
   type DeleteTopicResult,
   type LogStart,
-  type PurgeTopic,
-  type RestoreTopic,
-  type RestoreTopicResult,
-  type TopicCreated,
-  type TopicDeleted,
-  type TopicEffect,
-  type TopicRestored
-} from "./format.ts"
-import {
-  createPartitions,
-  createTopic,
-  deleteRecords,
-  deleteTopic,
   purgeTopic,
+  type PurgeTopic,
   restoreInOverlay,
-  restoreTopic
+  restoreTopic,
+  type RestoreTopic,
+  type RestoreTopicResult
 } from "./topic-rules.ts"
 import { configsField } from "#core/log/format/resource.ts"
 

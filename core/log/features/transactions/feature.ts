@@ -1,8 +1,8 @@
 /**
- * The commands and effects of transactions [pure]. format.ts explains them, transaction-rules.ts decides the commands,
- * and transaction-table.ts has the state.
+ * The commands, effects and checkpoint section of transactions [pure]. format.ts explains them, transaction-rules.ts
+ * decides the commands, and transaction-table.ts has the state.
  */
-import { type Coordinated, type Internal, type LogFeature, type Sent } from "../feature.ts"
+import { type Coordinated, type FixedSection, type Internal, type LogFeature, type Sent } from "../feature.ts"
 import { type SharedState } from "../shared.ts"
 import {
   assertCounts,
@@ -17,11 +17,23 @@ import {
   stringBytesMax,
   stringsBytesMax
 } from "#core/log/format/checks.ts"
-import { flag, list, number, numberOrNone, oneOf, optional, record, text, topic, uuid } from "#core/log/format/field.ts"
+import {
+  type Field,
+  flag,
+  list,
+  number,
+  numberOrNone,
+  oneOf,
+  optional,
+  record,
+  text,
+  topic,
+  uuid
+} from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { type TopicPartition } from "#core/log/format/partition.ts"
+import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
 import { resultCodec } from "#core/log/format/result-bytes.ts"
-import { type Dated, type ProducerIdentity } from "#core/log/format/run.ts"
+import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import {
   type AbortTransaction,
@@ -29,11 +41,8 @@ import {
   type EndTransaction,
   type ExpireTransactionalIds,
   type ExtendTransaction,
-  identityField,
   type InitProducer,
   NO_PRODUCER,
-  OFFSET_FIELDS,
-  outcomeField,
   type StageOffsets,
   TRANSACTION_RESULTS,
   type TransactionEffect,
@@ -51,8 +60,14 @@ import {
   stageOffsets,
   writeAbortMarker
 } from "./transaction-rules.ts"
-import { TRANSACTIONAL_IDS_SECTION } from "./transaction-table-codec.ts"
-import { applyEnd, type TransactionsState, type TransactionsView, TransactionTable } from "./transaction-table.ts"
+import {
+  applyEnd,
+  type TransactionalProducer,
+  type TransactionsState,
+  type TransactionsView,
+  TransactionTable
+} from "./transaction-table.ts"
+import { OpenTransaction } from "./open-transaction.ts"
 
 const transactionalId = text("transactional id")
 const transactionalIds = list("transactional ids", 1, transactionalId)
@@ -63,7 +78,18 @@ const seenSeq = number("seen seq")
 const atMs = number("time of a transaction's change")
 const owner = optional("owner", number("transactional id's owner"))
 const timeoutMs = number("transaction timeout")
+const outcomeField: Field<TransactionOutcome> = oneOf("transaction's outcome", ["committed", "aborted"])
+const identityField = record<ProducerIdentity>({ producerId, producerEpoch })
 const request = { transactionalId, producerId, producerEpoch, seenSeq }
+
+/** The fields of an offset, except for its topic. */
+const OFFSET_FIELDS = {
+  partition,
+  offset: numberOrNone("staged offset"),
+  leaderEpoch: numberOrNone("staged offset's leader epoch"),
+  metadata: text("staged offset's metadata"),
+  expiresAtMs: numberOrNone("staged offset's expiry")
+}
 const stagedOffsets = list("staged offsets", 6, record({ topicId: topic("staged offset's topic"), ...OFFSET_FIELDS }))
 
 const result = resultCodec<unknown, TransactionResult>(
@@ -96,6 +122,84 @@ const retire = (state: SharedState, before: number | undefined, next: ProducerId
   for (const { partitions } of state.liveTopics()) {
     for (const each of partitions) each.retireProducer(before, state.producersByOwner)
   }
+}
+
+const openContents = record({
+  startedAtMs: number("transaction's start time"),
+  startedSeq: number("seq of a transaction's start"),
+  partitions: list("transaction's partitions", 17, record(PARTITION_FIELDS)),
+  groups: list(
+    "transaction's groups",
+    2,
+    record({
+      groupId: text("group id"),
+      offsets: list(
+        "staged offsets",
+        22,
+        record({ topicId: PARTITION_FIELDS.topicId, ...OFFSET_FIELDS, stagedSeq: number("seq of a staged offset") })
+      )
+    })
+  )
+})
+
+/** No table has this generation, so a table copies a restored transaction before it changes it. */
+const RESTORED = -1
+
+const openField: Field<OpenTransaction> = {
+  write: (writer, open, topicIds) =>
+    openContents.write(writer, { ...open, partitions: open.partitions(), groups: open.groups() }, topicIds),
+  read: (reader, topicIds) => {
+    const { startedAtMs, startedSeq, partitions, groups } = openContents.read(reader, topicIds)
+    const open = new OpenTransaction({ seq: startedSeq, atMs: startedAtMs }, RESTORED)
+    for (const partition of partitions) open.addPartition(partition)
+    for (const { groupId, offsets } of groups) open.stageOffsets(groupId, offsets)
+    return open
+  }
+}
+
+export const transactionalProducerField: Field<TransactionalProducer> = record({
+  transactionalId,
+  producerId,
+  producerEpoch,
+  owner,
+  timeoutMs,
+  previous: optional("previous identity", identityField),
+  open: optional("open transaction", openField),
+  lastOutcome: optional("last outcome", outcomeField),
+  lastStartedAtMs: optional("last start time", number("last transaction's start time")),
+  isEpochReused: flag("reuse of an epoch"),
+  initializedSeq: number("seq of the initialization"),
+  endedSeq: number("seq of the last transaction's end"),
+  changedAtMs: number("time of a transactional id's change")
+})
+
+/** The number of transactional ids that are processed between yields. */
+const SLICE_IDS = 1_024
+const ID_BYTES_MIN = 13
+
+const TRANSACTIONAL_IDS_SECTION: FixedSection<ReadonlyArray<TransactionalProducer>, TransactionsState> = {
+  version: 8,
+  position: 1,
+  capture: ({ transactions }) => transactions.capture(),
+  *write(writer, producers) {
+    const noTopics = new Map<string, number>()
+    writer.varint(producers.length)
+    for (const [index, producer] of producers.entries()) {
+      transactionalProducerField.write(writer, producer, noTopics)
+      if (index % SLICE_IDS === SLICE_IDS - 1) yield
+    }
+  },
+  *read(reader) {
+    const byId = new Map<string, TransactionalProducer>()
+    for (let left = reader.count("transactional ids", ID_BYTES_MIN); left > 0; left -= 1) {
+      const producer = transactionalProducerField.read(reader, [])
+      if (byId.has(producer.transactionalId)) reader.fail(`transactional id ${producer.transactionalId} occurs twice`)
+      byId.set(producer.transactionalId, producer)
+      if (left % SLICE_IDS === 0) yield
+    }
+    return [...byId.values()]
+  },
+  restore: ({ transactions }, producers = []) => transactions.replaceWith(producers)
 }
 
 const level = FEATURE_LEVELS.transactions

@@ -10,7 +10,6 @@
  * recognized by its `seenSeq`.
  */
 import { type ProducerOwner } from "#core/security/producer-owner.ts"
-import { type Field, number, numberOrNone, oneOf, record, text } from "#core/log/format/field.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 import { type Dated, type ProducerIdentity, type TransactionOutcome } from "#core/log/format/run.ts"
 
@@ -182,19 +181,3 @@ export interface TransactionalIdsExpired {
 }
 
 export type TransactionEffect = ProducerInitialized | TransactionExtended | TransactionEnded | TransactionalIdsExpired
-
-export const outcomeField: Field<TransactionOutcome> = oneOf("transaction's outcome", ["committed", "aborted"])
-
-export const identityField: Field<ProducerIdentity> = record({
-  producerId: number("producer id"),
-  producerEpoch: number("producer epoch")
-})
-
-/** The fields of an offset, except for its topic. */
-export const OFFSET_FIELDS = {
-  partition: number("partition"),
-  offset: numberOrNone("staged offset"),
-  leaderEpoch: numberOrNone("staged offset's leader epoch"),
-  metadata: text("staged offset's metadata"),
-  expiresAtMs: numberOrNone("staged offset's expiry")
-}

@@ -1,7 +1,6 @@
 /**
- * Goal: checkpoints of all versions are read for what they say, version 4 is written for ever as it is now, and what each
- * says of producers is checked.
- * Method: golden files; a checkpoint of version 4 is made one of version 1; states are changed before they are written.
+ * Goal: checkpoints of all versions are read correctly, the bytes of version 4 never change, and producers are validated.
+ * Method: the tests read golden files, convert version 4 to version 1, and damage states before they are written.
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
@@ -101,7 +100,7 @@ const asVersion1 = (logState: MutableLogState): ReadonlyArray<Uint8Array> => {
   })
 }
 
-describe("the versions", () => {
+describe("checkpoint versions", () => {
   it("reads the golden checkpoint of version 1", () => {
     const logState = restored(goldenOf(1))
     const { seq, epoch, holder, indexedSeq, indexedAtSeq, nextProducerId, residentRuns } = logState
@@ -116,7 +115,7 @@ describe("the versions", () => {
     assert.equal(digest(restored(encodeCheckpoint(logState))), GOLDEN_DIGEST, "and is the same as one of version 4")
   })
 
-  it("reads the golden checkpoint of version 2, of which runs in memory are the only known size", () => {
+  it("reads the golden checkpoint of version 2, and takes a partition's size from its runs in memory", () => {
     const logState = restored(goldenOf(2))
     assert.equal(digest(logState), digest(goldenStateOf2()))
     assert.equal(logState.topicById(GOLDEN_TOPIC)!.partitions[0]!.producers!.get(GOLDEN_PRODUCER)!.acceptedCount, 14)
@@ -131,7 +130,7 @@ describe("the versions", () => {
     assert.equal(digest(restored(goldenOf(3))), digest(goldenStateOf3()))
   })
 
-  it("reads the golden checkpoint of version 4, and writes it still", () => {
+  it("reads the golden checkpoint of version 4, and writes the same bytes", () => {
     const logState = restored(goldenOf(4))
     assert.deepEqual(
       hexOf(cutChunks({ version: 4, shard: 0, seq: logState.seq, body: bodyOf(logState) }, 1_000)),
@@ -140,7 +139,7 @@ describe("the versions", () => {
     assert.equal(digest(logState), digest(goldenState()))
   })
 
-  it("of version 1 makes forgotten batches out of order, and goes on counting", () => {
+  it("treats the batches that version 1 has forgotten as out of order, and counts the later sequences", () => {
     const before = stateWithTopic()
     for (let n = 0; n < 7; n += 1) settle(before, [commitOf(n, [runOf([idempotent(7, 0, n * 2, 2)])])])
     const logState = restored(asVersion1(before))
@@ -158,8 +157,8 @@ describe("the versions", () => {
   })
 })
 
-describe("what a checkpoint says of producers", () => {
-  it("is refused where a count or sequences cannot be", () => {
+describe("the producers in a checkpoint", () => {
+  it("are refused if a count or a sequence is impossible", () => {
     const five = stateWithTopic()
     for (let n = 0; n < 7; n += 1) settle(five, [commitOf(n, [runOf([idempotent(7, 0, n * 2, 2)])])])
     const two = stateWithTopic()

@@ -1,8 +1,8 @@
 /**
- * Goal: a log state restored from a checkpoint is the log state that went through the whole log, also in place under readers that hold
- * its partitions; and bytes that are not exactly one sound checkpoint change nothing.
- * Method: seeded histories of everything are cut at many seqs, restored, and applied on beside a log state that never was;
- * chunks are cut short at every byte, changed bit by bit, mixed up, and lied to behind right checksums.
+ * Goal: a restored log state equals one that applied the whole log, even while readers hold its partitions. Bytes that
+ * are not exactly one valid checkpoint change nothing.
+ * Method: seeded histories are restored at many seqs, and continue beside a state that was never restored. Chunks are
+ * truncated, changed bit by bit, mixed up, and changed under valid checksums.
  */
 import { assert, describe, it } from "vitest"
 import {
@@ -46,7 +46,7 @@ const applyOn = (logState: MutableLogState, rows: ReadonlyArray<LogRow>): Mutabl
 }
 
 describe("the histories of these tests", () => {
-  it("hold everything that a checkpoint has", () => {
+  it("cover every part of a checkpoint", () => {
     const states = [1, 2, 3, 4, 5].map((seed) => historyOf(seed, { isSteady: true }).state)
     const partitions = states.flatMap((logState) => logState.topics().flatMap((topic) => topic.partitions))
     const runs = partitions.flatMap((each) => Array.from({ length: each.runCount }, (_, index) => each.run(index)))
@@ -84,7 +84,7 @@ describe("a restored log state", () => {
     [4, 60_000],
     [5, 500_000]
   ] as const) {
-    it(`is the log state that applied everything, at any seq and from there on, seed ${seed}`, () => {
+    it(`equals the log state that applied every entry, at any seq and after later entries, seed ${seed}`, () => {
       const { rows, state: whole } = historyOf(seed, { stepMs, isSteady: true })
       for (let count = 1; count <= rows.length; count += 23) {
         const before = stateOf(rows, count)
@@ -96,7 +96,7 @@ describe("a restored log state", () => {
       }
     })
 
-    it(`is the same in place, from however far behind, seed ${seed}`, () => {
+    it(`is the same if it is restored in place, from any earlier seq, seed ${seed}`, () => {
       const { rows, state: whole } = historyOf(seed + 50, { stepMs, isSteady: true })
       const chunks = encodeCheckpoint(stateOf(rows, 250))
       for (let behind = 0; behind < 250; behind += 31) {
@@ -106,7 +106,7 @@ describe("a restored log state", () => {
     })
   }
 
-  it("keeps the topics and partitions that readers hold, and reports what they wait for", () => {
+  it("keeps the topic and partition objects that readers hold, and reports the partitions that have grown", () => {
     const early = stateWithTopic()
     settle(early, [createTopicOf("doomed", 2, 1), createTopicOf("quiet", 3, 1)])
     const late = restored(encodeCheckpoint(early))
@@ -128,7 +128,7 @@ describe("a restored log state", () => {
     assert.equal(digest(early), digest(late))
   })
 
-  it("has the later configs, of topics that readers hold as well, and reports whose they are", () => {
+  it("has the checkpoint's configs, and reports the resources whose configs have changed", () => {
     const early = stateWithTopic()
     const set = (type: "topic" | "broker" | "quota", name: string, value?: string): Command => {
       const before = sortedConfigs(late.configsOf({ type, name }))
@@ -148,7 +148,7 @@ describe("a restored log state", () => {
     assert.equal(digest(early), digest(late))
   })
 
-  it("goes on from the chain's last nonce, and refuses a row that does not follow", () => {
+  it("continues from the checkpoint's nonce, and refuses a row that does not follow", () => {
     const { rows } = historyOf(9)
     const again = restored(encodeCheckpoint(stateOf(rows, 100)))
     assert.throws(() => applyRow(again, { ...rows[100]!, prevNonce: idOf("nonce", 77) }), /its predecessor is/)
@@ -156,7 +156,7 @@ describe("a restored log state", () => {
 })
 
 describe("a checkpoint that is made in slices", () => {
-  it("is of the log state as it was when it was begun, whatever is applied, dropped or deleted meanwhile", () => {
+  it("holds the log state of its start, whatever entries are applied in the meantime", () => {
     const { rows } = historyOf(11, { entries: 400, isIndexed: false })
     const logState = stateOf(rows, 200)
     const runs = Array.from({ length: 3_000 }, (_, n) => runOf([batchOf()], { byteOffset: n * 10 }))
@@ -237,7 +237,7 @@ describe("deleted topics", () => {
         assert.isAbove(all.size, 50)
       }))
 
-    it(`are the same in a log state that is restored from however far behind, where ${kept} are kept`, () =>
+    it(`are the same after a restore from any earlier seq, if ${kept} are kept`, () =>
       keepingDeleted(kept, () => {
         const rows = historyOfDeletions(120)
         const whole = stateOf(rows)
@@ -260,7 +260,7 @@ describe("deleted topics", () => {
       }))
   }
 
-  it("are refused in a checkpoint where they are more than any log state keeps, or not in their order", () => {
+  it("are refused in a checkpoint if there are too many, or if they are out of order", () => {
     const rows = historyOfDeletions(120)
     const logState = stateOf(rows)
     const image = captureState(logState)
@@ -278,8 +278,8 @@ describe("deleted topics", () => {
   })
 })
 
-describe("topics in order", () => {
-  it("are those of the checkpoint, also where it has none", () => {
+describe("the sorted list of topics", () => {
+  it("is replaced by that of the checkpoint, even if that is empty", () => {
     const early = stateWithTopic()
     const late = stateWithTopic()
     settle(late, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }])
@@ -415,12 +415,12 @@ describe("damaged checkpoints", () => {
   }
   const changed = (index: number, chunk: Uint8Array): ReadonlyArray<Uint8Array> => chunks.with(index, chunk)
 
-  it("are whole to begin with", () => {
+  it("are valid before the tests damage them", () => {
     assert.isAbove(chunks.length, 4)
     assert.equal(digest(restored(chunks)), digest(logState))
   })
 
-  it("are refused wherever a chunk is cut, or is longer", () => {
+  it("are refused if a chunk is truncated or extended", () => {
     for (const [index, chunk] of chunks.entries()) {
       for (let length = 0; length < chunk.length; length += 1) {
         assertRefused(changed(index, chunk.subarray(0, length)), /shard 0 at seq/)
@@ -451,14 +451,14 @@ describe("damaged checkpoints", () => {
     assertRefused(changed(1, others[1]!), /another checkpoint|of \d+ chunks/)
   })
 
-  it("of a newer program are refused as such", () => {
+  it("from a newer release are reported as such", () => {
     const newer = Buffer.from(chunks[0]!)
     newer[4] = 99
     assertRefused(changed(0, newer), /at seq \d+|version 99 is unknown to this release/)
     assertRefused(chunks.with(1, newer), /chunk 1: version 99 is unknown to this release/)
   })
 
-  it("are refused where one is of another version than the others", () => {
+  it("are refused if their chunks have different versions", () => {
     const older = Buffer.from(chunks[1]!)
     older[4] = 1
     older.writeUInt32BE(crc32c(older.subarray(0, -4)), older.length - 4)
@@ -472,7 +472,7 @@ describe("damaged checkpoints", () => {
     assertRefused(oldest, /./)
   })
 
-  it("are an error of theirs, never of this program, behind right checksums as well", () => {
+  it("cause no error other than CheckpointError, even under valid checksums", () => {
     const random = randomOf(7)
     const old = joinChunks(goldenOf(1), { shard: 0 })
     for (const { body, seq, version } of [{ body: bodyOf(logState), seq: logState.seq, version: 4 as const }, old]) {
@@ -496,7 +496,7 @@ describe("damaged checkpoints", () => {
     }
   })
 
-  it("do not make anyone reserve memory for a false count", () => {
+  it("cause no allocation for a wrong count", () => {
     const body = bodyOf(createLogState(0))
     for (let at = 0; at < body.length; at += 1) {
       const lying = Buffer.concat([body.subarray(0, at), Buffer.from([0xff, 0xff, 0xff, 0x7f]), body.subarray(at + 1)])

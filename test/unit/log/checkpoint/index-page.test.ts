@@ -1,7 +1,7 @@
 /**
- * Goal: a page reads back as the runs that were written, and nothing else reads as a page.
- * Method: random runs go round in pages of all sizes; a golden file pins the bytes; every cut, every changed bit, columns
- * that belong to another page, and lies behind right checksums must give an EntryError.
+ * Goal: a page decodes to the runs that were written, and no other bytes decode as a page.
+ * Method: random runs make a round trip in pages of all sizes, and golden files fix the bytes. Damaged bytes, and the
+ * columns of another page, must give an EntryError.
  */
 import { assert, describe, it } from "vitest"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
@@ -9,10 +9,10 @@ import { type RunRef } from "#core/log/state/log-state.ts"
 import { decodeIndexPage, encodeIndexPage, type PageRuns } from "#core/log/checkpoint/index-page.ts"
 import { limits } from "#core/model/limits.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
-import { crc32c } from "#core/records/crc32c.ts"
-import { idOf, NOW_MS, randomOf, TOPIC } from "../log-builders.ts"
+import { idOf, NOW_MS, TOPIC } from "../log-builders.ts"
 import { historyOf } from "../log-history.ts"
 import { readGoldenBytes } from "../goldens.ts"
+import { itRefusesDamage, resealed } from "../damage.ts"
 
 const runsOf = (runs: ReadonlyArray<RunRef>, partition = 3): PageRuns => ({
   topicId: TOPIC,
@@ -59,16 +59,11 @@ const RUNS = randomRuns(1)
 const PAGE = pagesOf(runsOf(RUNS.slice(0, 9)))[0]!
 
 const withBytes = (page: Uint8Array): IndexPage => ({ ...PAGE, page })
-const resealed = (bytes: Uint8Array): Buffer => {
-  const copy = Buffer.from(bytes)
-  copy.writeUInt32BE(crc32c(copy.subarray(0, -4)), copy.length - 4)
-  return copy
-}
 const assertRefused = (page: IndexPage, message = /index page: /): void => {
   assert.throws(() => decodeIndexPage(page), EntryError, message)
 }
 
-describe("sound pages", () => {
+describe("valid pages", () => {
   for (const seed of [1, 2, 3]) {
     it(`hold all runs, whatever their size, seed ${seed}`, () => {
       const runs = randomRuns(seed)
@@ -88,14 +83,14 @@ describe("sound pages", () => {
     })
   }
 
-  it("are the same bytes for the same runs, by whomever they are held", () => {
+  it("have the same bytes for the same runs, on any agent", () => {
     const copies = structuredClone(RUNS)
     const hex = (runs: ReadonlyArray<RunRef>) =>
       pagesOf(runsOf(runs), 5).map(({ page }) => Buffer.from(page).toString("hex"))
     assert.deepEqual(hex(copies), hex(RUNS))
   })
 
-  it("stay below their bound of bytes, however much there is to say of a run", () => {
+  it("stay within their size limit, however large a run's description is", () => {
     const excluded = Array.from({ length: limits.segmentBatchesMax - 1 }, (_, index) => index)
     const blockOffsets = Array.from({ length: limits.segmentBlocksMax }, (_, index) => index * 1_000_000)
     const large = Array.from({ length: 12 }, (_, n): RunRef => ({
@@ -116,12 +111,12 @@ describe("sound pages", () => {
     return { ...place, page: readGoldenBytes(`index-page-v${version}`) }
   }
 
-  it("reads the golden page of version 1, which does not say how many bytes are before it", () => {
+  it("reads the golden page of version 1, which has no byte position", () => {
     assert.deepEqual(decodedRuns([goldenOf(1)]), GOLDEN_RUNS)
     assert.isUndefined(decodeIndexPage(goldenOf(1)).position)
   })
 
-  it("reads the golden page of version 2, and writes it still", () => {
+  it("reads the golden page of version 2, and writes the same bytes", () => {
     const golden = goldenOf(2)
     assert.deepEqual(decodedRuns([golden]), GOLDEN_RUNS)
     assert.equal(decodeIndexPage(golden).position, 7_000)
@@ -131,7 +126,7 @@ describe("sound pages", () => {
     )
   })
 
-  it("take some 60 bytes for a run of a segment of its own, and 18 for one of a segment that occurred", () => {
+  it("take about 60 bytes for a run of a new segment, and 18 for a run of a known segment", () => {
     const segment = { ...RUNS[0]!.segment, bucketSet: "quorum", blockOffsets: [8, 4_194_304, 8_388_608] }
     const many = Array.from({ length: 200 }, (_, n): RunRef => ({
       ...RUNS[0]!,
@@ -187,43 +182,9 @@ const GOLDEN_RUNS: ReadonlyArray<RunRef> = [
 ]
 
 describe("damaged pages", () => {
-  it("are refused wherever they are cut, also when the checksum was made anew", () => {
-    for (let length = 0; length < PAGE.page.length; length += 1) {
-      assertRefused(withBytes(PAGE.page.subarray(0, length)))
-      if (length >= 5) assertRefused(withBytes(resealed(PAGE.page.subarray(0, length))))
-    }
-    assertRefused(withBytes(resealed(Buffer.concat([PAGE.page, Buffer.alloc(4)]))), /left over/)
-  })
+  itRefusesDamage("index page", PAGE.page, (bytes) => decodeIndexPage(withBytes(bytes)))
 
-  it("are refused whichever bit is changed", () => {
-    for (let at = 0; at < PAGE.page.length; at += 1) {
-      for (let bit = 0; bit < 8; bit += 1) {
-        const damaged = Buffer.from(PAGE.page)
-        damaged[at] = damaged[at]! ^ (1 << bit)
-        assertRefused(withBytes(damaged), /version \d+ is unknown|checksum does not match/)
-      }
-    }
-  })
-
-  it("are an error of theirs, never of this program, behind right checksums as well", () => {
-    const random = randomOf(5)
-    let refused = 0
-    for (let at = 1; at < PAGE.page.length - 4; at += 1) {
-      for (let round = 0; round < 8; round += 1) {
-        const lying = Buffer.from(PAGE.page)
-        lying[at] = Math.floor(random() * 256)
-        try {
-          decodeIndexPage(withBytes(resealed(lying)))
-        } catch (error) {
-          assert.instanceOf(error, EntryError)
-          refused += 1
-        }
-      }
-    }
-    assert.isAbove(refused, PAGE.page.length)
-  })
-
-  it("do not make anyone reserve memory for a false count", () => {
+  it("cause no allocation for a wrong count", () => {
     const head = PAGE.page.subarray(0, 1 + 16)
     const lying = Buffer.concat([head, Buffer.from([3, PAGE.baseOffset, 0, 0xff, 0xff, 0xff, 0x7f]), Buffer.alloc(4)])
     assertRefused(withBytes(resealed(lying)), /runs of 268435455 does not fit into the index page/)
@@ -237,6 +198,6 @@ describe("damaged pages", () => {
     "largest timestamp": { maxTimestampMs: PAGE.maxTimestampMs + 1 }
   }
   for (const [what, change] of Object.entries(columns)) {
-    it(`are refused under another ${what} than theirs`, () => assertRefused({ ...PAGE, ...change }))
+    it(`are refused if they are stored under another ${what}`, () => assertRefused({ ...PAGE, ...change }))
   }
 })

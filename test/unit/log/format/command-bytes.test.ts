@@ -1,14 +1,13 @@
 /**
- * Goal: a command and its answer reach another agent as they are, and nothing else is taken for one.
- * Method: a golden file pins the bytes of every kind; every cut, every changed byte, and lies behind a right checksum must
- * give an EntryError or something sound; random commands go round, and so do the decision's own answers to random histories.
+ * Goal: a command and its result reach another agent unchanged, and no other bytes decode as one.
+ * Method: a golden file fixes the bytes of every kind. Damaged bytes must give an EntryError or a valid value. Random
+ * commands, and the sequencer's results for random histories, make a round trip.
  */
 import { assert, describe, it } from "vitest"
 import { decodeResult, decodeCommand, encodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { assertCommand, type ResultOf, type SentCommand } from "#core/log/format/command.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { crc32c } from "#core/records/crc32c.ts"
 import {
   batchOf,
   commitOf,
@@ -31,6 +30,7 @@ import {
   type CommitSegment,
   type CommitSegmentResult
 } from "#core/log/features/segments/format.ts"
+import { resealed } from "../damage.ts"
 
 /** Small numbers and the edges of a varint's byte. A scaled run tries every value. */
 const BYTE_VALUES = Array.from({ length: 256 }, (_, value) => value).filter(
@@ -162,13 +162,6 @@ const golden = (): ReadonlyMap<string, string> => {
   )
 }
 
-/** The bytes with a checksum that matches, so that what lies behind it is looked at. */
-const resealed = (bytes: Uint8Array): Buffer => {
-  const copy = Buffer.from(bytes)
-  copy.writeUInt32BE(crc32c(copy.subarray(0, -4)), copy.length - 4)
-  return copy
-}
-
 /** These bytes, with a checksum behind them. */
 const sealed = (...bytes: ReadonlyArray<number>): Buffer => resealed(Buffer.from([...bytes, 0, 0, 0, 0]))
 
@@ -210,7 +203,7 @@ const assertAnswerSoundOrRefused = (command: SentCommand, bytes: Buffer): void =
   assert.deepEqual(decodeResult(command, encodeResult(command, answer)), answer)
 }
 
-describe("damaged commands and answers", () => {
+describe("damaged commands and results", () => {
   for (const { name, command, answer } of EXAMPLES) {
     it(`are refused wherever they are cut: ${name}`, () => {
       const [asked, answered] = [encodeCommand(command), encodeResult(command, answer)]
@@ -239,7 +232,7 @@ describe("damaged commands and answers", () => {
       }
     })
 
-    it(`are sound or refused, whichever byte lies behind a right checksum: ${name}`, () => {
+    it(`are valid or refused if any byte is changed under a valid checksum: ${name}`, () => {
       const [asked, answered] = [encodeCommand(command), encodeResult(command, answer)]
       for (const value of BYTE_VALUES) {
         for (let index = 1; index < asked.length - 4; index += 1) {
@@ -256,7 +249,7 @@ describe("damaged commands and answers", () => {
     })
   }
 
-  it("are refused with what is unknown and where", () => {
+  it("are refused with the unknown value and its offset", () => {
     assert.match(refusalOf(sealed(1, 99)).message, /^command: kind 99 is unknown to this release at byte 2/)
     assert.match(refusalOf(sealed(1, 22, 0, 22, 0, 5)).message, /kind 22 cannot be conditional/)
     assert.match(refusalOf(sealed(2, 5)).message, /version 2 is unknown to this release at byte 0/)
@@ -270,7 +263,7 @@ describe("damaged commands and answers", () => {
     assert.match(answerOf(1, 3, 0, 0), /1 bytes are left over/)
   })
 
-  it("are refused where a count or a length is false, before anything is reserved for it", () => {
+  it("are refused before any allocation if a count or a length is wrong", () => {
     const head = [1, 1, ...Buffer.from(idOf("segment", 1), "hex"), 5]
     const huge = [0xff, 0xff, 0xff, 0x7f]
     assert.match(refusalOf(sealed(...head, ...huge)).message, /bucket set is truncated/)
@@ -292,13 +285,13 @@ describe("damaged commands and answers", () => {
     assert.match(refusalOf(Buffer.alloc(portLimits.entryBytesMax + 1, 1)).message, /8388609 bytes are too many/)
   })
 
-  it("are refused where text is no UTF-8", () => {
+  it("are refused if a string is not UTF-8", () => {
     const bytes = encodeCommand(createTopicOf("abc"))
     bytes[bytes.indexOf("abc")] = 0xff
     assert.match(refusalOf(resealed(bytes)).message, /topic name is not UTF-8/)
   })
 
-  it("are refused where they are whole and unsound, with what is wrong", () => {
+  it("are refused with the reason if they decode to an invalid command", () => {
     // encodeCommand would refuse them too: so a sound one is changed.
     const grown = encodeCommand({ kind: "create-partitions", topicId: TOPIC, partitions: 1, mayBeDone: false })
     grown[2 + 16] = 0
@@ -308,14 +301,14 @@ describe("damaged commands and answers", () => {
     assert.match(refusalOf(resealed(nameless)).message, /a topic needs a name/)
   })
 
-  it("are a programmer's error where an unsound command is to be sent", () => {
+  it("are never sent, because encoding an invalid command throws", () => {
     const unsound: SentCommand = { kind: "create-partitions", topicId: TOPIC, partitions: 0, mayBeDone: false }
     assert.throws(() => encodeCommand(unsound), /partitions must be 1 to/)
     assert.throws(() => encodeCommand({ kind: "indexed", throughSeq: -1 }), /throughSeq/)
   })
 })
 
-describe("answers that do not fit the command", () => {
+describe("results that do not match their command", () => {
   const misfit = (command: SentCommand, answer: ResultOf<SentCommand>): string =>
     errorOf(() => encodeResult(command, answer)).message
 
@@ -353,7 +346,7 @@ describe("answers that do not fit the command", () => {
     assert.match(startOf("beyond", -1), /log start -1: beyond/)
   })
 
-  it("are not read: that to another segment under the same id, to another topic, to another kind", () => {
+  it("are not read if they belong to another segment with the same id, another topic or another kind", () => {
     const bytes = encodeResult(COMMIT, COMMIT_ANSWER)
     const others: ReadonlyArray<readonly [command: CommitSegment, message: RegExp]> = [
       [{ ...COMMIT, runs: COMMIT.runs.slice(1) }, /3 runs, but the command has 2/],
@@ -383,7 +376,7 @@ describe("answers that do not fit the command", () => {
     )
   })
 
-  it("are not read where offsets pass 2^53 - 1", () => {
+  it("are not read if offsets exceed 2^53 - 1", () => {
     const command = commitOf(1, [runOf([batchOf({ offsetCount: 2 })])])
     const largest = encodeResult(command, { runs: [[accepted(Number.MAX_SAFE_INTEGER - 2)]] })
     assert.deepEqual(decodeResult(command, largest).runs, [[accepted(Number.MAX_SAFE_INTEGER - 2)]])
@@ -392,8 +385,8 @@ describe("answers that do not fit the command", () => {
   })
 })
 
-describe("sound commands and answers", () => {
-  it("read the golden bytes of version 1, and are written so still", () => {
+describe("valid commands and results", () => {
+  it("match the golden bytes of version 1 in both directions", () => {
     const hexByName = golden()
     assert.equal(hexByName.size, EXAMPLES.length * 2)
     for (const { name, command, answer } of EXAMPLES) {
@@ -414,7 +407,7 @@ describe("sound commands and answers", () => {
     }
   })
 
-  it("take at most 22 bytes to ask and 6 to answer for a run of one idempotent batch", () => {
+  it("take at most 22 and 6 bytes for a run of one idempotent batch", () => {
     const runs = Array.from({ length: 200 }, (_, partition) =>
       runOf([idempotent(4_321, 0, 100_000, 100)], { partition, byteOffset: partition * 20_000, byteLength: 20_000 })
     )
@@ -425,7 +418,7 @@ describe("sound commands and answers", () => {
     assert.isAtMost((encodeResult(command, answer).length - encodeResult(none, noRuns).length) / runs.length, 6)
   })
 
-  it("go round, for random commands", () => {
+  it("survive a round trip, for random commands", () => {
     const random = randomOf(20_261_124)
     for (let round = 0; round < 300; round += 1) {
       const command = randomCommand(random)
@@ -433,11 +426,11 @@ describe("sound commands and answers", () => {
     }
   })
 
-  it("go round where a batch is a duplicate of one that is not remembered", () => {
+  it("survive a round trip if a batch is a duplicate without an offset", () => {
     assert.deepEqual(decodeResult(COMMIT, encodeResult(COMMIT, OLD_DUPLICATE_ANSWER)), OLD_DUPLICATE_ANSWER)
   })
 
-  it("go round as the decision answers them, first and again, for random histories", () => {
+  it("survive a round trip as the sequencer decides them, including retries, for random histories", () => {
     const random = randomOf(20_261_125)
     const results = new Set<string>()
     for (let history = 0; history < 20; history += 1) {

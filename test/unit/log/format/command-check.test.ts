@@ -1,6 +1,6 @@
 /**
- * Goal: a command that the check lets pass can be decided, written and applied; one that could not is refused by itself.
- * Method: each number of a command at its largest and smallest, through the check, the decision, the entry and the log state.
+ * Goal: every command that passes its check can be decided, encoded and applied. Any other command fails on its own.
+ * Method: each number of a command takes its extreme values, and passes through the check, the rules and the log state.
  */
 import { assert, describe, it } from "vitest"
 import { assertCommand, type Command } from "#core/log/format/command.ts"
@@ -34,7 +34,7 @@ describe("the check of commands", () => {
     it(`refuses ${what}`, () => assert.throws(() => assertCommand(command), message))
   }
 
-  it("lets pass what an entry can hold, at its largest and smallest", () => {
+  it("accepts the largest and the smallest values that an entry can hold", () => {
     const times = [0, NOW_MS, limits.timestampMsMax]
     const state = stateWithTopic()
     let segment = 0

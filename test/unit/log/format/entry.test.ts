@@ -1,18 +1,17 @@
 /**
- * Goal: an entry reads back as what was written, on every later program, and nothing else reads as an entry.
- * Method: a golden file pins the bytes of one entry of all kinds; every cut, every changed byte and hand-made lies behind a
- * correct checksum must give an EntryError; random entries go round.
+ * Goal: every later release decodes an entry as it was written, and no other bytes decode as an entry.
+ * Method: golden files fix the bytes, damaged bytes must give an EntryError, and random entries make a round trip.
  */
 import { assert, describe, it } from "vitest"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { decodeEntry, encodeEntry } from "#core/log/format/entry.ts"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
 import { BATCH_RESULT_BY_ID, BATCH_RESULTS } from "#core/log/format/batch-result.ts"
-import { crc32c } from "#core/records/crc32c.ts"
 import { batchOf, commitOf, idempotent, idOf, NOW_MS, randomOf, runOf } from "../log-builders.ts"
 import { readGoldenBytes } from "../goldens.ts"
 import { type SegmentCommitted } from "#core/log/features/segments/format.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
+import { itRefusesDamage, resealed } from "../damage.ts"
 
 const segmentOf = (runs: ReadonlyArray<CommittedRun>): SegmentCommitted => {
   const { kind: _kind, ...rest } = commitOf(7, [])
@@ -107,13 +106,6 @@ const LEVEL_2_KINDS: ReadonlyArray<LogEffect> = [
 
 const ALL_KINDS = [...FIRST_KINDS, ...GROUP_KINDS, ...LOG_START_KINDS, ...LEVEL_2_KINDS]
 
-/** The bytes with a checksum that matches, so that what lies behind it is looked at. */
-const resealed = (bytes: Uint8Array): Buffer => {
-  const copy = Buffer.from(bytes)
-  copy.writeUInt32BE(crc32c(copy.subarray(0, -4)), copy.length - 4)
-  return copy
-}
-
 const refusalOf = (bytes: Uint8Array): EntryError => {
   try {
     decodeEntry(bytes)
@@ -124,57 +116,22 @@ const refusalOf = (bytes: Uint8Array): EntryError => {
   return assert.fail("the bytes were read as an entry")
 }
 
-describe("damaged entries", () => {
-  it("is refused wherever it is cut", () => {
-    const entry = encodeEntry(ALL_KINDS)
-    for (let length = 0; length < entry.length; length += 1) refusalOf(entry.subarray(0, length))
-  })
+describe("a damaged entry", () => {
+  itRefusesDamage("log entry", encodeEntry(ALL_KINDS), decodeEntry)
 
-  it("is refused wherever it is cut, also when the checksum was made anew", () => {
-    const entry = encodeEntry(ALL_KINDS)
-    for (let length = 5; length < entry.length; length += 1) refusalOf(resealed(entry.subarray(0, length)))
-  })
-
-  it("is refused whichever byte is changed", () => {
-    const entry = encodeEntry(ALL_KINDS)
-    for (let index = 0; index < entry.length; index += 1) {
-      const damaged = Buffer.from(entry)
-      damaged[index] = damaged[index]! ^ 0x10
-      const error = refusalOf(damaged)
-      assert.match(error.message, index === 0 ? /version 17 is unknown/ : /checksum does not match/)
-    }
-  })
-
-  it("never takes a changed byte behind a right checksum for something that cannot be written", () => {
-    const entry = encodeEntry(ALL_KINDS)
-    for (let index = 1; index < entry.length - 4; index += 1) {
-      for (const change of [0x01, 0x80, 0xff]) {
-        const lying = Buffer.from(entry)
-        lying[index] = lying[index]! ^ change
-        try {
-          const effects = decodeEntry(resealed(lying))
-          for (const effect of effects) assert.isString(effect.kind)
-        } catch (error) {
-          assert.instanceOf(error, EntryError)
-          assert.isAtMost(error.byteOffset, entry.length)
-        }
-      }
-    }
-  })
-
-  it("says what is unknown and where", () => {
+  it("is refused with the unknown value and its offset", () => {
     const unknownKind = resealed(Buffer.from([1, 0, 0, 1, 99, 0, 0, 0, 0]))
     assert.match(refusalOf(unknownKind).message, /effect kind 99 is unknown to this release at byte 5/)
     const newer = resealed(Buffer.from([2, 0, 0, 0, 0, 0, 0, 0]))
     assert.match(refusalOf(newer).message, /version 2 is unknown to this release at byte 0/)
   })
 
-  it("does not reserve memory for a false count", () => {
+  it("causes no allocation for a wrong count", () => {
     const lying = resealed(Buffer.from([1, 0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0, 0]))
     assert.match(refusalOf(lying).message, /topic ids of 268435455 does not fit/)
   })
 
-  it("refuses bytes behind the effects and words that are not in the dictionary", () => {
+  it("is refused if it has trailing bytes, or refers to a word that is not in its dictionary", () => {
     assert.match(refusalOf(resealed(Buffer.from([1, 0, 0, 0, 7, 0, 0, 0, 0]))).message, /left over/)
     assert.match(refusalOf(resealed(Buffer.from([1, 0, 0, 1, 3, 0, 0, 0, 0, 0]))).message, /refers to word 0 of 0/)
   })
@@ -185,14 +142,14 @@ describe("damaged entries", () => {
   })
 })
 
-describe("sound entries", () => {
+describe("a valid entry", () => {
   for (const [name, effects] of [
     ["entry-v1", FIRST_KINDS],
     ["entry-v1-groups", GROUP_KINDS],
     ["entry-v1-log-start", LOG_START_KINDS],
     ["entry-v1-level-2", LEVEL_2_KINDS]
   ] as const) {
-    it(`reads the golden entry of version 1, and writes it still: ${name}`, () => {
+    it(`reads the golden entry of version 1, and writes the same bytes: ${name}`, () => {
       assert.deepEqual(decodeEntry(readGoldenBytes(name)), effects)
       assert.equal(encodeEntry(effects).toString("hex"), readGoldenBytes(name).toString("hex"))
     })
@@ -204,7 +161,7 @@ describe("sound entries", () => {
     assert.deepEqual(decodeEntry(around.subarray(13, 13 + entry.length)), ALL_KINDS)
   })
 
-  it("has no effects where nothing changed", () => {
+  it("may have no effects", () => {
     assert.deepEqual(decodeEntry(encodeEntry([])), [])
   })
 

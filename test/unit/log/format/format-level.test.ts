@@ -1,7 +1,6 @@
 /**
- * Goal: nothing that an older agent cannot read is in the log before every live agent reads it; and no entry that cannot be
- * applied is ever appended.
- * Method: logs on a store in memory, with agents that say which level they read, on virtual time.
+ * Goal: the log contains nothing that a live agent cannot read, and no entry that cannot be applied.
+ * Method: logs run on an in-memory store in virtual time, with agents that report the level that they can read.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Effect, Exit, Fiber, Layer } from "effect"
@@ -52,7 +51,7 @@ const raiserOf = Effect.fnUntraced(function* (delayMs) {
 })
 
 describe("raising the level", () => {
-  it.effect("waits until no older agent was there for a while", () =>
+  it.effect("waits until no older agent has been seen for the delay", () =>
     Effect.gen(function* () {
       yield* setClock
       const { state, levels, notes, fiber } = yield* raiserOf(HOUR)
@@ -87,7 +86,7 @@ describe("raising the level", () => {
     })
   )
 
-  it.effect("waits for an agent that cannot be asked, and asks each only once", () =>
+  it.effect("waits for an agent that does not respond, and queries each agent only once", () =>
     Effect.gen(function* () {
       yield* setClock
       const { state, levels, asked } = yield* raiserOf(HOUR)
@@ -182,8 +181,8 @@ describe("a new log", () => {
   )
 })
 
-describe("what a level allows", () => {
-  it("is kept by checkpoints, which older programs can read as long as the level is 1", () => {
+describe("the format level", () => {
+  it("is kept by checkpoints, which older releases can read as long as the level is 1", () => {
     const state = stateWithTopic()
     const versionOf = (chunks) => Buffer.from(chunks[0])[4]
     assert.equal(versionOf(encodeCheckpoint(state)), 4)
@@ -197,7 +196,7 @@ describe("what a level allows", () => {
     assert.notEqual(digest(state), before)
   })
 
-  it("is refused, with what to do, where the program is too old for it", () => {
+  it("is refused with advice if the release is too old for it", () => {
     const state = stateWithTopic()
     const raised = [{ kind: "format-raised", level: FORMAT_LEVEL + 1 }]
     assert.throws(
@@ -206,7 +205,7 @@ describe("what a level allows", () => {
     )
   })
 
-  it("never goes back", () => {
+  it("never decreases", () => {
     const state = stateWithTopic()
     settle(state, [{ kind: "raise-format", level: 2 }])
     const { seq } = state
@@ -216,7 +215,7 @@ describe("what a level allows", () => {
   })
 })
 
-describe("an entry that nobody could apply", () => {
+describe("an entry that no agent could apply", () => {
   it("is found before it is appended, and changes nothing", () => {
     const state = stateWithTopic()
     const before = digest(state)
@@ -227,7 +226,7 @@ describe("an entry that nobody could apply", () => {
     applyEffects(state, [], { entry: checkedEntry(state, [], state.epoch) })
   })
 
-  it.effect("fails the command that led to it, and the log goes on", () =>
+  it.effect("fails the command that led to it, and the log continues", () =>
     Effect.gen(function* () {
       yield* setClock
       const world = yield* makeWorld

@@ -1,7 +1,7 @@
 /**
- * Goal: a list reads back as the segments that were written, and nothing else reads as a list.
- * Method: random segments go round; a golden file pins the bytes; every cut, every changed bit, columns that belong to another
- * list, and lies behind right checksums must give an EntryError.
+ * Goal: a list decodes to the segments that were written, and no other bytes decode as a list.
+ * Method: random segments make a round trip, and a golden file fixes the bytes. Damaged bytes, and the columns of
+ * another list, must give an EntryError.
  */
 import { assert, describe, it } from "vitest"
 import { EntryError } from "#core/log/format/entry-bytes.ts"
@@ -15,10 +15,10 @@ import {
 } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { type SegmentList } from "#core/ports/metadata-store.ts"
-import { crc32c } from "#core/records/crc32c.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { idOf, NOW_MS, randomOf } from "../log-builders.ts"
 import { readGoldenBytes } from "../goldens.ts"
+import { itRefusesDamage, resealed } from "../damage.ts"
 
 const PERIOD_MS = periodOf(NOW_MS)
 const KEY: SegmentListKey = { shard: 0, bucketSet: "quorum", periodMs: PERIOD_MS, throughSeq: 4_711 }
@@ -38,16 +38,11 @@ const SEGMENTS = randomSegments(1, 9)
 const LIST = encodeSegmentList(KEY, SEGMENTS)
 
 const withBytes = (list: Uint8Array): SegmentList => ({ ...LIST, list })
-const resealed = (bytes: Uint8Array): Buffer => {
-  const copy = Buffer.from(bytes)
-  copy.writeUInt32BE(crc32c(copy.subarray(0, -4)), copy.length - 4)
-  return copy
-}
 const assertRefused = (list: SegmentList, message = /segment list: /): void => {
   assert.throws(() => decodeSegmentList(list), EntryError, message)
 }
 
-describe("sound lists", () => {
+describe("valid lists", () => {
   for (const seed of [1, 2, 3]) {
     it(`hold all segments in the order of their keys, whatever order they came in, seed ${seed}`, () => {
       for (const count of [0, 1, 2, 1_000]) {
@@ -64,7 +59,7 @@ describe("sound lists", () => {
     })
   }
 
-  it("take some 21 bytes a segment of 144 a second", () => {
+  it("take about 21 bytes for each segment, at 144 segments per second", () => {
     const segments = Array.from({ length: 1_400 }, (_, n) => ({
       segmentId: idOf("segment", n),
       createdAtMs: PERIOD_MS + n * 7,
@@ -73,7 +68,7 @@ describe("sound lists", () => {
     assert.isAtMost(encodeSegmentList(KEY, segments).list.length / segments.length, 21.1)
   })
 
-  it("begin and end where a period does", () => {
+  it("cover exactly one period", () => {
     for (const createdAtMs of [PERIOD_MS, PERIOD_MS + limits.segmentListPeriodMs - 1]) {
       const segment = { ...SEGMENTS[0]!, createdAtMs }
       assert.equal(periodOf(createdAtMs), PERIOD_MS)
@@ -84,13 +79,13 @@ describe("sound lists", () => {
     }
   })
 
-  it("may say that they are whole from the first window on, and name nothing", () => {
+  it("can be the empty marker that shows that the lists are complete from the first window on", () => {
     const { list: _, ...row } = listsBegin(3)
     assert.deepEqual(row, { shard: 3, bucketSet: "", periodMs: 0, throughSeq: 1, segmentCount: 0 })
     assert.deepEqual(decodeSegmentList(listsBegin(3)), [])
   })
 
-  it("reads the golden list of version 1, and writes it still", () => {
+  it("reads the golden list of version 1, and writes the same bytes", () => {
     const list = readGoldenBytes("segment-list-v1")
     const segments = decodeSegmentList({ ...GOLDEN_KEY, segmentCount: 3, list })
     assert.deepEqual(segments, GOLDEN_SEGMENTS)
@@ -112,49 +107,15 @@ const GOLDEN_SEGMENTS: ReadonlyArray<ListedSegment> = [
 ]
 
 describe("damaged lists", () => {
-  it("are refused wherever they are cut, also when the checksum was made anew", () => {
-    for (let length = 0; length < LIST.list.length; length += 1) {
-      assertRefused(withBytes(LIST.list.subarray(0, length)))
-      if (length >= 5) assertRefused(withBytes(resealed(LIST.list.subarray(0, length))))
-    }
-    assertRefused(withBytes(resealed(Buffer.concat([LIST.list, Buffer.alloc(4)]))), /left over/)
-  })
+  itRefusesDamage("segment list", LIST.list, (bytes) => decodeSegmentList(withBytes(bytes)))
 
-  it("are refused whichever bit is changed", () => {
-    for (let at = 0; at < LIST.list.length; at += 1) {
-      for (let bit = 0; bit < 8; bit += 1) {
-        const damaged = Buffer.from(LIST.list)
-        damaged[at] = damaged[at]! ^ (1 << bit)
-        assertRefused(withBytes(damaged), at === 0 ? /version \d+ is unknown/ : /checksum does not match/)
-      }
-    }
-  })
-
-  it("are an error of theirs, never of this program, behind right checksums as well", () => {
-    const random = randomOf(5)
-    let refused = 0
-    for (let at = 1; at < LIST.list.length - 4; at += 1) {
-      for (let round = 0; round < 8; round += 1) {
-        const lying = Buffer.from(LIST.list)
-        lying[at] = Math.floor(random() * 256)
-        try {
-          decodeSegmentList(withBytes(resealed(lying)))
-        } catch (error) {
-          assert.instanceOf(error, EntryError)
-          refused += 1
-        }
-      }
-    }
-    assert.isAbove(refused, LIST.list.length)
-  })
-
-  it("of a newer program are refused, behind a right checksum too", () => {
+  it("from a newer release are refused, even with a valid checksum", () => {
     const newer = Buffer.from(LIST.list)
     newer[0] = 2
     assertRefused(withBytes(resealed(newer)), /version 2 is unknown to this release/)
   })
 
-  it("are refused where a segment is of another period, comes twice or out of turn", () => {
+  it("are refused if a segment belongs to another period, occurs twice or is out of order", () => {
     const [first, second] = decodeSegmentList(LIST)
     const swapped = bodyOf([
       [0, first!.segmentId],
@@ -173,7 +134,7 @@ describe("damaged lists", () => {
     assertRefused(bodyOf([[limits.segmentListPeriodMs, first!.segmentId]]), /invalid segment creation time/)
   })
 
-  it("do not make anyone reserve memory for a false count", () => {
+  it("cause no allocation for a wrong count", () => {
     const empty = encodeSegmentList(KEY, []).list
     const lying = Buffer.concat([empty.subarray(0, -5), Buffer.from([0xff, 0xff, 0xff, 0x7f]), Buffer.alloc(4)])
     assertRefused(withBytes(resealed(lying)), /segments of 268435455 does not fit into the segment list/)
@@ -186,7 +147,7 @@ describe("damaged lists", () => {
     count: { segmentCount: SEGMENTS.length + 1 }
   }
   for (const [what, change] of Object.entries(columns)) {
-    it(`are refused under another ${what} than theirs`, () => assertRefused({ ...LIST, ...change }))
+    it(`are refused if they are stored under another ${what}`, () => assertRefused({ ...LIST, ...change }))
   }
 })
 

@@ -24,7 +24,7 @@ import {
   TOPIC
 } from "../log-builders.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type DeleteRecordsResult } from "#core/log/features/topics/format.ts"
+import { type DeleteRecordsResult } from "#core/log/features/topics/topic-rules.ts"
 
 const firstBatch = (answer: unknown): BatchCommitResult => (answer as CommitSegmentResult).runs[0]![0]!
 
@@ -42,7 +42,7 @@ const refused = (batchResult: BatchCommitResult["result"]): BatchCommitResult =>
 })
 
 describe("refusals", () => {
-  it("refuses records for a topic or a partition that is not there, and takes the others of the segment", () => {
+  it("refuses records for an unknown topic or partition, and accepts the segment's other runs", () => {
     const state = stateWithTopic()
     const runs = [
       runOf([batchOf()], { topicId: idOf("topic", 9) }),
@@ -136,7 +136,7 @@ describe("refusals", () => {
     assert.equal(state.indexedSeq, 3)
   })
 
-  it("refuses fewer partitions, and what is asked of a topic that is not there", () => {
+  it("refuses fewer partitions, and any command for an unknown topic", () => {
     const state = stateWithTopic()
     const unknown = idOf("topic", 9)
     const results = settle(state, [
@@ -158,7 +158,7 @@ describe("refusals", () => {
 })
 
 describe("duplicates", () => {
-  it("answers the last five batches with their first offsets and times, and an older one without", () => {
+  it("returns the original offsets and times for the last five batches, and none for an older batch", () => {
     const state = stateWithTopic()
     const commit = (segment: number, sequence: number, nowMs: number): BatchCommitResult => {
       const run = runOf([idempotent(7, 0, sequence, 2)], { timestampType: "append" })
@@ -179,7 +179,7 @@ describe("duplicates", () => {
     assert.equal(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 12)
   })
 
-  it("answers what was accepted long ago, and never what was not: before the first, over an edge, after a gap", () => {
+  it("recognizes an old duplicate only if all of its sequences were accepted", () => {
     const state = stateWithTopic()
     for (let n = 0; n < 8; n += 1) assert.equal(commitBatch(state, n, idempotent(7, 0, 100 + n)).baseOffset, n)
     const again = refused("duplicateWithoutOffset")
@@ -209,7 +209,7 @@ describe("duplicates", () => {
     assert.equal(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 10)
   })
 
-  it("knows an old one also over the wrap, and where all of them came in one entry", () => {
+  it("recognizes an old duplicate after the sequences have wrapped, and within one entry", () => {
     const sequences = Array.from({ length: 8 }, (_, n) => (2_147_483_645 + n) % 2 ** 31)
     const batches = [...sequences.map((sequence) => idempotent(7, 0, sequence)), idempotent(7, 0, 2_147_483_645, 3)]
     const expected = [...sequences.map((_, n) => accepted(n)), refused("duplicateWithoutOffset")]
@@ -229,11 +229,11 @@ describe("duplicates", () => {
     assert.equal(commitBatch(state, 5, idempotent(8, 0, 2_147_483_647, 3)).result, "duplicate")
   })
 
-  it("takes any first sequence of a producer that it does not know", () => {
+  it("accepts any first sequence from an unknown producer", () => {
     assert.deepEqual(commitBatch(stateWithTopic(), 1, idempotent(7, 4, 1_234)), accepted(0))
   })
 
-  it("gives a retried segment its first answer, whatever happened since", () => {
+  it("gives a retried segment its original result, whatever has happened since", () => {
     const state = stateWithTopic()
     const runs = [
       runOf([batchOf({ offsetCount: 2 }), idempotent(7, 0, 0), idempotent(7, 0, 9), idempotent(7, 0, 0)]),
@@ -260,7 +260,7 @@ describe("duplicates", () => {
     assert.deepEqual(again.effects, [])
   })
 
-  it("answers with the database's time where the log is ahead of it, and moves the log's time on", () => {
+  it("returns the database's time if the log's time is ahead of it, and advances the log's time", () => {
     const state = stateWithTopic()
     settle(state, [commitOf(1, [runOf([batchOf()])], { createdAtMs: AHEAD_MS })], AHEAD_MS)
     const times = { nowMs: AHEAD_MS + 500, databaseMs: NOW_MS + 1_000, reportedMs: NOW_MS + 1_000 }
@@ -283,7 +283,7 @@ describe("duplicates", () => {
     assert.isEmpty(decide(state, [commands[0]!], times).effects, "an entry without effects stays one")
   })
 
-  it("refuses a segment from the future of all that the database has reported", () => {
+  it("refuses a segment that is newer than any time that the database has reported", () => {
     const createdAtMs = NOW_MS + 2 * logLimits.segmentAheadMaxMs
     const resultOf = (reportedMs: number) => {
       const commit = commitOf(1, [runOf([batchOf()])], { createdAtMs })
@@ -293,7 +293,7 @@ describe("duplicates", () => {
     assert.equal(resultOf(createdAtMs), "accepted", "its author believes a leap that is still doubted here")
   })
 
-  it("gives a segment that comes twice in one entry one effect and one answer", () => {
+  it("gives a segment that comes twice in one entry one effect and the same result", () => {
     const state = stateWithTopic()
     const commit = commitOf(1, [runOf([batchOf({ offsetCount: 5 })])])
     const { effects, results } = decide(state, [commit, commit], { nowMs: NOW_MS })
@@ -301,7 +301,7 @@ describe("duplicates", () => {
     assert.deepEqual(results[0], results[1])
   })
 
-  it("answers a deletion that may be done already with deleted, and any other with unknown", () => {
+  it("returns deleted for a resent deletion of a deleted topic, and unknown for a first delivery", () => {
     const deletion = (topic: number, mayBeDone: boolean): Command => ({
       kind: "delete-topic",
       topicId: idOf("topic", topic),
@@ -329,7 +329,7 @@ describe("duplicates", () => {
     assert.equal(state.topicByName("orders")!.topicId, idOf("topic", 2))
   })
 
-  it("answers partitions that may be there already with created where there are just so many", () => {
+  it("returns created for a resent create-partitions if the topic has exactly that many", () => {
     const grow = (partitions: number, mayBeDone: boolean, topic = 1): Command => ({
       kind: "create-partitions",
       topicId: idOf("topic", topic),
@@ -350,7 +350,7 @@ describe("duplicates", () => {
     assert.deepEqual([again.results, again.effects], [[{ result: "created", partitions: 6 }], []])
   })
 
-  it("answers a created topic's own command again with created", () => {
+  it("returns created for a resent create-topic", () => {
     const state = stateWithTopic()
     assert.deepEqual(settle(state, [createTopicOf("orders")]), [{ result: "created", topicId: TOPIC }])
     assert.deepEqual(settle(state, [createTopicOf("orders", 2)]), [{ result: "exists", topicId: TOPIC }])
@@ -370,7 +370,7 @@ describe("a log start", () => {
       ({ result, logStartOffset }) => `${result} ${logStartOffset}`
     )
 
-  it("goes forward to the high watermark at most, and never back", () => {
+  it("advances at most to the high watermark, and never moves back", () => {
     const state = stateWithTopic()
     settle(state, [commitOf(1, [runOf([batchOf({ offsetCount: 10 })])])])
     const partition = state.topicById(TOPIC)!.partitions[0]!
@@ -393,7 +393,7 @@ describe("a log start", () => {
     assert.deepEqual(decide(state, [cutOf([0, 10])], { nowMs: NOW_MS }).effects, [], "nothing moves: nothing is said")
   })
 
-  it("leaves the size of the runs from the one on that holds it", () => {
+  it("makes the partition's size start at the run that contains it", () => {
     const state = stateWithTopic()
     for (let n = 0; n < 5; n += 1) {
       settle(state, [commitOf(n, [runOf([batchOf({ offsetCount: 10 })], { byteLength: 100 + n })])])

@@ -1,7 +1,7 @@
 /**
- * Goal: the log state follows exactly the log, gives every agent the same state, and stops for what it cannot follow.
- * Method: rows that break one rule each must stop it and change nothing; a long random history is applied in different
- * portions and compared by digest; what is kept for long is pushed over its bounds.
+ * Goal: the log state follows the log exactly, is the same on every agent, and stops at a row that it cannot apply.
+ * Method: each invalid row breaks one rule, and must change nothing. A long random history is applied in different
+ * portions, and compared by digest. Long-lived tables are filled beyond their limits.
  */
 import { assert, describe, it } from "vitest"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
@@ -134,7 +134,7 @@ describe("rows that do not fit", () => {
     })
   }
 
-  it("passes over a row of an epoch that is over", () => {
+  it("skips a row from an epoch that has ended", () => {
     const state = stateWithTopic()
     applyRow(state, rowAfter(state, [begun("a")], { epoch: 1 }))
     applyRow(state, rowAfter(state, [begun("b")], { epoch: 2 }))
@@ -147,7 +147,7 @@ describe("rows that do not fit", () => {
     assert.isUndefined(state.topicById(TOPIC), "what follows on the void row counts")
   })
 
-  it("stops for an epoch that nobody began, one that is left out, and one that begins in the middle", () => {
+  it("stops for an epoch without a start, a skipped epoch, and an epoch that starts in the middle of an entry", () => {
     const inEpoch = (): MutableLogState => {
       const state = stateWithTopic()
       applyRow(state, rowAfter(state, [begun("a")], { epoch: 1 }))
@@ -193,7 +193,7 @@ describe("state", () => {
     assert.throws(() => partition.run(counts.length), /run/)
   })
 
-  it("says of a run what a fetch needs: where it is, what is not served, its largest time", () => {
+  it("records a run's location, its excluded batches and its largest timestamp", () => {
     const state = stateWithTopic()
     const batches = [
       idempotent(7, 0, 0, 2),
@@ -228,7 +228,7 @@ describe("state", () => {
     assert.equal(second!.run(0).segment, first!.run(0).segment, "runs share their segment")
   })
 
-  it("names the partitions that an entry gave records, each once", () => {
+  it("lists each partition that an entry appended to once", () => {
     const state = stateWithTopic()
     const commits = [
       commitOf(1, [runOf([batchOf()]), runOf([batchOf()], { partition: 1 })]),
@@ -253,7 +253,7 @@ describe("state", () => {
   })
 })
 
-describe("what is remembered of producers", () => {
+describe("the producer states", () => {
   const produce = (state: MutableLogState, segment: number, batch: ReturnType<typeof batchOf>, nowMs: number): void => {
     settle(state, [commitOf(segment, [runOf([batch])], { createdAtMs: nowMs })], nowMs)
   }
@@ -272,7 +272,7 @@ describe("what is remembered of producers", () => {
     assert.equal(producersOf(state)!.get(1)?.epoch, 0)
   })
 
-  it("forgets them as soon as producer.id.expiration.ms says, once all agents know of it", () => {
+  it("forgets them after producer.id.expiration.ms, once all agents know that config", () => {
     const state = stateWithTopic()
     produce(state, 1, idempotent(1, 0, 0), NOW_MS)
     const after = [["producer.id.expiration.ms", "1000"]] as const
@@ -287,7 +287,7 @@ describe("what is remembered of producers", () => {
     )
   })
 
-  it("counts their silence by the time of those who sequenced, from format level 2 on: no clock can be wrong about it", () => {
+  it("measures their idle time on the sequencers' monotonic clocks from format level 2 on", () => {
     const state = stateWithTopic()
     produce(state, 1, idempotent(1, 0, 0), NOW_MS)
     applyEffects(state, [{ kind: "format-raised", level: 2 }])
@@ -309,7 +309,7 @@ describe("what is remembered of producers", () => {
     assert.equal(digest(again), digest(state))
   })
 
-  it("counts the sequences that were accepted, anew in each epoch and after the producer was forgotten", () => {
+  it("counts the sequences that were accepted, from zero in each epoch and after the producer was forgotten", () => {
     const state = stateWithTopic()
     const countOf = (): number | undefined => producersOf(state)!.get(1)?.acceptedCount
     for (let n = 0; n < 7; n += 1) produce(state, n, idempotent(1, 0, n * 3, 3), NOW_MS)
@@ -328,7 +328,7 @@ describe("what is remembered of producers", () => {
     assert.equal(countOf(), 5)
   })
 
-  it("takes an entry that says of a batch that it is an old duplicate, without an offset for it", () => {
+  it("applies an entry that excludes a batch as a duplicate without an offset", () => {
     const state = stateWithTopic()
     const excluded = [{ index: 0, result: "duplicateWithoutOffset", baseOffset: -1, appendTimeMs: -1 }] as const
     applyEffects(state, [segmentEffect(1, { batches: [idempotent(1, 0, 4), batchOf({ offsetCount: 5 })], excluded })])
@@ -347,7 +347,7 @@ describe("what is remembered of producers", () => {
     assert.isUndefined(producersOf(state, 1))
   })
 
-  it("keeps the cap of producers per partition, forgetting who was silent longest", () => {
+  it("limits the producers of a partition by forgetting the least recently active one", () => {
     const state = stateWithTopic()
     const batches = Array.from({ length: logLimits.producersPerPartition }, (_, id) => idempotent(id, 0, 0))
     settle(state, [commitOf(1, [runOf(batches)])])
@@ -400,7 +400,7 @@ describe("determinism", () => {
   }
 
   for (const seed of [1, 2, 3, 4, 5]) {
-    it(`gives the same digest however the rows come, seed ${seed}`, () => {
+    it(`gives the same digest however the rows are delivered, seed ${seed}`, () => {
       const { rows, expected } = historyOf(seed)
       assert.equal(replay(rows), expected, "as one")
       const around = rows.map(({ entry, ...row }) => {
@@ -419,7 +419,7 @@ describe("determinism", () => {
     })
   }
 
-  it("has a digest that tells applies apart", () => {
+  it("has different digests for different histories", () => {
     const { rows, expected } = historyOf(1)
     assert.notEqual(replay(rows.slice(0, -1)), expected)
     assert.notEqual(digest(createLogState(0)), digest(createLogState(1)))
@@ -429,7 +429,7 @@ describe("determinism", () => {
     assert.notEqual(digest(one), digest(other))
   })
 
-  it("applies entries that are written by hand as it applies its own", () => {
+  it("applies hand-written entries like decided ones", () => {
     const state = stateWithTopic()
     applyRow(state, { ...rowAfter(state, []), entry: encodeEntry([segmentEffect(1, {})]) })
     assert.equal(state.topicById(TOPIC)!.partitions[0]!.highWatermark, 5)

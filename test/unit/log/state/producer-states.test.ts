@@ -1,7 +1,7 @@
 /**
- * Goal: whether a batch was accepted before is told exactly: never of a sequence that was not, also over the wrap, and never
- * forgotten of one that was, within half of all sequences.
- * Method: states that are set to the edges by hand; random streams of batches beside a plain list of accepted sequences.
+ * Goal: a batch is a duplicate exactly if its sequences were accepted, also after they have wrapped. This holds for the
+ * last half of the sequence space.
+ * Method: hand-written states cover the edges. Random batches are compared with a list of the accepted sequences.
  */
 import { assert, describe, it } from "vitest"
 import {
@@ -39,7 +39,7 @@ const result = (state: ProducerState, baseSequence: number, offsetCount = 1, epo
 }
 
 describe("sequences", () => {
-  it("go on from 0 after the largest, and are counted over that", () => {
+  it("wrap to 0 after the largest, and are counted across the wrap", () => {
     assert.deepEqual([0, 7, SEQUENCE_MAX].map(nextSequenceOf), [1, 8, 0])
     assert.equal(sequenceCountOf(5, 5), 1)
     assert.equal(sequenceCountOf(5, 9), 5)
@@ -50,7 +50,7 @@ describe("sequences", () => {
 
 describe("a batch that is not remembered any more", () => {
   for (const first of [0, 100, SEQUENCE_MAX - 7, SEQUENCE_MAX]) {
-    it(`is a duplicate where all of it was accepted, and out of order where a part was not, from ${first} on`, () => {
+    it(`is a duplicate if all of it was accepted, and out of order otherwise, from ${first} on`, () => {
       const state = stateOf(first, 20)
       assert.equal(result(state, first), "duplicateWithoutOffset")
       assert.equal(result(state, first, 15), "duplicateWithoutOffset")
@@ -69,7 +69,7 @@ describe("a batch that is not remembered any more", () => {
     })
   }
 
-  it("is a duplicate also as a part of a remembered one, and of several", () => {
+  it("is a duplicate even if it covers parts of remembered batches", () => {
     const state = newProducerState(0)
     for (let n = 0; n < 3; n += 1) accept(state, idempotent(1, 0, n * 10, 10))
     assert.equal(result(state, 10, 10), "duplicate")
@@ -78,7 +78,7 @@ describe("a batch that is not remembered any more", () => {
     assert.equal(result(state, 25, 6), "outOfOrderSequence")
   })
 
-  it("is nothing of another epoch", () => {
+  it("is no duplicate of a batch from another epoch", () => {
     const state = stateOf(0, 20)
     accept(state, idempotent(1, 1, 0, 3))
     assert.equal(state.acceptedCount, 3)
@@ -89,7 +89,7 @@ describe("a batch that is not remembered any more", () => {
     assert.equal(result(state, 5, 1, 2), "outOfOrderSequence")
   })
 
-  it("is told from what is yet to come, however much was accepted", () => {
+  it("is distinguished from a future batch, however many sequences were accepted", () => {
     const state = stateOf(0, 1)
     for (let n = 1; n < 5; n += 1) accept(state, idempotent(1, 0, (2 ** 29 * n + 1) % SEQUENCES, 2 ** 29))
     // The first was of 1, so that there is a gap before the second: only counts are of interest here.
@@ -109,7 +109,7 @@ describe("a batch that is not remembered any more", () => {
   })
 
   for (const seed of [1, 2, 3, 4]) {
-    it(`is decided as a list of all accepted sequences says, seed ${seed}`, () => {
+    it(`is decided as by a model that lists all accepted sequences, seed ${seed}`, () => {
       const random = randomOf(seed)
       const whole = (max: number): number => Math.floor(random() * max)
       const first = (SEQUENCES - whole(60)) % SEQUENCES
@@ -139,7 +139,7 @@ describe("a batch that is not remembered any more", () => {
 })
 
 describe("the count of accepted sequences", () => {
-  it("goes with the state: copied with it, and begun anew after it was forgotten", () => {
+  it("is copied with the producer state, and restarts after that state was forgotten", () => {
     const states = new ProducerTable()
     const totals = new Tally<undefined | number>()
     const take = (sequence: number, seenMs: number): void =>

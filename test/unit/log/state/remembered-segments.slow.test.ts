@@ -1,8 +1,8 @@
 /**
- * Goal: a segment is committed once, however late and often its command comes, and one that is not committed within the
- * orphan horizon never is; for ever, whoever's clock is wrong, and whatever is forgotten.
- * Method: commands come again at all times of a long log, on applies that hold the answers in memory, that restored them
- * from a checkpoint, and that forgot; the caps are pushed over; clocks of authors and sequencers are ahead and behind.
+ * Goal: a segment is committed at most once, however late and often its command arrives, and never after the orphan
+ * horizon. This holds even if a clock is wrong.
+ * Method: commands are resent throughout a long log, to states that have their results in memory, have restored them
+ * from a checkpoint, or have forgotten them. The limits are exceeded, and the clocks of writers and sequencers differ.
  */
 import { assert, describe, it } from "vitest"
 import { type Command } from "#core/log/format/command.ts"
@@ -59,8 +59,8 @@ const segment = (n: number, createdAtMs: number): CommitSegment => commitOf(n, [
 const accepted = (baseOffset: number): BatchCommitResult => ({ result: "accepted", baseOffset, appendTimeMs: -1 })
 const TOO_LATE: BatchCommitResult = { result: "tooLate", baseOffset: -1, appendTimeMs: -1 }
 
-describe("a command that comes again", () => {
-  it("has the first answer or is too late, at any time, and never takes an offset twice", () => {
+describe("a resent commit", () => {
+  it("gets its original result or is too late, and never appends twice", () => {
     for (const seed of [1, 2, 3]) {
       const random = randomOf(seed)
       const log = new Log()
@@ -92,7 +92,7 @@ describe("a command that comes again", () => {
     }
   })
 
-  it("is answered from the log where its entry is not in memory, and only then is that read", () => {
+  it("has its entry read from the database only if that entry is not in memory", () => {
     const log = new Log()
     log.commit(segment(1, NOW_MS), NOW_MS)
     assert.deepEqual(entriesNeeded(log.state, [segment(1, NOW_MS)]), [])
@@ -102,7 +102,7 @@ describe("a command that comes again", () => {
     assert.equal(log.reads, 1)
   })
 
-  it("has its entry decoded once for all segments of it that come together", () => {
+  it("has its entry decoded once for all of that entry's segments that are resent together", () => {
     const log = new Log()
     const commands = Array.from({ length: 50 }, (_, index) => segment(index + 1, NOW_MS))
     const first = log.submit(commands, NOW_MS)
@@ -116,7 +116,7 @@ describe("a command that comes again", () => {
     assert.equal(checksums, 1)
   })
 
-  it("is never answered from another entry, or from none", () => {
+  it("fails if its entry is missing or does not contain it", () => {
     const log = new Log()
     log.commit(segment(1, NOW_MS), NOW_MS)
     log.commit(segment(2, NOW_MS), NOW_MS)
@@ -127,7 +127,7 @@ describe("a command that comes again", () => {
     assert.throws(decided(new Map([[3, log.entries.get(4)!]])), /entry 3 does not hold segment/)
   })
 
-  it("keeps so many bytes of entries in memory, those of the newest", () => {
+  it("finds only the newest entries in memory, up to a size limit", () => {
     const log = new Log()
     const batches = Array.from({ length: limits.segmentBatchesMax }, () => batchOf())
     const large = (n: number): CommitSegment => commitOf(n, [runOf(batches)], { createdAtMs: NOW_MS })
@@ -143,7 +143,7 @@ describe("a command that comes again", () => {
 })
 
 describe("a segment that was not committed within the orphan horizon", () => {
-  it("never is, also where a sequencer with a slower clock takes over", () => {
+  it("is never committed, even if a sequencer with a slower clock takes over", () => {
     const log = new Log()
     log.commit(segment(1, NOW_MS), NOW_MS)
     log.commit(segment(2, NOW_MS + HORIZON_MS + 5_000), NOW_MS + HORIZON_MS + 5_000)
@@ -154,7 +154,7 @@ describe("a segment that was not committed within the orphan horizon", () => {
     assert.isAtLeast(log.state.segments.forgottenMs, NOW_MS + 1)
   })
 
-  it("can be told by the log state alone: what was created by `forgottenMs` and is not remembered can no longer be", () => {
+  it("is recognized by the log state alone: it was created by `forgottenMs`, and is not remembered", () => {
     const random = randomOf(4)
     const log = new Log()
     let nowMs = NOW_MS
@@ -184,8 +184,8 @@ describe("a segment that was not committed within the orphan horizon", () => {
   })
 })
 
-describe("clocks that are wrong", () => {
-  it("of an author far ahead: its segments are refused as such, and have no effect", () => {
+describe("a wrong clock", () => {
+  it("that is far ahead gets its writer's segments refused, without any effect", () => {
     const log = new Log()
     const ahead = segment(1, NOW_MS + AHEAD_MS + 1)
     assert.deepEqual(log.commit(ahead, NOW_MS), { result: "clockAhead", baseOffset: -1, appendTimeMs: -1 })
@@ -193,7 +193,7 @@ describe("clocks that are wrong", () => {
     assert.deepEqual(log.commit(segment(2, NOW_MS + AHEAD_MS), NOW_MS), accepted(0))
   })
 
-  it("of an author ahead make nobody else's segments too late, however many it sends", () => {
+  it("that is ahead makes no other writer's segments too late, however many its writer sends", () => {
     const log = new Log()
     const others: Array<CommitSegment> = []
     let nowMs = NOW_MS
@@ -209,7 +209,7 @@ describe("clocks that are wrong", () => {
     assert.equal(log.highWatermark, 2_000)
   })
 
-  it("never let the time of appends go back", () => {
+  it("never makes the append time decrease", () => {
     const log = new Log()
     const commit = (n: number, nowMs: number): BatchCommitResult =>
       (
@@ -248,7 +248,7 @@ describe("more segments than can be remembered", () => {
     assert.equal(log.commit(segment(5_000_001, forgottenMs + 1), nowMs).result, "accepted")
   })
 
-  it("does not make the present too late where an author's clock is ahead", () => {
+  it("do not make new segments too late if a writer's clock is ahead", () => {
     const log = new Log()
     for (let n = 0; n < 3_000; n += 1) log.commit(segment(1_000_000 + n, NOW_MS + AHEAD_MS), NOW_MS)
     const count = logLimits.segmentsRemembered

@@ -1,6 +1,6 @@
 /**
- * Goal: every segment that a run in memory refers to is named, and lists are said to be whole only up to before the oldest.
- * Method: a log state's shape by hand; between slices its runs move on.
+ * Goal: every segment that an in-memory run refers to is listed, and the closed period ends before the oldest of them.
+ * Method: a hand-written log state changes between the slices of the scan.
  */
 import { assert, describe, it } from "vitest"
 import { UnpackedEntries } from "#core/log/features/inline/inline-runs.ts"
@@ -47,20 +47,20 @@ const all = (state: LogState) => {
 }
 
 describe("segments of runs in memory", () => {
-  it("are named once each, whatever partitions they have", () => {
+  it("are listed once each, however many partitions they have", () => {
     const shared = segmentOf(1, 5_000)
     const { seq, segments } = all(stateOf([[shared, segmentOf(2, 6_000)], [shared], []], 10_000))
     assert.equal(seq, 77)
     assert.deepEqual([...segments.keys()], [shared.segmentId, segmentOf(2, 0).segmentId])
   })
 
-  it("bound what lists say: to before the oldest of them, and to the horizon", () => {
+  it("limit the closed period to the time before the oldest of them, and to the orphan horizon", () => {
     assert.equal(all(stateOf([[segmentOf(1, 5_000)], [segmentOf(2, 4_000)]], 10_000)).closedThroughMs, 3_999)
     assert.equal(all(stateOf([[segmentOf(1, 15_000)]], 10_000)).closedThroughMs, 10_000)
     assert.equal(all(stateOf([], 10_000)).closedThroughMs, 10_000)
   })
 
-  it("are those of the beginning: a horizon that moves on meanwhile settles nothing more", () => {
+  it("use the orphan horizon from the start of the scan, even if it advances during the scan", () => {
     const many = Array.from({ length: logLimits.residentRunsPerSlice }, () => segmentOf(1, 20_000))
     const state = stateOf([many, [segmentOf(2, 30_000)]], 10_000)
     const slices = residentSegments(state)

@@ -1,6 +1,6 @@
 /**
- * Goal: a table of runs finds every run by index and offset, whatever has left from the front, and a capture stays as it is.
- * Method: random additions and departures beside a plain array of the same runs.
+ * Goal: a table finds every run by index and by offset after runs have been dropped, and a capture never changes.
+ * Method: random additions and drops are compared with an array of the same runs.
  */
 import { assert, describe, it } from "vitest"
 import { type RunRef, type SegmentRef } from "#core/log/state/log-state.ts"
@@ -55,7 +55,7 @@ const assertEqual = (table: RunTable, runs: ReadonlyArray<RunRef>): void => {
 
 describe("a table of runs", () => {
   for (const seed of [1, 2, 3, 4]) {
-    it(`is the runs that came and have not left, seed ${seed}`, () => {
+    it(`holds the runs that were added and not dropped, seed ${seed}`, () => {
       const random = randomOf(seed)
       const table = new RunTable()
       let runs: Array<RunRef> = []
@@ -77,7 +77,7 @@ describe("a table of runs", () => {
       }
     })
 
-    it(`has captures that stay as they were, seed ${seed}`, () => {
+    it(`does not change its captures, seed ${seed}`, () => {
       const random = randomOf(seed + 100)
       const table = new RunTable()
       let runs: Array<RunRef> = []
@@ -100,7 +100,7 @@ describe("a table of runs", () => {
     })
   }
 
-  it("refuses gaps, empty runs, and runs of entries that came before", () => {
+  it("refuses gaps, empty runs, and runs of earlier entries", () => {
     const table = new RunTable()
     const random = randomOf(1)
     const run = runAfter([], 0, 5, random)
@@ -118,7 +118,7 @@ describe("a table of runs", () => {
     assert.throws(() => table.dropFirst(2), /2 of 1 runs/)
   })
 
-  it("lets go of the segments of runs that left", () => {
+  it("releases the segments of dropped runs", () => {
     const table = new RunTable()
     const random = randomOf(9)
     const runs: Array<RunRef> = []

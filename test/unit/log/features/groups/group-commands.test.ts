@@ -1,8 +1,7 @@
 /**
- * Goal: what a coordinator commits is in the log once and in its order, whatever goes wrong on the way; so an offset that was
- * committed never goes back to an older one. Nothing of a deposed coordinator is written, and it gets that answer.
- * Method: commit logs on a memory store behind planned faults, in virtual time; the rows in the store show what was
- * written.
+ * Goal: a coordinator's commits are in the log once and in order, despite failures, so a committed offset never returns
+ * to an older one. The commands of a deposed coordinator are refused.
+ * Method: commit logs run on an in-memory store with planned faults, in virtual time. The tests inspect the stored rows.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, Result } from "effect"
@@ -59,8 +58,8 @@ const withTopic = Effect.fnUntraced(function* (plan?: FaultPlan) {
 
 const failing: Fault = { kind: "fail-before", reason: "Unavailable", outcome: "indefinite" }
 
-describe("commits of offsets that go wrong", () => {
-  it.effect("are not repeated where a segment of their entry times out before it is confirmed", () =>
+describe("offset commits during failures", () => {
+  it.effect("are not resent if a segment in their entry times out", () =>
     Effect.gen(function* () {
       let isDark = false
       /** Of the appends after that. */
@@ -89,7 +88,7 @@ describe("commits of offsets that go wrong", () => {
     })
   )
 
-  it.effect("are indefinite after their time, and are in the log before whatever is committed next", () =>
+  it.effect("time out with an indefinite outcome, and still precede all later commits", () =>
     Effect.gen(function* () {
       let isDark = false
       const dark: FaultPlan = ({ operation }) => (isDark && operation === "append" ? failing : undefined)
@@ -103,7 +102,7 @@ describe("commits of offsets that go wrong", () => {
     })
   )
 
-  it.effect("are in the log once where the answer to their append was lost", () =>
+  it.effect("are in the log once if the response to their INSERT was lost", () =>
     Effect.gen(function* () {
       const lost: FaultPlan = ({ operation, index }) =>
         operation === "append" && index > 2 && index % 2 === 1
@@ -115,7 +114,7 @@ describe("commits of offsets that go wrong", () => {
     })
   )
 
-  it.effect("are refused, surely, where too many wait", () =>
+  it.effect("are refused with a definite outcome if too many are waiting", () =>
     Effect.gen(function* () {
       const hanging: FaultPlan = ({ operation, index }) =>
         operation === "append" && index === 3 ? { kind: "hang-before" } : undefined
@@ -145,7 +144,7 @@ describe("a coordinator that is deposed", () => {
       })
     )
 
-  it.effect("is refused, also with what it had on its way, and nothing of it is written", () =>
+  it.effect("has all its commands refused, including those in flight", () =>
     Effect.gen(function* () {
       const { world, first, second } = yield* twoAgents()
       const { epoch } = first.log.state
@@ -162,7 +161,7 @@ describe("a coordinator that is deposed", () => {
     })
   )
 
-  it.effect("is anybody who does not sequence: nothing is sent to who does", () =>
+  it.effect("is any agent other than the sequencer, and forwards no command", () =>
     Effect.gen(function* () {
       const { world, second } = yield* twoAgents()
       yield* inTime(second.log.barrier)
@@ -176,7 +175,7 @@ describe("a coordinator that is deposed", () => {
 })
 
 describe("commits of a thousand groups at once", () => {
-  it.effect("are two entries: that of the first, and that of all who waited for it", () =>
+  it.effect("take two entries: one for the first commit, and one for all that waited behind it", () =>
     Effect.gen(function* () {
       const { world, log } = yield* withTopic(({ operation, index }) =>
         operation === "append" && index > 2 ? { kind: "delay", delayMs: 20 } : undefined

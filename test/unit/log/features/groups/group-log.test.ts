@@ -1,7 +1,6 @@
 /**
- * Goal: what coordinators settle is in the log state of every agent as it was said, nothing of a deposed one is, and nobody takes more
- * than there is room for.
- * Method: commands are decided and applied one by one; random histories, in one entry and in many, are held against a plain model.
+ * Goal: every agent's log state has what the current coordinator has committed, within the limits on groups.
+ * Method: commands are decided and applied one by one. Random histories are compared with a simple model.
  */
 import { assert, describe, it } from "vitest"
 import { type Command, type CommandResult, type GroupCommand } from "#core/log/format/command.ts"
@@ -82,7 +81,7 @@ describe("refusals", () => {
     assert.deepEqual(seen(state), [])
   })
 
-  it("names offsets of topics and partitions that are not there, also by the entry itself, and writes the others", () => {
+  it("reports the offsets of unknown partitions, even if the same entry deleted them, and writes the others", () => {
     const state = stateWithTopic()
     const offsets = [
       offsetOf(2, 1),
@@ -115,13 +114,13 @@ describe("refusals", () => {
     )
   })
 
-  it("writes nothing where no topic is there: no group comes of it", () => {
+  it("creates no group if all its offsets are for unknown topics", () => {
     const state = stateWithTopic()
     assert.deepEqual(settle(state, [commitOf("g", [offsetOf(9, 1)])]), [{ result: "committed", unknown: [0] }])
     assert.isUndefined(state.group("g"))
   })
 
-  it("keeps the records of one group within their bound, and lets them shrink there", () => {
+  it("limits the size of a group's records, and lets them shrink at the limit", () => {
     const state = stateWithTopic()
     const half = new Uint8Array(limits.groupRecordsBytesMax / 2 - 150)
     const result = (records: Record<string, Uint8Array | undefined>) => settle(state, [changeOf("g", records)])[0]
@@ -133,7 +132,7 @@ describe("refusals", () => {
 })
 
 describe("groups in the log state", () => {
-  it("hold the newest of each offset with all that was said of it, and the time of the log", () => {
+  it("hold the last commit of each offset, with its metadata and the log's time", () => {
     const state = stateWithTopic()
     settle(state, [commitOf("g", [offsetOf(1, 7, { metadata: "x", expiresAtMs: 9 }), offsetOf(0, 5)])], NOW_MS + 1)
     settle(state, [commitOf("g", [offsetOf(1, 6, { leaderEpoch: 3 })])], NOW_MS + 2)
@@ -172,7 +171,7 @@ describe("groups in the log state", () => {
     assert.isUndefined(state.group("g"), "a group without anything is none")
   })
 
-  it("go with all they have when they end, and may begin anew in the same entry", () => {
+  it("lose their records and offsets when they are deleted, and can be recreated in the same entry", () => {
     const state = stateWithTopic()
     settle(state, [commitOf("g", [offsetOf(0, 1)]), changeOf("g", { classic: Uint8Array.of(1) })])
     settle(state, [END, changeOf("g", { group: Uint8Array.of(2) }), END, commitOf("g", [offsetOf(1, 9)])])
@@ -186,7 +185,7 @@ describe("groups in the log state", () => {
     ])
   })
 
-  it("are the same whether their commands came in one entry or in many, and as a plain model has them", () => {
+  it("are the same whether their commands came in one entry or in many, and match a simple model", () => {
     for (let seed = 1; seed <= 40; seed += 1) {
       const random = randomOf(seed)
       const whole = (below: number): number => Math.floor(random() * below)
@@ -224,7 +223,7 @@ describe("configs", () => {
     after: ReadonlyArray<readonly [string, string]>
   ): Command => ({ kind: "configure", resource, before, after })
 
-  it("are set where they are what the asker saw, once however often it asks", () => {
+  it("are set only if they match the sender's copy, and a repeated command changes nothing", () => {
     const state = stateWithTopic()
     const first = configure(TOPIC_CONFIGS, [["cleanup.policy", "delete"]], [["retention.ms", "1"]])
     const second = configure(TOPIC_CONFIGS, [["cleanup.policy", "delete"]], [["retention.ms", "2"]])
@@ -250,7 +249,7 @@ describe("configs", () => {
     assert.deepEqual([...state.configsOf(topic)], [["a", "3"]])
   })
 
-  it("are not those of a topic that is not there, and go with it", () => {
+  it("cannot be set for an unknown topic, and are deleted with their topic", () => {
     const state = stateWithTopic()
     const set = configure(TOPIC_CONFIGS, [["cleanup.policy", "delete"]], [])
     assert.deepEqual(settle(state, [{ kind: "delete-topic", topicId: TOPIC, mayBeDone: false }, set])[1], {
@@ -259,7 +258,7 @@ describe("configs", () => {
     assert.equal(state.configsOf(TOPIC_CONFIGS).size, 0)
   })
 
-  it("are listed by type, and without any a resource is none", () => {
+  it("are listed by type, without the resources that have none", () => {
     const state = stateWithTopic()
     const [broker, quota] = [
       { type: "broker", name: "" },
@@ -274,7 +273,7 @@ describe("configs", () => {
     assert.deepEqual([state.configured("broker"), state.configsOf(broker).size], [[], 0])
   })
 
-  it("have a bound in number, and those that are there may change at it", () => {
+  it("are limited to a number of resources, which can still change at the limit", () => {
     const state = stateWithTopic()
     for (let n = 0; n < limits.configResourcesMax; n += 1) {
       state.configs.set({ type: "quota", name: `client-id=${n}` }, new Map([["k", "1"]]))

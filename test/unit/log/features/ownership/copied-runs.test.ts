@@ -1,6 +1,6 @@
 /**
- * Goal: a mirror's copy has the offsets of its source, gaps included, once, and nobody else writes between.
- * Method: commands decided and applied one after the other, sent as bytes, and restored from a checkpoint.
+ * Goal: a mirrored run is appended once, with its source's offsets and gaps, and no other producer writes to its topic.
+ * Method: commands are decided and applied one by one, encoded, and restored from a checkpoint.
  */
 import { assert, describe, it } from "vitest"
 import { wantedOf } from "#core/fetch/fetch-plan.ts"
@@ -45,8 +45,8 @@ const copyOf = (expectedOffset, offsetCounts, transactions = []) =>
 const partitionOf = (state) => state.topicById(TOPIC).partitions[0]
 const resultsOf = ([answer]) => answer.runs[0].map(({ result, baseOffset }) => [result, baseOffset])
 
-describe("a mirror's copy", () => {
-  it("begins wherever the source does, and keeps its gaps", () => {
+describe("a mirrored run", () => {
+  it("starts at the source's offset, and keeps the source's gaps", () => {
     const state = mirrored()
     const far = 5_000_000_000
     assert.deepStrictEqual(resultsOf(settle(state, [commitOf(1, [copyOf(0, [far, 3])])])), [
@@ -58,7 +58,7 @@ describe("a mirror's copy", () => {
     assert.isTrue(partition.run(partition.runIndexOf(far + 1)).isCopied)
   })
 
-  it("is taken once, whoever sends it, and only where the partition ends", () => {
+  it("is accepted once, and only at the end of its partition", () => {
     const state = mirrored()
     settle(state, [commitOf(1, [copyOf(0, [10])])])
     assert.deepStrictEqual(resultsOf(settle(state, [commitOf(2, [copyOf(0, [10])])])), [["notNext", -1]])
@@ -74,7 +74,7 @@ describe("a mirror's copy", () => {
     )
   })
 
-  it("keeps everybody else out until the mirror ends, and itself from then on", () => {
+  it("is the only write that a mirror topic accepts, and is refused after the promotion", () => {
     const state = mirrored()
     assert.deepStrictEqual(resultsOf(settle(state, [commitOf(1, [runOf([idempotent(1, 0, 0)])])])), [["mirrored", -1]])
     const end = { kind: "configure", resource: RESOURCE, before: MIRRORED, after: [OWN] }
@@ -85,7 +85,7 @@ describe("a mirror's copy", () => {
     assert.deepStrictEqual(resultsOf([results[2]]), [["accepted", 0]])
   })
 
-  it("tells what committed readers may see, also after a checkpoint", () => {
+  it("records the source's transactions for read_committed consumers, also after a checkpoint", () => {
     const state = mirrored()
     const step = (kind, producerId, offset) => ({ kind, producerId, offset })
     const steps = [step("begun", 7, 2), step("begun", 8, 5), step("aborted", 7, 9), step("begun", 9, 12)]
@@ -120,7 +120,7 @@ describe("a mirror's copy", () => {
     assert.lengthOf(partitionOf(restored).transactions.aborted, 2)
   })
 
-  it("is read as it was when the read began: nothing of a transaction that begins meanwhile", () => {
+  it("is read without the transactions that begin during the read", () => {
     const state = mirrored()
     const step = (kind, offset) => ({ kind, producerId: 7, offset })
     settle(state, [commitOf(1, [copyOf(0, [20], [step("begun", 2), step("aborted", 9)])])])
@@ -131,7 +131,7 @@ describe("a mirror's copy", () => {
     assert.deepStrictEqual(wanted.aborts.resident.transactions, [{ producerId: 7, firstOffset: 2, lastOffset: 9 }])
   })
 
-  it("is the same after its way to the sequencer, and in an index page", () => {
+  it("survives its encoding in a command and in an index page", () => {
     const state = mirrored()
     const command = commitOf(1, [copyOf(0, [4, 9], [{ kind: "begun", producerId: 3, offset: 6 }])])
     assert.deepStrictEqual(decodeCommand(encodeCommand(command)), command)
@@ -166,7 +166,7 @@ describe("a mirror's copy", () => {
     assert.deepStrictEqual(resultsOf(settle(state, [commitOf(2, [runOf([idempotent(7, 0, 0)])])])), [["accepted", 4]])
   })
 
-  it("is refused where it contradicts itself", () => {
+  it("is refused if its fields are inconsistent", () => {
     const step = { kind: "begun", producerId: 3, offset: 6 }
     for (const run of [
       copyOf(0, [4], [step]),

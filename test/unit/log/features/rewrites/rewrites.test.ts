@@ -1,4 +1,4 @@
-// Goal: the log takes the steps of a rewrite only in an order that is safe, whoever sends them how late; and sizes stay right.
+// Goal: the log accepts the steps of a rewrite only in a safe order, however late they arrive, and keeps sizes correct.
 // Method: commands against a log state of one partition with four runs of 1,000 bytes in index pages.
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -109,14 +109,14 @@ describe("a join", () => {
     assert.deepStrictEqual(state.rewrites.swapped[0]!.hidden[0]!.generations, [1, 0])
   })
 
-  it("is not taken where its runs do not make up its piece", () => {
+  it("is refused if its runs do not cover its piece", () => {
     const { runs } = merged()
     assert.throws(() => assertStep(join(runs.slice(0, 1), 2_000)), /cover their piece/)
     assert.throws(() => assertStep(join(runs.toReversed())), /cover their piece/)
     assert.throws(() => assertStep(join(runs, 4_001)), /size of their piece/)
   })
 
-  it("is not sealed where a swap has moved its position since its planner looked", () => {
+  it("is not sealed if a swap has moved its byte position since it was planned", () => {
     const { state, runs } = merged()
     const { joined } = (join(runs) as Extract<RewriteStep, { name: "planned" }>).plan
     const isCurrentAt = (position: number): boolean => {
@@ -165,7 +165,7 @@ describe("a plan", () => {
     assert.strictEqual(take(withRuns(FEATURE_LEVELS.storage - 1), planned(1, [0, 2])), "later")
   })
 
-  it("is refused where it leaves a gap, overlaps, takes runs in memory, or meets another generation", () => {
+  it("is refused if it leaves a gap, overlaps a plan, includes runs in memory, or has another generation than an open plan", () => {
     const state = withRuns()
     settle(state, [commitOf(5, [runOf([batchOf()])])])
     assert.strictEqual(take(state, planned(1, [1, 2]), planned(1, [0, 5]), planned(1, [0, 2])), "refused refused done")
@@ -177,7 +177,7 @@ describe("a plan", () => {
     assert.strictEqual(take(state, step("ended", 1), planned(1, [0, 2]), planned(2, [2, 4])), "done refused done")
   })
 
-  it("is sealed behind the one before it, and never where that was dropped", () => {
+  it("is sealed only after its predecessor, and never if that was dropped", () => {
     const state = withRuns()
     assert.strictEqual(
       take(state, planned(1, [0, 2]), planned(2, [2, 4]), written(2), step("sealed", 2)),
@@ -186,7 +186,7 @@ describe("a plan", () => {
     assert.strictEqual(take(state, step("dropped", 1), step("sealed", 2)), "done refused")
   })
 
-  it("is not sealed when its outputs may be taken for orphans", () => {
+  it("is not sealed once its outputs may have been deleted as orphans", () => {
     const state = withRuns()
     take(state, planned(1, [0, 2]), written(1))
     const laterMs = NOW_MS + limits.orphanHorizonMs + 2_000
@@ -194,7 +194,7 @@ describe("a plan", () => {
     assert.strictEqual(take(state, step("sealed", 1)), "refused")
   })
 
-  it("is dropped where two buckets have different bytes", () => {
+  it("is dropped if two buckets have different bytes", () => {
     const state = withRuns()
     assert.strictEqual(
       take(state, planned(1, [0, 2]), written(1), written(1, { bucket: "west", crc: 8 })),
@@ -226,7 +226,7 @@ describe("a plan", () => {
 })
 
 describe("a swap", () => {
-  it("hides lower generations as far as it has come, and takes what it saved off the size", () => {
+  it("hides the lower generations up to its end, and reduces the partition's size by the saved bytes", () => {
     const state = withRuns()
     take(state, planned(1, [0, 2], 3))
     finish(state, 1, 500)
@@ -258,7 +258,7 @@ describe("a swap", () => {
 })
 
 describe("an output", () => {
-  it("bounds the time of a record that is later than an entry can say", () => {
+  it("clamps a timestamp that is too large for an entry", () => {
     const { plan } = planned(1, [0, 1]) as Extract<RewriteStep, { name: "planned" }>
     const builder = new OutputBuilder(plan, plan.outputs[0]!)
     builder.add(buildBatch({ records: [{ key: null, value: null }], timestampMs: 2 ** 52 }))
@@ -298,8 +298,8 @@ describe("a recovery of the log", () => {
   )
 })
 
-describe("what is persisted", () => {
-  it("of pages are keys that differ for all generations", () => {
+describe("the stored form of rewrites", () => {
+  it("has different page keys for all generations", () => {
     const keys = [0, 1, 2 ** 17 - 1, 2 ** 17].map((generation) => pageKeyOf(TOPIC, 9_999, generation))
     assert.deepStrictEqual(
       keys.map(({ partition }) => partition),
@@ -311,7 +311,7 @@ describe("what is persisted", () => {
     )
   })
 
-  it("of steps are the bytes of format level 4", () => {
+  it("has the bytes of format level 4 for each step", () => {
     const steps = [
       planned(1, [0, 2]),
       written(1),

@@ -1,6 +1,6 @@
 /**
- * Goal: a deleted topic comes back whole within its grace, and never after it.
- * Method: commands are decided and applied one entry at a time; a second log state follows by checkpoints alone.
+ * Goal: a deleted topic can be restored completely within its grace period, and never after it.
+ * Method: commands are decided and applied one entry at a time. A second log state follows only through checkpoints.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
@@ -11,8 +11,19 @@ import { createLogState, LogStopped, type MutableLogState } from "#core/log/stat
 import { purgeTopics } from "#core/log/upkeep/topic-purger.ts"
 import { changeLimits } from "../../../../support/limits.ts"
 import { digest } from "../../../../support/log-digest.ts"
-import { applyEffects, batchOf, commitOf, createTopicOf, idempotent, idOf, NOW_MS } from "../../log-builders.ts"
-import { runOf, settle, stateWithTopic, TOPIC } from "../../log-builders.ts"
+import {
+  applyEffects,
+  batchOf,
+  commitOf,
+  createTopicOf,
+  idempotent,
+  idOf,
+  NOW_MS,
+  runOf,
+  settle,
+  stateWithTopic,
+  TOPIC
+} from "../../log-builders.ts"
 import { readGoldenBytes } from "../../goldens.ts"
 
 const DAY_MS = 86_400_000
@@ -45,7 +56,7 @@ const purge = (state: MutableLogState, steadyMs: number | undefined): void =>
 const flush = (state: MutableLogState): void => void settle(state, [{ kind: "indexed", throughSeq: state.seq }])
 
 describe("a deleted topic", () => {
-  it("comes back with its records, producers and positions", () => {
+  it("is restored with its records, producers and committed offsets", () => {
     const state = written()
     settle(state, [DELETE])
     assert.deepEqual([state.topics(), state.group("billing"), state.residentRuns], [[], undefined, 1])
@@ -58,7 +69,7 @@ describe("a deleted topic", () => {
     assert.include(state.group("billing")!.offsets.get(TOPIC, 0), { offset: 2, metadata: "mine" })
   })
 
-  it("needs another name where its own is taken, and its id is given to no other", () => {
+  it("needs another name if its own is taken, and keeps its id reserved", () => {
     const state = written()
     settle(state, [DELETE])
     assert.include(settle(state, [createTopicOf("other")])[0], { result: "exists" })
@@ -70,7 +81,7 @@ describe("a deleted topic", () => {
     )
   })
 
-  it("takes no records", () => {
+  it("accepts no records", () => {
     const state = written()
     settle(state, [DELETE])
     assert.nestedPropertyVal(
@@ -80,7 +91,7 @@ describe("a deleted topic", () => {
     )
   })
 
-  it("does not come back after its grace, nor without one", () => {
+  it("cannot be restored after its grace period, or without one", () => {
     const state = written()
     settle(state, [DELETE])
     assert.deepEqual(settle(state, [restore("orders")], NOW_MS + DAY_MS), [{ result: "unknown" }])
@@ -90,7 +101,7 @@ describe("a deleted topic", () => {
     assert.deepEqual(settle(strict, [restore("orders")]), [{ result: "unknown" }])
   })
 
-  it("comes back as an ordinary topic where a mirror wrote to it", () => {
+  it("is restored as an ordinary topic if it was a mirror topic", () => {
     const state = written()
     configure(state, "meridian.mirror", "old")
     const copied = { expectedOffset: 3, transactions: [{ kind: "begun", producerId: 9, offset: 3 }] } as const
@@ -102,7 +113,7 @@ describe("a deleted topic", () => {
     assert.deepEqual([firstOpenOffset, aborted], [undefined, [{ producerId: 9, firstOffset: 3, lastOffset: 4 }]])
   })
 
-  it("is purged when its grace is surely over and its runs have left memory", () => {
+  it("is purged when its grace period has certainly ended and its runs have left memory", () => {
     const state = written()
     settle(state, [DELETE])
     purge(state, NOW_MS + DAY_MS)
@@ -123,7 +134,7 @@ describe("a deleted topic", () => {
     assert.deepEqual(settle(state, [late]), [{ result: "unknown" }])
   })
 
-  it("is gone at once before format level 4, and where too much is kept", () => {
+  it("is gone at once before format level 4, and if too many topics are kept", () => {
     const [old, full] = [written(3), written()]
     settle(old, [DELETE])
     const turnBack = changeLimits({ keptPartitionsMax: 1 })
@@ -148,7 +159,7 @@ describe("a deleted topic", () => {
     assert.throws(() => applyEffects(written(), [kept]), LogStopped, /kept topic must be deleted/)
   })
 
-  it("is the same for agents that come by checkpoints, from whichever step", () => {
+  it("is the same on an agent that restores a checkpoint, from any earlier step", () => {
     const steps: ReadonlyArray<Command> = [
       DELETE,
       restore("renamed"),

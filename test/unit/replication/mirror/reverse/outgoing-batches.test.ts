@@ -11,8 +11,8 @@ import { buildMarker } from "#core/records/transaction-marker.ts"
 import { committedIn } from "#replication/mirror/reverse/committed-reads.ts"
 import { feedLimits } from "#replication/mirror/reverse/limits.ts"
 import { buildOutgoing } from "#replication/mirror/reverse/outgoing-batches.ts"
-import { type AbortedTransaction } from "#core/log/state/abort-list.ts"
 import { type FeedPosition } from "#core/log/features/feeds/feed-progress.ts"
+import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
 
 const PRODUCER_ID = 2 ** 52 + 5
 const START = { offset: 10, sourceOffset: 100, records: 0 }
