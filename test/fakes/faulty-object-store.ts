@@ -13,6 +13,7 @@ import {
   type ObjectStoreReason
 } from "#core/ports/object-store.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
+import { FaultPlan as RulePlan } from "../peers/object-stores/fault-plan.ts"
 
 export type Fault =
   /** The call fails before or after it takes effect. `outcome` is what the error claims, even if that is false. */
@@ -37,47 +38,12 @@ export type Fault =
   /** Every call fails with Unavailable, without taking effect. */
   | { readonly kind: "bucket-vanished" }
 
-export interface FaultRule {
-  /** The operation that the rule matches. By default, it matches all operations. */
-  readonly operation?: ObjectOperation
-  /** Matches only keys with this prefix. For `list`, the key is its prefix, and for `delete`, its first key. */
-  readonly keyPrefix?: string
-  /** The rule expires after this many calls. By default, it applies until it is removed. */
-  readonly times?: number
-  readonly fault: Fault
-}
-
-/** The active rules. The first matching rule decides the fault. After a delay, the next matching rule applies too. */
-export class FaultPlan {
-  #rules: ReadonlyArray<ActiveRule> = []
-
-  /** Appends a rule, and returns a function that removes it. */
-  add(rule: FaultRule): () => void {
-    const active: ActiveRule = { rule, timesLeft: rule.times ?? Number.POSITIVE_INFINITY }
-    this.#rules = [...this.#rules, active]
-    return () => {
-      this.#rules = this.#rules.filter((other) => other !== active)
-    }
-  }
-
-  clear(): void {
-    this.#rules = []
-  }
-
-  /** Returns the faults of one call in order, and counts the call against `times`. All but the last are delays. */
-  draw(operation: ObjectOperation, key: string): ReadonlyArray<Fault> {
-    const faults: Array<Fault> = []
-    for (const active of this.#rules) {
-      const { rule } = active
-      if (rule.operation !== undefined && rule.operation !== operation) continue
-      if (rule.keyPrefix !== undefined && !key.startsWith(rule.keyPrefix)) continue
-      if (!concerns(rule.fault, operation)) continue
-      active.timesLeft--
-      faults.push(rule.fault)
-      if (rule.fault.kind !== "delay") break
-    }
-    this.#rules = this.#rules.filter((active) => active.timesLeft > 0)
-    return faults
+export class FaultPlan extends RulePlan<Fault, ObjectOperation> {
+  /** Corruption and truncation apply only to calls that transfer bytes. A full store affects only `put`. */
+  protected override appliesTo(fault: Fault, operation: ObjectOperation): boolean {
+    if (fault.kind === "storage-full") return operation === "put"
+    if (fault.kind === "corrupt" || fault.kind === "truncate") return operation === "put" || operation === "get"
+    return true
   }
 }
 
@@ -101,11 +67,6 @@ export const make = (inner: ObjectStore, plan: FaultPlan): ObjectStore => {
     deleteMany: (keys) =>
       faulty({ plan, bucket, operation: "delete", key: keys[0] ?? "" }, () => inner.deleteMany(keys))
   }
-}
-
-interface ActiveRule {
-  readonly rule: FaultRule
-  timesLeft: number
 }
 
 interface Call {
@@ -157,13 +118,6 @@ const fail = (call: Call, reason: ObjectStoreReason, outcome: "definite" | "inde
   return Effect.fail(
     new ObjectStoreError({ reason, outcome, operation, bucket, key, cause: new Error("injected fault") })
   )
-}
-
-/** Corruption and truncation apply only to calls that transfer bytes. A full store affects only `put`. */
-const concerns = (fault: Fault, operation: ObjectOperation): boolean => {
-  if (fault.kind === "storage-full") return operation === "put"
-  if (fault.kind === "corrupt" || fault.kind === "truncate") return operation === "put" || operation === "get"
-  return true
 }
 
 const stored = (chunks: ReadonlyArray<Uint8Array>, fault: Fault | undefined): ReadonlyArray<Uint8Array> =>

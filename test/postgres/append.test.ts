@@ -14,6 +14,7 @@ import { type Child, childOf, temporaryDirectory } from "../contract/metadata-st
 import { type Store } from "../contract/metadata-store/rows.ts"
 import { type FaultProxy, startFaultProxy } from "../peers/postgres/fault-proxy.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
 const WRITERS = 3
@@ -103,10 +104,7 @@ describe("appends of several writers", () => {
         const proxies: Array<FaultProxy> = []
         const children: Array<Child> = []
         for (let writer = 0; writer < WRITERS; writer += 1) {
-          const proxy = yield* Effect.acquireRelease(
-            Effect.promise(() => startFaultProxy(serverOf(database).port)),
-            (started) => Effect.promise(() => started.close())
-          )
+          const proxy = yield* scopedServer(() => startFaultProxy(serverOf(database).port))
           proxies.push(proxy)
           const url = new URL(database)
           url.port = String(proxy.port)
@@ -142,10 +140,7 @@ describe("appends of several writers", () => {
     () =>
       Effect.gen(function* () {
         const logFile = join(yield* temporaryDirectory, "killed.log")
-        const server = yield* Effect.acquireRelease(
-          Effect.promise(() => startPostgres({ logFile })),
-          (started) => Effect.promise(() => started.stop())
-        )
+        const server = yield* scopedServer(() => startPostgres({ logFile }))
         const database = yield* Effect.promise(() => makeDatabase(server.url()))
         const store = yield* postgres.make(optionsOf(serverOf(database)))
         const children = yield* writers(database)

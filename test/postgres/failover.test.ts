@@ -10,6 +10,7 @@ import * as postgres from "#backends/metadata/postgres/store.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { rowOf } from "../contract/metadata-store/rows.ts"
 import { makeDatabase, type PostgresOptions, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { runMeridian } from "../unit/bin/meridian-process.ts"
 import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
@@ -18,10 +19,7 @@ const RESUME_MS = 2_000
 
 const startServer = Effect.fnUntraced(function* (region: string, options: Partial<PostgresOptions> = {}) {
   const logFile = join(yield* temporaryDirectory, `${region}.log`)
-  return yield* Effect.acquireRelease(
-    Effect.promise(() => startPostgres({ logFile, settings: { "meridian.region": region }, ...options })),
-    (started) => Effect.promise(() => started.stop())
-  )
+  return yield* scopedServer(() => startPostgres({ logFile, settings: { "meridian.region": region }, ...options }))
 })
 
 const openStore = (...urls: ReadonlyArray<string>) =>

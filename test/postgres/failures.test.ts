@@ -12,16 +12,14 @@ import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { nonceOf, readAll, rowOf, type Store, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { startFaultProxy } from "../peers/postgres/fault-proxy.ts"
 import { sql } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf, serverUrl, storeOn, temporaryDatabase } from "./postgres-store.ts"
 
 const proxied = Effect.gen(function* () {
   const database = yield* Effect.suspend(() => temporaryDatabase(serverUrl()))
   const server = serverOf(database)
-  const proxy = yield* Effect.acquireRelease(
-    Effect.promise(() => startFaultProxy(server.port)),
-    (started) => Effect.promise(() => started.close())
-  )
+  const proxy = yield* scopedServer(() => startFaultProxy(server.port))
   const store = yield* postgres.make(optionsOf({ ...server, port: proxy.port }))
   return { store, proxy, database }
 })

@@ -12,19 +12,14 @@ import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { fill, rowOf, writeCheckpoint } from "../contract/metadata-store/rows.ts"
 import { isPgBouncerInstalled, startPgBouncer } from "../peers/postgres/pgbouncer.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { optionsOf, serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const pooled = Effect.gen(function* () {
   const directory = yield* temporaryDirectory
-  const server = yield* Effect.acquireRelease(
-    Effect.promise(() => startPostgres({ logFile: join(directory, "postgresql.log") })),
-    (started) => Effect.promise(() => started.stop())
-  )
+  const server = yield* scopedServer(() => startPostgres({ logFile: join(directory, "postgresql.log") }))
   const logFile = join(directory, "pgbouncer.log")
-  const pooler = yield* Effect.acquireRelease(
-    Effect.promise(() => startPgBouncer({ serverPort: server.port, sessions: 3, logFile })),
-    (started) => Effect.promise(() => started.stop())
-  )
+  const pooler = yield* scopedServer(() => startPgBouncer({ serverPort: server.port, sessions: 3, logFile }))
   const database = yield* Effect.promise(() => makeDatabase(server.url()))
   return { database, url: pooler.through(database) }
 })

@@ -14,14 +14,11 @@ import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { readAll, rowOf } from "../contract/metadata-store/rows.ts"
 import { startFaultProxy } from "../peers/postgres/fault-proxy.ts"
 import { makeDatabase, type PostgresOptions, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf, serverUrl, temporaryDatabase } from "./postgres-store.ts"
 
-const proxyTo = (port: number) =>
-  Effect.acquireRelease(
-    Effect.promise(() => startFaultProxy(port)),
-    (proxy) => Effect.promise(() => proxy.close())
-  )
+const proxyTo = (port: number) => scopedServer(() => startFaultProxy(port))
 
 /** Until it succeeds; the test's time is the bound. */
 const insist = <A>(call: Effect.Effect<A, MetadataError>) => Effect.retry(call, Schedule.spaced("50 millis"))
@@ -192,10 +189,7 @@ describe("an agent with several servers", () => {
 const server = (logName: string, options: Partial<PostgresOptions> = {}) =>
   Effect.gen(function* () {
     const logFile = join(yield* temporaryDirectory, `${logName}.log`)
-    return yield* Effect.acquireRelease(
-      Effect.promise(() => startPostgres({ logFile, ...options })),
-      (started) => Effect.promise(() => started.stop())
-    )
+    return yield* scopedServer(() => startPostgres({ logFile, ...options }))
   })
 
 describe("a primary and its standby", () => {

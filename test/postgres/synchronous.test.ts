@@ -11,6 +11,7 @@ import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { nonceOf, readAll, rowOf, type Store } from "../contract/metadata-store/rows.ts"
 import { makeDatabase, sql, startPostgres } from "../peers/postgres/postgres.ts"
 import { withLimits } from "../support/limits.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { untilEffect } from "../support/until.ts"
 import { optionsOf, serverOf } from "./postgres-store.ts"
 
@@ -21,10 +22,7 @@ const WAITING = "wait_event = 'SyncRep' AND datname = current_database()"
 /** A store whose first row is confirmed, on a server that from then on waits for a standby. */
 const waitingForStandby = Effect.gen(function* () {
   const logFile = join(yield* temporaryDirectory, "postgresql.log")
-  const server = yield* Effect.acquireRelease(
-    Effect.promise(() => startPostgres({ logFile, settings: { wal_level: "replica" } })),
-    (started) => Effect.promise(() => started.stop())
-  )
+  const server = yield* scopedServer(() => startPostgres({ logFile, settings: { wal_level: "replica" } }))
   const database = yield* Effect.promise(() => makeDatabase(server.url()))
   const ask = (...statements: ReadonlyArray<string>) => Effect.promise(() => sql(database, ...statements))
   const store = yield* postgres.make(optionsOf(serverOf(database)))
@@ -157,10 +155,7 @@ it.live("an agent notices when the server starts to wait for a standby", () =>
   Effect.gen(function* () {
     yield* withLimits({ postgresStandbyReadMs: 20 })
     const logFile = join(yield* temporaryDirectory, "postgresql.log")
-    const server = yield* Effect.acquireRelease(
-      Effect.promise(() => startPostgres({ logFile, settings: { wal_level: "replica" } })),
-      (started) => Effect.promise(() => started.stop())
-    )
+    const server = yield* scopedServer(() => startPostgres({ logFile, settings: { wal_level: "replica" } }))
     const database = yield* Effect.promise(() => makeDatabase(server.url()))
     const opened = yield* postgres.open(optionsOf(serverOf(database)))
     yield* opened.prepare({ migrate: "auto" })

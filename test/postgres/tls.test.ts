@@ -12,16 +12,14 @@ import { TEST_AUTHORITY } from "../samples/certificates.ts"
 import { temporaryDirectory } from "../contract/metadata-store/files.ts"
 import { isInstalled } from "../peers/child-process.ts"
 import { POSTGRES_PASSWORD, sql, startPostgres } from "../peers/postgres/postgres.ts"
+import { scopedServer } from "../support/local-server.ts"
 import { serverOf, REGION_CONFIG } from "./postgres-store.ts"
 
 const hasOpenssl = isInstalled("openssl", ["version"])
 
 const encryptedServer = Effect.gen(function* () {
   const logFile = join(yield* temporaryDirectory, "tls.log")
-  return yield* Effect.acquireRelease(
-    Effect.promise(() => startPostgres({ logFile, tls: "self-signed" })),
-    (started) => Effect.promise(() => started.stop())
-  )
+  return yield* scopedServer(() => startPostgres({ logFile, tls: "self-signed" }))
 })
 
 describe("a server with TLS", () => {

@@ -1,8 +1,6 @@
 /** An OTLP collector on loopback, for one test. It parses JSON spans, and keeps every request unchanged. */
-import { once } from "node:events"
 import { createServer, type IncomingHttpHeaders } from "node:http"
-import { type AddressInfo } from "node:net"
-import { onTestFinished } from "vitest"
+import { listenInTest } from "./local-server.ts"
 
 type Pairs = ReadonlyArray<{ readonly key: string; readonly value: object }>
 
@@ -30,10 +28,8 @@ export const startCollector = async (): Promise<Collector> => {
     collector.requests.push({ path: request.url!, headers: request.headers, body })
     if (collector.answer !== "none") response.writeHead(collector.answer).end()
   })
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  onTestFinished(() => server.close().closeAllConnections())
   const collector: Collector = {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `http://127.0.0.1:${await listenInTest(server)}`,
     requests: [],
     spans: () => collector.requests.flatMap(({ body }) => spansOf(body)),
     answer: 200

@@ -43,7 +43,7 @@ export const startAgentProcess = async (
   const caFile = join(given.dir, "ca.pem")
   writeFileSync(caFile, identity.ca)
   const server = isSecure ? await startS3Fake({ buckets: REGIONS, tls: identity }) : undefined
-  started.defer(() => server?.stop())
+  started.defer(() => server?.http.close())
   const options: MeasuredAgentOptions = { ...given, ...(server && { tls: { endpoint: server.endpoint, identity } }) }
   const child = fork(join(import.meta.dirname, "measured-agent.ts"), [JSON.stringify(options)], {
     execArgv: NODE_FLAGS,

@@ -19,6 +19,7 @@ import { settingsOf, startAgent, type TestAgent } from "../../integration/cluste
 import { createTopic } from "../../integration/region-reads.ts"
 import { startS3Fake } from "../../peers/object-stores/s3-fake.ts"
 import { s3ProxyMissing, startS3Proxy } from "../../peers/object-stores/s3proxy.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
 import { type BenchmarkOptions, type Figures, printTable, quantile, randomBatch, rounded } from "../benchmark.ts"
 import { RawConnection, checkProduced, produceFrame } from "../raw-connection.ts"
 
@@ -98,17 +99,14 @@ const barePuts = (
 export const expressProduce = ({ quick }: BenchmarkOptions): Promise<Figures> =>
   Effect.gen(function* () {
     const names = ZONES.map((zone) => `bench--${zone}--x-s3`)
-    const fake = yield* Effect.acquireRelease(
-      Effect.promise(() => startS3Fake({ buckets: names })),
-      (started) => Effect.promise(() => started.stop())
-    )
+    const fake = yield* scopedFake(() => startS3Fake({ buckets: names }))
     const delay = {
       kind: "delay" as const,
       get ms() {
         return EXPRESS_MS.min + Math.random() * (EXPRESS_MS.max - EXPRESS_MS.min)
       }
     }
-    fake.faults.add({ fault: delay })
+    fake.http.add({ fault: delay })
     const stores = yield* Effect.forEach(ZONES, (zone, index) => {
       const location = { kind: "s3-express" as const, bucket: names[index]!, prefix: "", endpoint: fake.endpoint }
       return Effect.map(

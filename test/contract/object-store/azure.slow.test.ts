@@ -6,15 +6,13 @@
 import { Effect } from "effect"
 import * as azure from "#backends/object/azure/store.ts"
 import { type AzureFakeOptions, startAzureFake } from "../../peers/object-stores/azure-fake.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
 import { objectStoreContract } from "./object-store.contract.ts"
 
 const KEY = Buffer.alloc(64, 5).toString("base64")
 
 const fake = (options: Partial<AzureFakeOptions>) =>
-  Effect.acquireRelease(
-    Effect.promise(() => startAzureFake({ account: "acct", container: "segments", ...options })),
-    ({ http }) => Effect.promise(() => http.close())
-  )
+  scopedFake(() => startAzureFake({ account: "acct", container: "segments", ...options }))
 
 const location = (endpoint: string, prefix: string) =>
   ({ kind: "azure", account: "acct", container: "segments", prefix, endpoint }) as const

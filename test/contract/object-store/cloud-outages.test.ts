@@ -4,7 +4,7 @@
  *
  * Method: as in cloud-faults.slow.test.ts.
  */
-import { type AddressInfo, createServer, type Socket } from "node:net"
+import { createServer } from "node:net"
 import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect, Exit, Fiber, Scope } from "effect"
 import * as gcs from "#backends/object/gcs/store.ts"
@@ -13,6 +13,8 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { useManualTimers } from "../../support/manual-timers.ts"
 import { startAzureFake } from "../../peers/object-stores/azure-fake.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
+import { listenInScope } from "../../support/local-server.ts"
 import { untilEffect } from "../../support/until.ts"
 import {
   asked,
@@ -212,9 +214,8 @@ describe("gcs alone", () => {
 describe("azure alone", () => {
   it.effect("refuses an account with a hierarchical namespace by the order of its lists", () =>
     Effect.gen(function* () {
-      const fake = yield* Effect.acquireRelease(
-        Effect.promise(() => startAzureFake({ account: "acct", container: "segments", isHierarchical: true })),
-        ({ http }) => Effect.promise(() => http.close())
+      const fake = yield* scopedFake(() =>
+        startAzureFake({ account: "acct", container: "segments", isHierarchical: true })
       )
       const store = yield* azureAt(fake.url)
       for (const key of ["a-b", "a/b"]) yield* store.put(key, BODY)
@@ -233,28 +234,6 @@ describe("azure alone", () => {
   )
 })
 
-const listening = (onConnection: (socket: Socket) => void) =>
-  Effect.acquireRelease(
-    Effect.promise(async () => {
-      const sockets = new Set<Socket>()
-      const server = createServer((socket) => {
-        sockets.add(socket)
-        socket.on("error", () => undefined)
-        onConnection(socket)
-      })
-      await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
-      return { server, sockets, port: (server.address() as AddressInfo).port }
-    }),
-    ({ server, sockets }) =>
-      Effect.sync(() => {
-        for (const socket of sockets) socket.destroy()
-        server.close()
-      })
-  )
-
-const silentPort = Effect.map(
-  listening(() => undefined),
-  ({ port }) => port
-)
+const silentPort = Effect.suspend(() => listenInScope(createServer()))
 
 const closedPort = Effect.scoped(silentPort)

@@ -15,6 +15,8 @@ import { makeSelfSigned } from "../../samples/certificates.ts"
 import { startAzureFake } from "../../peers/object-stores/azure-fake.ts"
 import { startGcsFake } from "../../peers/object-stores/gcs-fake.ts"
 import { startHttpProxy } from "../../peers/object-stores/http-proxy.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
+import { scopedServer } from "../../support/local-server.ts"
 import { assertReason } from "./expectations.ts"
 
 const trusted = (cert: string) =>
@@ -29,14 +31,8 @@ const trusted = (cert: string) =>
 
 const fakes = Effect.fnUntraced(function* (name = "IP:127.0.0.1") {
   const certificate = makeSelfSigned(name)
-  const google = yield* Effect.acquireRelease(
-    Effect.promise(() => startGcsFake({ bucket: "segments", certificate })),
-    ({ http }) => Effect.promise(() => http.close())
-  )
-  const microsoft = yield* Effect.acquireRelease(
-    Effect.promise(() => startAzureFake({ account: "acct", container: "segments", certificate })),
-    ({ http }) => Effect.promise(() => http.close())
-  )
+  const google = yield* scopedFake(() => startGcsFake({ bucket: "segments", certificate }))
+  const microsoft = yield* scopedFake(() => startAzureFake({ account: "acct", container: "segments", certificate }))
   const opens = [
     (access = PLAIN_ACCESS) =>
       gcs.make({
@@ -79,10 +75,7 @@ describe("cloud stores over TLS", () => {
     Effect.gen(function* () {
       const { certificate, google, microsoft, opens } = yield* fakes()
       yield* trusted(certificate.cert)
-      const proxy = yield* Effect.acquireRelease(
-        Effect.promise(() => startHttpProxy("me:right")),
-        ({ stop }) => Effect.promise(stop)
-      )
+      const proxy = yield* scopedServer(() => startHttpProxy("me:right"))
       for (const [index, { http, url }] of [google, microsoft].entries()) {
         const store = yield* opens[index]!({ ...PLAIN_ACCESS, proxy: { HTTPS_PROXY: proxy.url } })
         yield* store.put("a", [Buffer.from("body")])

@@ -6,6 +6,7 @@ import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-stor
 import { startAzureFake } from "../../peers/object-stores/azure-fake.ts"
 import { startGcsFake } from "../../peers/object-stores/gcs-fake.ts"
 import { type FakeObjects, type HttpFake } from "../../peers/object-stores/http-fake.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
 import { untilEffect } from "../../support/until.ts"
 
 export const KEY = Buffer.alloc(64, 5).toString("base64")
@@ -56,15 +57,9 @@ export const azureAt = (
     ...(requestMs === undefined ? {} : { requestMs, connectMs: CONNECT_MS })
   })
 
-export const gcsFake = Effect.acquireRelease(
-  Effect.promise(() => startGcsFake({ bucket: "segments", token: TOKEN })),
-  ({ http }) => Effect.promise(() => http.close())
-)
+export const gcsFake = scopedFake(() => startGcsFake({ bucket: "segments", token: TOKEN }))
 
-const azureFake = Effect.acquireRelease(
-  Effect.promise(() => startAzureFake({ account: "acct", container: "segments" })),
-  ({ http }) => Effect.promise(() => http.close())
-)
+const azureFake = scopedFake(() => startAzureFake({ account: "acct", container: "segments" }))
 
 export const CLOUDS: ReadonlyArray<Cloud> = [
   {

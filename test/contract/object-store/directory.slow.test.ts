@@ -13,7 +13,6 @@ import {
   existsSync,
   linkSync,
   mkdirSync,
-  mkdtempSync,
   openSync,
   readFileSync,
   readdirSync,
@@ -22,7 +21,6 @@ import {
   utimesSync,
   writeFileSync
 } from "node:fs"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { assert, describe, it } from "@effect/vitest"
@@ -34,14 +32,10 @@ import { type ObjectStore } from "#core/ports/object-store.ts"
 import { untilEffect } from "../../support/until.ts"
 import { assertReason } from "./expectations.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
+import { temporaryDirectory } from "../metadata-store/files.ts"
 
 const CHILD = fileURLToPath(new URL("child.ts", import.meta.url))
 const BODY = [Buffer.from("body")]
-
-const temporaryDirectory = Effect.acquireRelease(
-  Effect.sync(() => mkdtempSync(join(tmpdir(), "meridian-fs-"))),
-  (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
-)
 
 const open = (directory: string, fsync = false) => fs.make({ bucket: "test", directory, fsync })
 

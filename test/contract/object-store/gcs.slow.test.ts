@@ -5,13 +5,11 @@
 import { Effect } from "effect"
 import * as gcs from "#backends/object/gcs/store.ts"
 import { startGcsFake } from "../../peers/object-stores/gcs-fake.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
 import { objectStoreContract } from "./object-store.contract.ts"
 
 const fake = (options: { readonly token?: string; readonly pageMax?: number }) =>
-  Effect.acquireRelease(
-    Effect.promise(() => startGcsFake({ bucket: "segments", ...options })),
-    ({ http }) => Effect.promise(() => http.close())
-  )
+  scopedFake(() => startGcsFake({ bucket: "segments", ...options }))
 
 objectStoreContract({
   name: "gcs",

@@ -23,6 +23,7 @@ import { WorkPriority } from "#core/ports/workers.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { useManualTimers } from "../../support/manual-timers.ts"
 import { startHttpProxy } from "../../peers/object-stores/http-proxy.ts"
+import { scopedServer } from "../../support/local-server.ts"
 import * as s3 from "../../unit/object/s3/fake-store.ts"
 import { untilEffect } from "../../support/until.ts"
 import { watchBuffers } from "../../support/watch-buffers.ts"
@@ -45,9 +46,9 @@ const ADAPTERS: Readonly<Record<string, Effect.Effect<Opened, ObjectStoreError, 
     const fake = yield* s3.startFake()
     return {
       store: yield* s3.open(fake, {}, "test"),
-      hang: (operation) => fake.faults.add({ operation, times: 1, fault: { kind: "hang", when: "before" } }),
-      requestCount: (operation) => fake.requests.filter((request) => request.operation === operation).length,
-      socketCount: fake.connectionsOpen
+      hang: (operation) => fake.http.add({ operation, times: 1, fault: { kind: "hang", when: "before" } }),
+      requestCount: (operation) => fake.http.seen.filter((request) => request.operation === operation).length,
+      socketCount: () => fake.http.openSockets
     }
   }),
   ...Object.fromEntries(
@@ -297,10 +298,7 @@ describe("the connections of a bucket", () => {
 
   it.effect("use the bucket's proxy on a thread too", () =>
     Effect.gen(function* () {
-      const proxy = yield* Effect.acquireRelease(
-        Effect.promise(() => startHttpProxy("me:right")),
-        ({ stop }) => Effect.promise(stop)
-      )
+      const proxy = yield* scopedServer(() => startHttpProxy("me:right"))
       const connections = new HttpConnections({
         endpoint: new URL((yield* gcsFake).url),
         proxy: { http_proxy: proxy.url }

@@ -20,7 +20,7 @@ let tests = 0
 beforeAll(async () => {
   fake = await startS3Fake({ buckets: [PLAIN, EXPRESS], pageKeys: 10 })
 })
-afterAll(async () => await fake.stop())
+afterAll(async () => await fake.http.close())
 
 const openAt = (place: { readonly kind: "s3"; readonly pathStyle: boolean } | { readonly kind: "s3-express" }) =>
   Effect.suspend(() =>

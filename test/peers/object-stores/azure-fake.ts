@@ -11,8 +11,10 @@
 import { createHash } from "node:crypto"
 import {
   type FakeAnswer,
+  type FakeCall,
   type FakeCertificate,
   type FakeCloud,
+  type FakeHead,
   FakeObjects,
   type FakeOperation,
   type FakeRequest,
@@ -49,10 +51,9 @@ export const startAzureFake = async (options: AzureFakeOptions): Promise<AzureFa
   const objects = new FakeObjects()
   const fake = { isContainerThere: true, objects, http: undefined as unknown as HttpFake, url: "" }
   const cloud: FakeCloud = {
-    operationOf: (request) => operationOf(request),
-    error: (status, code, operation) => errorAnswer(status, code ?? "InternalError", operation),
-    handle: (request) => {
-      const { operation, key } = operationOf(request)
+    route: operationOf,
+    error: ({ status, code }, operation) => errorAnswer(status, code ?? "InternalError", operation),
+    handle: (request, { operation, key }) => {
       const refused = (status: number, code: string) => errorAnswer(status, code, operation)
       const fault = authFault(request, options)
       if (fault !== undefined) return refused(fault === "InvalidAuthenticationInfo" ? 401 : 403, fault)
@@ -68,7 +69,7 @@ export const startAzureFake = async (options: AzureFakeOptions): Promise<AzureFa
   return fake
 }
 
-const operationOf = (request: Omit<FakeRequest, "body">): { operation: FakeOperation; key: string } => {
+const operationOf = (request: FakeHead): FakeCall => {
   const name = decodeURIComponent(request.path.split("/").slice(3).join("/"))
   if (request.query.get("comp") === "list") return { operation: "list", key: request.query.get("prefix") ?? "" }
   switch (request.method) {
@@ -182,7 +183,7 @@ const list = ({ request, objects, options }: Asked): FakeAnswer => {
   const body =
     `<?xml version="1.0" encoding="utf-8"?><EnumerationResults ServiceEndpoint="http://fake/" ContainerName="c">` +
     `<Blobs>${blobs.join("")}</Blobs><NextMarker>${next}</NextMarker></EnumerationResults>`
-  return { status: 200, headers: { "content-type": "application/xml" }, body: Buffer.from(body) }
+  return { status: 200, headers: { "content-type": "application/xml" }, body }
 }
 
 /** Sorts a name as if its slashes came before all other characters. */
@@ -191,11 +192,8 @@ const byParts = (name: string): string => name.replaceAll("/", "\u0001")
 const errorAnswer = (status: number, code: string, operation: FakeOperation): FakeAnswer => ({
   status,
   headers: { "x-ms-error-code": code, "content-type": "application/xml" },
-  ...(operation === "head"
-    ? {}
-    : {
-        body: Buffer.from(
-          `<?xml version="1.0" encoding="utf-8"?><Error><Code>${code}</Code><Message>of the fake</Message></Error>`
-        )
-      })
+  body:
+    operation === "head"
+      ? ""
+      : `<?xml version="1.0" encoding="utf-8"?><Error><Code>${code}</Code><Message>of the fake</Message></Error>`
 })

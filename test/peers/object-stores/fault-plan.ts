@@ -10,6 +10,7 @@
 export interface FaultRule<Fault, Operation extends string = string> {
   /** The store's name for the operation. The default is all operations. */
   readonly operation?: Operation
+  /** The key of a listing is its prefix, and the key of a deletion is its first key. */
   readonly keyPrefix?: string
   /** The number of matching requests that pass before the rule applies. */
   readonly skip?: number
@@ -24,6 +25,11 @@ export class FaultPlan<Fault extends { readonly kind: string }, Operation extend
     skipLeft: number
     timesLeft: number
   }> = []
+
+  /** A rule whose fault does not apply to an operation neither matches nor counts that operation. */
+  protected appliesTo(_fault: Fault, _operation: Operation): boolean {
+    return true
+  }
 
   /** Returns a function that removes the rule. */
   add(rule: FaultRule<Fault, Operation>): () => void {
@@ -44,6 +50,7 @@ export class FaultPlan<Fault extends { readonly kind: string }, Operation extend
       const { rule } = active
       if (rule.operation !== undefined && rule.operation !== operation) continue
       if (rule.keyPrefix !== undefined && !key.startsWith(rule.keyPrefix)) continue
+      if (!this.appliesTo(rule.fault, operation)) continue
       if (active.skipLeft > 0) {
         active.skipLeft--
         continue

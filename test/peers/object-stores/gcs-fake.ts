@@ -6,11 +6,13 @@
  */
 import { crc32c } from "#core/records/crc32c.ts"
 import {
+  crcText,
   type FakeAnswer,
+  type FakeCall,
   type FakeCertificate,
   type FakeCloud,
+  type FakeHead,
   FakeObjects,
-  type FakeOperation,
   type FakeRequest,
   HttpFake,
   parseRange
@@ -39,8 +41,9 @@ export const startGcsFake = async (options: GcsFakeOptions): Promise<GcsFake> =>
   const objects = new FakeObjects()
   const fake = { isBucketThere: true, objects, http: undefined as unknown as HttpFake, url: "" }
   const cloud: FakeCloud = {
-    operationOf,
-    error: (status, code) => errorAnswer(status, code ?? (status >= 500 ? "backendError" : "forbidden"), "injected"),
+    route: operationOf,
+    error: ({ status, code }) =>
+      errorAnswer(status, code ?? (status >= 500 ? "backendError" : "forbidden"), "injected"),
     handle: (request) => {
       if (options.token !== undefined && request.headers.authorization !== `Bearer ${options.token}`) {
         return errorAnswer(401, "authError", "Invalid Credentials")
@@ -72,7 +75,7 @@ const placeOf = (path: string): Place | undefined => {
   return { isUpload: upload !== undefined, bucket, name: name === undefined ? undefined : decodeURIComponent(name) }
 }
 
-const operationOf = (request: Omit<FakeRequest, "body">): { operation: FakeOperation; key: string } => {
+const operationOf = (request: FakeHead): FakeCall => {
   const name = placeOf(request.path)?.name ?? ""
   if (request.method === "POST") return { operation: "put", key: "" }
   if (request.method === "DELETE") return { operation: "delete", key: name }
@@ -176,16 +179,10 @@ const listDeleted = (query: URLSearchParams, objects: FakeObjects, keeps: GcsFak
 const json = (value: object): FakeAnswer => ({
   status: 200,
   headers: { "content-type": "application/json; charset=UTF-8" },
-  body: Buffer.from(JSON.stringify(value))
+  body: JSON.stringify(value)
 })
 
 const errorAnswer = (status: number, reason: string, message: string): FakeAnswer => ({
   ...json({ error: { code: status, message, errors: [{ message, domain: "global", reason }] } }),
   status
 })
-
-const crcText = (body: Buffer): string => {
-  const bytes = Buffer.alloc(4)
-  bytes.writeUInt32BE(crc32c(body))
-  return bytes.toString("base64")
-}

@@ -1,10 +1,11 @@
 /**
  * An in-process HTTP server for the fakes of cloud object stores. It handles sockets, faults and object storage. Each
- * cloud's protocol is in gcs-fake.ts and azure-fake.ts.
+ * cloud's protocol is in s3-fake.ts, gcs-fake.ts and azure-fake.ts.
  *
- * Faults are rules (fault-plan.ts), as in test/fakes/faulty-object-store.ts, but here they act at the HTTP level. Each
- * request is handled in one synchronous step, so exactly one of several racing conditional writes wins.
+ * Faults are rules (fault-plan.ts), as in test/fakes/faulty-object-store.ts, but here they act at the HTTP level. A
+ * request is handled after its whole body has arrived.
  */
+import { once } from "node:events"
 import {
   createServer,
   type IncomingHttpHeaders,
@@ -14,17 +15,27 @@ import {
 } from "node:http"
 import { createServer as createTlsServer } from "node:https"
 import { type AddressInfo, type Socket } from "node:net"
+import { crc32c } from "#core/records/crc32c.ts"
 import { FaultPlan, type FaultRule } from "./fault-plan.ts"
 
-export type FakeOperation = "put" | "get" | "head" | "list" | "delete"
+/** Only S3 has the operations `session` and `create`. */
+export type FakeOperation = "put" | "get" | "head" | "list" | "delete" | "session" | "create"
+
+export interface FakeError {
+  readonly status: number
+  readonly code?: string
+  /** Further elements and headers of an S3 error. */
+  readonly fields?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
+}
 
 export type WireFault =
   /** Responds with an error in the cloud's format. With `after`, the request still takes effect. */
-  | { readonly kind: "status"; readonly when: "before" | "after"; readonly status: number; readonly code?: string }
+  | ({ readonly kind: "status"; readonly when: "before" | "after" } & FakeError)
   /** Never responds. */
   | { readonly kind: "hang"; readonly when: "before" | "after" }
-  /** Resets the connection after the request's headers, during its body, or after the request has taken effect. */
-  | { readonly kind: "cut"; readonly when: "head" | "body" | "after" }
+  /** Resets the connection after the request's headers, during its body, or before or after it takes effect. */
+  | { readonly kind: "cut"; readonly when: "head" | "body" | "before" | "after" }
   /** Sends the full Content-Length, but closes the connection after `bytes` bytes of the body. */
   | { readonly kind: "truncate"; readonly bytes: number }
   /** Cuts the response body to `bytes` bytes, with a matching Content-Length. */
@@ -37,25 +48,31 @@ export type WireFault =
   | { readonly kind: "early"; readonly status: number; readonly code: string }
   /** Responds with status 200 and a body that is not a valid response of this cloud. */
   | { readonly kind: "nonsense"; readonly body: string }
+  /** Responds with an HTML page, as a proxy might. The request has no effect. */
+  | { readonly kind: "page"; readonly status: number }
+  /** Sets response headers. A value of undefined removes the header. */
+  | { readonly kind: "headers"; readonly headers: Readonly<Record<string, string | undefined>> }
   /** Waits, then continues with the next matching rule. */
   | { readonly kind: "delay"; readonly ms: number }
   /** Sends the response body in pieces, with pauses between them. */
   | { readonly kind: "slow"; readonly pieces: number; readonly pauseMs: number }
 
-export type WireRule = FaultRule<WireFault, FakeOperation>
-
 export interface FakeRequest {
   readonly method: string
+  /** The path and the query, exactly as they were sent. */
+  readonly url: string
   readonly path: string
   readonly query: URLSearchParams
   readonly headers: IncomingHttpHeaders
   readonly body: Buffer
 }
 
+export type FakeHead = Omit<FakeRequest, "body">
+
 export interface FakeAnswer {
   readonly status: number
   readonly headers?: Readonly<Record<string, string>>
-  readonly body?: Buffer
+  readonly body?: Buffer | string
 }
 
 /** A key and a certificate in PEM format. */
@@ -64,49 +81,47 @@ export interface FakeCertificate {
   readonly cert: string
 }
 
-/** The protocol of one cloud. */
-export interface FakeCloud {
-  readonly operationOf: (request: Omit<FakeRequest, "body">) => {
-    readonly operation: FakeOperation
-    readonly key: string
-  }
-  readonly handle: (request: FakeRequest) => FakeAnswer
-  readonly error: (status: number, code: string | undefined, operation: FakeOperation) => FakeAnswer
-}
-
-export interface SeenRequest {
+export interface FakeCall {
   readonly operation: FakeOperation
   readonly key: string
-  readonly method: string
-  readonly path: string
-  readonly headers: IncomingHttpHeaders
 }
 
-export class HttpFake {
+/** The protocol of one cloud. */
+export interface FakeCloud<Call extends FakeCall = FakeCall> {
+  /** Identifies the request, or rejects it before it is recorded and before any fault applies. */
+  readonly route: (request: FakeHead) => Call | FakeAnswer
+  readonly handle: (request: FakeRequest, call: Call) => FakeAnswer | Promise<FakeAnswer>
+  readonly error: (error: FakeError, operation: FakeOperation) => FakeAnswer
+}
+
+export class HttpFake<Call extends FakeCall = FakeCall> {
   /** Every request, in the order in which the headers arrived. */
-  readonly seen: Array<SeenRequest> = []
+  readonly seen: Array<FakeCall & FakeHead> = []
   /** The skew of the clock in the server's Date headers. */
   clockSkewMs = 0
   socketsMax = 0
+  socketsAccepted = 0
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  readonly #cloud: FakeCloud
+  readonly #cloud: FakeCloud<Call>
   readonly #scheme: "http" | "https"
   readonly #faults = new FaultPlan<WireFault, FakeOperation>()
 
   /** The server uses TLS if a certificate is given. */
-  constructor(cloud: FakeCloud, certificate?: FakeCertificate) {
+  constructor(cloud: FakeCloud<Call>, certificate?: FakeCertificate) {
     this.#cloud = cloud
     const serve = (request: IncomingMessage, response: ServerResponse) => {
       // `#answer` sets the Date header, with the clock skew.
       response.sendDate = false
-      void this.#serve(request, response)
+      this.#serve(request, response).catch(() => response.destroy())
     }
     this.#scheme = certificate === undefined ? "http" : "https"
     this.#server = certificate === undefined ? createServer(serve) : createTlsServer(certificate, serve)
+    this.#server.keepAliveTimeout = 60_000
     this.#server.on("tlsClientError", () => undefined)
     this.#server.on("connection", (socket) => {
       this.#sockets.add(socket)
+      this.socketsAccepted++
       this.socketsMax = Math.max(this.socketsMax, this.#sockets.size)
       socket.on("close", () => this.#sockets.delete(socket))
       socket.on("error", () => undefined)
@@ -114,9 +129,9 @@ export class HttpFake {
   }
 
   /** Starts listening, and returns the server's URL. */
-  async listen(): Promise<string> {
-    await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", resolve))
-    return `${this.#scheme}://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+  async listen(port = 0, address = "127.0.0.1"): Promise<string> {
+    await once(this.#server.listen(port, address), "listening")
+    return `${this.#scheme}://${address}:${(this.#server.address() as AddressInfo).port}`
   }
 
   async close(): Promise<void> {
@@ -130,63 +145,71 @@ export class HttpFake {
   }
 
   /** Adds a fault rule, and returns a function that removes it. */
-  add(rule: WireRule): () => void {
+  add(rule: FaultRule<WireFault, FakeOperation>): () => void {
     return this.#faults.add(rule)
   }
 
+  clearFaults(): void {
+    this.#faults.clear()
+  }
+
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const url = new URL(request.url ?? "/", "http://fake")
-    const head = {
-      method: request.method ?? "",
-      path: url.pathname,
-      query: url.searchParams,
-      headers: request.headers
+    const { method = "", url = "/", headers } = request
+    const { pathname: path, searchParams: query } = new URL(url, "http://fake")
+    const head = { method, url, path, query, headers }
+    const call = this.#cloud.route(head)
+    if ("status" in call) {
+      // A response before the end of the body would reset the connection while the client is still sending.
+      await received(request, false)
+      return this.#answer(response, call)
     }
-    const { operation, key } = this.#cloud.operationOf(head)
-    this.seen.push({ operation, key, method: head.method, path: request.url ?? "", headers: request.headers })
+    const { operation, key } = call
+    this.seen.push({ ...head, operation, key })
     const faults = this.#faults.draw(operation, key)
     const fault = faults.at(-1)
     if (fault?.kind === "cut" && fault.when === "head") return void request.socket.destroy()
     if (fault?.kind === "early") {
       response.on("finish", () => request.socket.destroySoon())
       response.setHeader("connection", "close")
-      return this.#answer(response, this.#cloud.error(fault.status, fault.code, operation), undefined)
+      return this.#answer(response, this.#cloud.error(fault, operation))
     }
     const body = await received(request, fault?.kind === "cut" && fault.when === "body")
     if (body === undefined) return
     for (const each of faults) if (each.kind === "delay") await pause(each.ms)
-    if (fault?.kind === "hang" && fault.when === "before") return
-    if (fault?.kind === "status" && fault.when === "before") {
-      return this.#answer(response, this.#cloud.error(fault.status, fault.code, operation), fault)
+    if (fault?.kind === "page") return this.#answer(response, { status: fault.status, body: PAGE })
+    if (fault?.kind === "corrupt-request") flipByte(body, fault.byteIndex)
+    if (fault === undefined || !("when" in fault)) {
+      const answer = await this.#cloud.handle({ ...head, body }, call)
+      return this.#answer(response, fault?.kind === "nonsense" ? { status: 200, body: fault.body } : answer, fault)
     }
-    if (fault?.kind === "corrupt-request" && body.length > 0) body[fault.byteIndex % body.length]! ^= 0xff
-    const answer = this.#cloud.handle({ ...head, body })
-    if (fault?.kind === "hang") return
-    if (fault?.kind === "cut") return void request.socket.destroy()
-    if (fault?.kind === "nonsense") {
-      return this.#answer(response, { status: 200, body: Buffer.from(fault.body) }, undefined)
-    }
-    if (fault?.kind !== "status") return this.#answer(response, answer, fault)
-    return this.#answer(response, this.#cloud.error(fault.status, fault.code, operation), fault)
+    if (fault.when === "after") await this.#cloud.handle({ ...head, body }, call)
+    if (fault.kind === "cut") request.socket.destroy()
+    if (fault.kind === "status") this.#answer(response, this.#cloud.error(fault, operation))
   }
 
-  #answer(response: ServerResponse, answer: FakeAnswer, fault: WireFault | undefined): void {
-    let body = Buffer.from(answer.body ?? Buffer.alloc(0))
-    if (fault?.kind === "corrupt" && body.length > 0) body[fault.byteIndex % body.length]! ^= 0xff
+  #answer(response: ServerResponse, answer: FakeAnswer, fault?: WireFault): void {
+    let body = Buffer.isBuffer(answer.body) ? answer.body : Buffer.from(answer.body ?? "")
+    if (fault?.kind === "corrupt") body = flipByte(Buffer.from(body), fault.byteIndex)
     if (fault?.kind === "shorten") body = body.subarray(0, fault.bytes)
     const isBodiless = answer.status === 204 || answer.status === 304
-    response.writeHead(answer.status, {
+    const headers = Object.entries({
       date: new Date(Date.now() + this.clockSkewMs).toUTCString(),
-      ...(isBodiless ? {} : { "content-length": String(body.length) }),
-      ...answer.headers
+      "content-length": isBodiless ? undefined : String(body.length),
+      ...answer.headers,
+      ...(fault?.kind === "headers" && fault.headers)
     })
-    if (fault?.kind === "truncate") {
-      response.write(body.subarray(0, fault.bytes), () => response.socket?.end())
-      return
-    }
-    if (fault?.kind === "slow") return void slowly(response, body, fault)
-    response.end(body)
+    response.writeHead(answer.status, Object.fromEntries(headers.filter(([, value]) => value !== undefined)))
+    if (fault?.kind === "truncate") response.write(body.subarray(0, fault.bytes), () => response.socket?.end())
+    else if (fault?.kind === "slow") void slowly(response, body, fault)
+    else response.end(body)
   }
+}
+
+const PAGE = "<html><body>Welcome</body></html>"
+
+const flipByte = (bytes: Buffer, index: number): Buffer => {
+  if (bytes.length > 0) bytes[index % bytes.length]! ^= 0xff
+  return bytes
 }
 
 /** Reads the request body. Returns undefined if the connection closes first, which `isCut` forces. */
@@ -266,4 +289,11 @@ export const parseRange = (
   }
   if (Number(from) >= objectBytes) return "unsatisfiable"
   return { first: Number(from), last: to === "" ? objectBytes - 1 : Math.min(Number(to), objectBytes - 1) }
+}
+
+/** Returns the CRC32C in Base64, as S3 and Google write it. */
+export const crcText = (body: Buffer): string => {
+  const bytes = Buffer.alloc(4)
+  bytes.writeUInt32BE(crc32c(body))
+  return bytes.toString("base64")
 }

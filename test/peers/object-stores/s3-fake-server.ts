@@ -68,6 +68,6 @@ export async function startS3FakeServer(options: {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [address = "", port = "", dir = "", bucket = "", region = "", putMs = "0"] = process.argv.slice(2)
-  const { faults } = await startS3Fake({ address, port: Number(port), dir, buckets: [bucket], region })
-  if (Number(putMs) > 0) faults.add({ operation: "put", fault: { kind: "delay", ms: Number(putMs) } })
+  const { http } = await startS3Fake({ address, port: Number(port), dir, buckets: [bucket], region })
+  if (Number(putMs) > 0) http.add({ operation: "put", fault: { kind: "delay", ms: Number(putMs) } })
 }

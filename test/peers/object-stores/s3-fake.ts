@@ -1,5 +1,5 @@
 /**
- * An in-process fake of S3 over real HTTP. It is as strict as real stores, and injects faults on demand (s3-faults.ts).
+ * An in-process fake of S3 over real HTTP. It is as strict as real stores, and http-fake.ts injects faults on demand.
  *
  * The fake rejects requests that it does not implement, and enforces:
  * - signatures, the region and the clock skew (s3-signature.ts);
@@ -12,15 +12,20 @@
  * nothing after `stop` unless `dir` is set, in which case it responds to a put after writing the file.
  */
 import { createHash } from "node:crypto"
-import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, createServer } from "node:http"
-import { createServer as createTlsServer } from "node:https"
-import { type AddressInfo } from "node:net"
 import { join } from "node:path"
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { crc32c } from "#core/records/crc32c.ts"
-import { FaultPlan } from "./fault-plan.ts"
+import {
+  crcText,
+  type FakeAnswer,
+  type FakeCall,
+  type FakeCertificate,
+  type FakeHead,
+  type FakeOperation,
+  HttpFake,
+  parseRange
+} from "./http-fake.ts"
 import { S3FakeFiles } from "./s3-fake-files.ts"
-import { type S3FakeSettings, type S3Fault, type S3Operation } from "./s3-faults.ts"
 import { checkSignature, type Signature } from "./s3-signature.ts"
 
 export interface S3FakeOptions {
@@ -35,32 +40,39 @@ export interface S3FakeOptions {
   readonly sessionMs?: number
   /** The maximum number of keys in one page of a listing. */
   readonly pageKeys?: number
-  /** The key and certificate in PEM format. Without them, the fake serves plain HTTP. */
-  readonly tls?: { readonly key: string; readonly cert: string }
+  /** Without a certificate, the fake serves plain HTTP. */
+  readonly tls?: FakeCertificate
+}
+
+export interface S3FakeSettings {
+  /** Selects the requests that fail with AccessDenied. */
+  isDenied: (operation: FakeOperation, key: string) => boolean
+  /** Ignores `If-None-Match` and overwrites, like a store without conditional writes. */
+  ignoresConditions: boolean
+  /** Returns unordered listings for general-purpose buckets too, as some stores do. */
+  listsUnordered: boolean
+  /** Secrets by access key. */
+  readonly keys: Map<string, string>
+  /** Simulates a versioned bucket: the response to each put has a version id. */
+  isVersioned: boolean
+  /** Rejects requests without the header `x-amz-request-payer: requester`. */
+  requesterPays: boolean
+  /** Buckets that are in another region, each with the region to which the fake redirects. */
+  readonly elsewhere: Map<string, string>
 }
 
 export interface S3Fake {
+  /** The server records only the requests that passed authentication and authorization. */
+  readonly http: HttpFake<Call>
   readonly endpoint: string
   readonly accessKeyId: string
   readonly secretAccessKey: string
-  readonly faults: FaultPlan<S3Fault>
-  /** The requests that passed authentication and authorization, in order of arrival. */
-  readonly requests: Array<{
-    readonly operation: S3Operation
-    readonly key: string
-    readonly payload: string
-    readonly headers: IncomingHttpHeaders
-  }>
   /** Mutable settings. A change applies to all later requests. */
   readonly settings: S3FakeSettings
   /** Objects of a bucket. */
   readonly objects: (bucket: string) => Map<string, StoredObject>
-  /** The number of connections accepted so far. `connectionsOpen` counts those that are still open. */
-  readonly connections: () => number
-  readonly connectionsOpen: () => number
   /** Invalidates all S3 Express sessions. */
   readonly forgetSessions: () => void
-  readonly stop: () => Promise<void>
 }
 
 export interface StoredObject {
@@ -83,7 +95,7 @@ interface Bucket {
   readonly files: S3FakeFiles | undefined
 }
 
-interface State extends Pick<S3Fake, "faults" | "requests" | "settings"> {
+interface State extends Pick<S3Fake, "settings"> {
   readonly region: string
   readonly sessionMs: number
   readonly pageKeys: number
@@ -93,18 +105,10 @@ interface State extends Pick<S3Fake, "faults" | "requests" | "settings"> {
   sessionsMade: number
 }
 
-interface Answer {
-  readonly status: number
-  readonly headers?: Readonly<Record<string, string>>
-  readonly body?: Buffer | string
-}
-
-interface Call {
-  readonly operation: S3Operation
+interface Call extends FakeCall {
   readonly bucket: Bucket
-  readonly key: string
   readonly query: URLSearchParams
-  readonly request: IncomingMessage
+  readonly request: FakeHead
   readonly signature: Signature
 }
 
@@ -117,11 +121,8 @@ export async function startS3Fake(options: S3FakeOptions): Promise<S3Fake> {
     dir: options.dir,
     sessions: new Map(),
     sessionsMade: 0,
-    faults: new FaultPlan(),
-    requests: [],
     settings: {
       isDenied: () => false,
-      clockAheadMs: 0,
       ignoresConditions: false,
       listsUnordered: false,
       keys: new Map([[ACCESS_KEY_ID, SECRET_ACCESS_KEY]]),
@@ -130,71 +131,34 @@ export async function startS3Fake(options: S3FakeOptions): Promise<S3Fake> {
       elsewhere: new Map()
     }
   }
-  const { address = "127.0.0.1" } = options
-  let connections = 0
-  const answer = (request: IncomingMessage, response: ServerResponse): void => {
-    response.setHeader("date", new Date(Date.now() + state.settings.clockAheadMs).toUTCString())
-    // A client that disconnects during a request is not a failure of this server.
-    serve(state, request, response).catch(() => response.destroy())
-  }
-  const settings = { keepAliveTimeout: 60_000, noDelay: true }
-  const server =
-    options.tls === undefined
-      ? createServer(settings, answer)
-      : createTlsServer({ ...settings, ...options.tls }, answer)
-  let connectionsOpen = 0
-  server.on("connection", (socket) => {
-    connections++
-    connectionsOpen++
-    socket.once("close", () => connectionsOpen--)
-  })
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", reject)
-    server.listen(options.port ?? 0, address, resolve)
-  })
+  const http: HttpFake<Call> = new HttpFake(
+    {
+      route: (request) => callOf(state, request, Date.now() + http.clockSkewMs),
+      handle: ({ body }, call) => answerOf(state, call, body),
+      error: ({ status, code = "InternalError", fields, headers = {} }) => ({ ...error(status, code, fields), headers })
+    },
+    options.tls
+  )
   return {
-    endpoint: `${options.tls === undefined ? "http" : "https"}://${address}:${(server.address() as AddressInfo).port}`,
+    http,
+    endpoint: await http.listen(options.port, options.address),
     accessKeyId: ACCESS_KEY_ID,
     secretAccessKey: SECRET_ACCESS_KEY,
-    faults: state.faults,
-    requests: state.requests,
     settings: state.settings,
     objects: (bucket) => state.buckets.get(bucket)!.objects,
-    connections: () => connections,
-    connectionsOpen: () => connectionsOpen,
-    forgetSessions: () => state.sessions.clear(),
-    stop: async () => {
-      const closed = new Promise<void>((resolve) => void server.close(() => resolve()))
-      server.closeAllConnections()
-      await closed
-    }
+    forgetSessions: () => state.sessions.clear()
   }
 }
 
 function bucketOf(name: string, parent: string | undefined): Bucket {
   const files = parent === undefined ? undefined : new S3FakeFiles(join(parent, name))
-  const objects = new Map([...(files?.all() ?? [])].map(([key, bytes]) => [key, { bytes, crc32c: base64Of(bytes) }]))
+  const objects = new Map([...(files?.all() ?? [])].map(([key, bytes]) => [key, { bytes, crc32c: crcText(bytes) }]))
   return { name, isExpress: name.endsWith("--x-s3"), objects, storing: new Set(), files }
 }
 
-async function serve(state: State, request: IncomingMessage, response: ServerResponse): Promise<void> {
-  const call = callOf(state, request)
-  if ("status" in call) return await refuse(request, response, call)
-  const { operation, key } = call
-  const faults = state.faults.draw(operation, key)
-  state.requests.push({ operation, key, payload: call.signature.payload, headers: request.headers })
-  for (const fault of faults) if (fault.kind === "delay") await sleep(fault.ms)
-  const fault = faults.at(-1)
-  if (fault !== undefined && (await failedBefore(fault, request, response))) return
-  const body = await bodyOf(request, fault)
-  const answer = await answerOf(state, call, body)
-  if (fault !== undefined && (await failedAfter(fault, answer, request, response))) return
-  send(response, answer)
-}
-
 /** Authenticates and parses a request. Returns the call, or the error response if the request is rejected. */
-function callOf(state: State, request: IncomingMessage): Call | Answer {
-  const [path = "", search = ""] = (request.url ?? "").split("?", 2)
+function callOf(state: State, request: FakeHead, nowMs: number): Call | FakeAnswer {
+  const [path = "", search = ""] = request.url.split("?", 2)
   const [, name = "", rest = ""] = /^\/([^/]*)\/?(.*)$/.exec(path) ?? []
   const query = new URLSearchParams(search)
   const isExpress = name.endsWith("--x-s3")
@@ -204,7 +168,7 @@ function callOf(state: State, request: IncomingMessage): Call | Answer {
   const signature = checkSignature(request, {
     region: state.region,
     service: isExpress ? "s3express" : "s3",
-    nowMs: Date.now() + state.settings.clockAheadMs,
+    nowMs,
     secretOf: (id) => (isExpress && !isSession ? held?.secret : state.settings.keys.get(id))
   })
   if ("status" in signature) return error(signature.status, signature.code, signature.fields)
@@ -228,7 +192,7 @@ function callOf(state: State, request: IncomingMessage): Call | Answer {
   return { operation, bucket, key, query, request, signature }
 }
 
-function operationOf(request: IncomingMessage, key: string, query: URLSearchParams): S3Operation | undefined {
+function operationOf(request: FakeHead, key: string, query: URLSearchParams): FakeOperation | undefined {
   // The SDK adds the operation's name to every query as `x-id`.
   const asked = [...query.keys()].filter((name) => name !== "x-id")
   if (key === "") {
@@ -241,7 +205,7 @@ function operationOf(request: IncomingMessage, key: string, query: URLSearchPara
   return request.method === "HEAD" ? "head" : undefined
 }
 
-async function answerOf(state: State, call: Call, body: Buffer): Promise<Answer> {
+async function answerOf(state: State, call: Call, body: Buffer): Promise<FakeAnswer> {
   const { signature } = call
   if (/^[0-9a-f]{64}$/.test(signature.payload) && signature.payload !== sha256(body)) {
     return error(400, "XAmzContentSHA256Mismatch")
@@ -265,14 +229,14 @@ async function answerOf(state: State, call: Call, body: Buffer): Promise<Answer>
   }
 }
 
-async function put(settings: S3FakeSettings, { bucket, key, request }: Call, body: Buffer): Promise<Answer> {
+async function put(settings: S3FakeSettings, { bucket, key, request }: Call, body: Buffer): Promise<FakeAnswer> {
   const { headers } = request
   if (headers["transfer-encoding"] !== undefined || headers["content-encoding"] !== undefined) {
     return error(501, "NotImplemented")
   }
   if (headers["content-length"] === undefined) return error(411, "MissingContentLength")
   if (body.length !== Number(headers["content-length"])) return error(400, "IncompleteBody")
-  const checksum = base64Of(body)
+  const checksum = crcText(body)
   const promised = headers["x-amz-checksum-crc32c"]
   if (promised !== undefined && promised !== checksum) return error(400, "BadDigest")
   const condition = headers["if-none-match"]
@@ -297,36 +261,25 @@ async function put(settings: S3FakeSettings, { bucket, key, request }: Call, bod
   }
 }
 
-function get({ bucket, key, request }: Call): Answer {
+function get({ bucket, key, request }: Call): FakeAnswer {
   const object = bucket.objects.get(key)
   if (object === undefined) return error(404, "NoSuchKey", { Key: key })
   const { bytes } = object
   const headers: Record<string, string> = { etag: etagOf(bytes), "accept-ranges": "bytes" }
-  const { range } = request.headers
-  if (range === undefined) {
+  const { range = "" } = request.headers
+  const part = parseRange(range, bytes.length)
+  if (part === undefined) {
     if (request.headers["x-amz-checksum-mode"] === "ENABLED") Object.assign(headers, checksumHeaders(object.crc32c))
     return { status: 200, headers, body: bytes }
   }
-  const part = partOf(range, bytes.length)
-  if (part === undefined) {
+  if (part === "unsatisfiable") {
     return error(416, "InvalidRange", { RangeRequested: range, ActualObjectSize: String(bytes.length) })
   }
-  headers["content-range"] = `bytes ${part.from}-${part.to - 1}/${bytes.length}`
-  return { status: 206, headers, body: bytes.subarray(part.from, part.to) }
+  headers["content-range"] = `bytes ${part.first}-${part.last}/${bytes.length}`
+  return { status: 206, headers, body: bytes.subarray(part.first, part.last + 1) }
 }
 
-function partOf(range: string, length: number): { readonly from: number; readonly to: number } | undefined {
-  const [, first = "", last = ""] = /^bytes=(\d*)-(\d*)$/.exec(range) ?? []
-  if (first === "" && last === "") return { from: 0, to: length }
-  if (first === "") {
-    const count = Math.min(Number(last), length)
-    return count === 0 ? undefined : { from: length - count, to: length }
-  }
-  const from = Number(first)
-  return from >= length ? undefined : { from, to: last === "" ? length : Math.min(Number(last) + 1, length) }
-}
-
-function list(state: State, { bucket, query }: Call): Answer {
+function list(state: State, { bucket, query }: Call): FakeAnswer {
   const prefix = query.get("prefix") ?? ""
   const startAfter = query.get("start-after") ?? ""
   const known = ["list-type", "prefix", "start-after", "max-keys", "continuation-token", "delimiter", "x-id"]
@@ -364,10 +317,10 @@ function list(state: State, { bucket, query }: Call): Answer {
   )
 }
 
-function deleteMany(state: State, { bucket, request }: Call, body: Buffer): Answer {
+function deleteMany(state: State, { bucket, request }: Call, body: Buffer): FakeAnswer {
   const promised = request.headers["x-amz-checksum-crc32c"]
   if (promised === undefined && request.headers["content-md5"] === undefined) return error(400, "InvalidRequest")
-  if (promised !== undefined && promised !== base64Of(body)) return error(400, "BadDigest")
+  if (promised !== undefined && promised !== crcText(body)) return error(400, "BadDigest")
   const keys = [...body.toString().matchAll(/<Key>([^<]*)<\/Key>/g)].map(([, key = ""]) => unescaped(key))
   if (keys.length === 0 || keys.length > DELETE_KEYS_MAX) return error(400, "MalformedXML")
   const isQuiet = body.includes("<Quiet>true</Quiet>")
@@ -382,7 +335,7 @@ function deleteMany(state: State, { bucket, request }: Call, body: Buffer): Answ
   return xml("DeleteResult", results.join(""))
 }
 
-function session(state: State): Answer {
+function session(state: State): FakeAnswer {
   const number = ++state.sessionsMade
   const id = `SESSION${number}`
   const endsAtMs = Date.now() + state.sessionMs
@@ -394,109 +347,13 @@ function session(state: State): Answer {
   )
 }
 
-/** Applies a fault that strikes before the request takes effect. Returns whether the fault ended the request. */
-async function failedBefore(fault: S3Fault, request: IncomingMessage, response: ServerResponse): Promise<boolean> {
-  switch (fault.kind) {
-    case "hang":
-    case "cut":
-      if (fault.when === "after") return false
-      await bodyOf(request, fault)
-      if (fault.kind === "cut") request.socket.destroy()
-      return true
-    case "answer":
-      if (fault.when === "after") return false
-      await refuse(request, response, {
-        ...error(fault.status, fault.code, fault.fields),
-        headers: fault.headers ?? {}
-      })
-      return true
-    case "answer-early":
-      response.shouldKeepAlive = false
-      send(response, error(fault.status, fault.code))
-      response.once("finish", () => request.socket.destroySoon())
-      return true
-    case "page":
-      await refuse(request, response, { status: fault.status, body: "<html><body>Welcome</body></html>" })
-      return true
-    default:
-      return false
-  }
-}
-
-/** Applies a fault that strikes after the request has taken effect. Returns whether the fault replaced the response. */
-async function failedAfter(
-  fault: S3Fault,
-  answer: Answer,
-  request: IncomingMessage,
-  response: ServerResponse
-): Promise<boolean> {
-  const body = Buffer.from(answer.body ?? "")
-  switch (fault.kind) {
-    case "hang":
-      return true
-    case "cut":
-      request.socket.destroy()
-      return true
-    case "answer":
-      send(response, { ...error(fault.status, fault.code, fault.fields), headers: fault.headers ?? {} })
-      return true
-    case "corrupt": {
-      const damaged = Buffer.from(body)
-      if (damaged.length > 0) damaged[fault.byteIndex % damaged.length]! ^= 0xff
-      send(response, { ...answer, body: damaged })
-      return true
-    }
-    case "truncate":
-      response.writeHead(answer.status, { ...answer.headers, "content-length": String(body.length) })
-      response.write(body.subarray(0, fault.bytes), () => request.socket.destroySoon())
-      return true
-    case "shorten":
-      send(response, { ...answer, body: body.subarray(0, fault.bytes) })
-      return true
-    case "headers":
-      send(response, { ...answer, headers: { ...answer.headers, ...(fault.headers as Record<string, string>) } })
-      return true
-    default:
-      return false
-  }
-}
-
-async function bodyOf(request: IncomingMessage, fault: S3Fault | undefined): Promise<Buffer> {
-  const pieces: Buffer[] = []
-  let length = 0
-  for await (const piece of request as AsyncIterable<Buffer>) {
-    pieces.push(piece)
-    length += piece.length
-    if (fault?.kind === "cut-body" && length >= fault.afterBytes) {
-      request.socket.destroy()
-      throw new Error("cut")
-    }
-  }
-  const body = Buffer.concat(pieces)
-  if (fault?.kind === "corrupt-request" && length > 0) body[fault.byteIndex % length]! ^= 0xff
-  return body
-}
-
-/** Reads the body before responding. Closing earlier would reset the connection while the client is still sending. */
-async function refuse(request: IncomingMessage, response: ServerResponse, answer: Answer): Promise<void> {
-  for await (const _ of request);
-  send(response, answer)
-}
-
-function send(response: ServerResponse, { status, headers, body = "" }: Answer): void {
-  const length = String(Buffer.byteLength(body))
-  const all = { "x-amz-request-id": "FAKE", "content-length": length, ...headers }
-  response.writeHead(status, Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)))
-  response.end(body)
-}
-
-function error(status: number, code: string, fields: Readonly<Record<string, string>> = {}): Answer {
+function error(status: number, code: string, fields: Readonly<Record<string, string>> = {}): FakeAnswer {
   const more = Object.entries(fields).map(([name, value]) => `<${name}>${escaped(value)}</${name}>`)
   const body = `<?xml version="1.0" encoding="UTF-8"?>\n<Error><Code>${code}</Code><Message>the fake says ${code}</Message>${more.join("")}<RequestId>FAKE</RequestId></Error>`
-  return { status, headers: { "content-type": "application/xml" }, body }
+  return { status, headers: { "content-type": "application/xml", "x-amz-request-id": "FAKE" }, body }
 }
 
-function xml(root: string, body: string): Answer {
+function xml(root: string, body: string): FakeAnswer {
   const text = `<?xml version="1.0" encoding="UTF-8"?>\n<${root} xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${body}</${root}>`
   return { status: 200, headers: { "content-type": "application/xml" }, body: text }
 }
@@ -511,12 +368,6 @@ function unescaped(text: string): string {
 
 function checksumHeaders(checksum: string): Record<string, string> {
   return { "x-amz-checksum-crc32c": checksum, "x-amz-checksum-type": "FULL_OBJECT" }
-}
-
-function base64Of(body: Buffer): string {
-  const bytes = Buffer.alloc(4)
-  bytes.writeUInt32BE(crc32c(body))
-  return bytes.toString("base64")
 }
 
 function sha256(bytes: Buffer): string {

@@ -6,7 +6,7 @@
  * it for the signature.
  */
 import { createHash, createHmac } from "node:crypto"
-import { type IncomingMessage } from "node:http"
+import { type FakeHead } from "./http-fake.ts"
 
 export interface SignatureRules {
   /** Secrets by access key. */
@@ -32,7 +32,7 @@ const CLOCK_SKEW_MAX_MS = 15 * 60_000
 const AUTHORIZATION =
   /^AWS4-HMAC-SHA256 Credential=([^/,\s]+)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request,\s*SignedHeaders=([^,\s]+),\s*Signature=([0-9a-f]{64})$/
 
-export function checkSignature(request: IncomingMessage, rules: SignatureRules): Signature | SignatureError {
+export function checkSignature(request: FakeHead, rules: SignatureRules): Signature | SignatureError {
   const { headers } = request
   if (headers.authorization === undefined) return { status: 403, code: "AccessDenied" }
   const [, accessKeyId = "", day = "", region = "", service = "", signed = "", signature = ""] =
@@ -66,8 +66,8 @@ function mustBeSigned(name: string): boolean {
   return name === "host" || (name.startsWith("x-amz-") && name !== "x-amz-user-agent")
 }
 
-function canonicalRequest(request: IncomingMessage, names: readonly string[], payload: string): string {
-  const [path = "", query = ""] = (request.url ?? "").split("?", 2)
+function canonicalRequest(request: FakeHead, names: readonly string[], payload: string): string {
+  const [path = "", query = ""] = request.url.split("?", 2)
   const parameters = query === "" ? [] : query.split("&").map((part) => (part.includes("=") ? part : `${part}=`))
   const headers = names.map((name) => `${name}:${String(request.headers[name] ?? "").trim()}\n`)
   return [request.method, path, parameters.toSorted().join("&"), headers.join(""), names.join(";"), payload].join("\n")

@@ -6,14 +6,14 @@
  */
 import { strict as assert } from "node:assert"
 import { isDeepStrictEqual } from "node:util"
-import { PLAYGROUND_REGIONS, PORTS_PER_REGION } from "../../../bin/commands/playground/plan.ts"
+import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { franzGoScenario } from "../../peers/franz-go/franz-go.ts"
 import { kcatConsume, kcatProduce } from "../../peers/kcat.ts"
 import { until } from "../../support/until.ts"
-import { type Agent, agentAt } from "../cluster-agent.ts"
+import { type Agent } from "../cluster-agent.ts"
 import { createTopic, EAGER, SHORT_TIMES, startCleaningKafka } from "./compaction.ts"
 import { startDatabase } from "../database/database-cluster.ts"
-import { agentPid, type Cluster, killPids } from "../harness.ts"
+import { killPids } from "../harness.ts"
 import { adminOf } from "../mirror/mirror-source.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 
@@ -55,22 +55,13 @@ export const compactionCases: SystemTest = {
     assert.equal(found.length, expected.length)
     context.say(`the same ${expected.length} records, log starts, and answers to reads from offsets and times`)
 
-    const agents = agentsOf(cluster)
+    const { agents } = cluster
     const bootstrap = cluster.bootstrap[2]!
     await checkWriters(context, bootstrap, agents, [1, 2, 4, 5])
     await killPids([agents[1]!.pid()])
     await checkWriters(context, bootstrap, agents.toSpliced(1, 1), [0, 1, 3, 4])
   }
 }
-
-const agentsOf = ({ dir, httpPort }: Cluster): ReadonlyArray<Agent> =>
-  PLAYGROUND_REGIONS.flatMap((place, region) =>
-    [0, 1].map((index) => {
-      const name = `${place}-${index + 1}`
-      const pid = () => agentPid(dir, name)
-      return agentAt({ name, region, httpPort: httpPort + PORTS_PER_REGION * region + index, pid })
-    })
-  )
 
 /**
  * Checks that the agents at the indexes `writers` compact a new topic, each for its own region. On a busy machine, an

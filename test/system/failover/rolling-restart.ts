@@ -10,9 +10,9 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { programLimits } from "../../../bin/limits.ts"
 import { until } from "../../support/until.ts"
-import { type Agent, agentAt, allReady } from "../cluster-agent.ts"
+import { type Agent, allReady } from "../cluster-agent.ts"
 import { startReaders } from "../workload/group-readers.ts"
-import { agentPid, isAgent } from "../harness.ts"
+import { isAgent } from "../harness.ts"
 import { longestPauseMs } from "../workload/numbered-records.ts"
 import { decide, flowing, startStreams } from "../workload/numbered-streams.ts"
 import { type SystemTest } from "../system-test.ts"
@@ -31,13 +31,7 @@ export const rollingRestart: SystemTest = {
   deadlineMs: 400_000,
   run: async (context) => {
     const cluster = await context.startCluster({ agentsPerRegion, by: "program" })
-    const agents = PLAYGROUND_REGIONS.flatMap((name, region) =>
-      Array.from({ length: agentsPerRegion }, (_, index): Agent => {
-        const own = `${name}-${index + 1}`
-        const httpPort = cluster.httpPort + 100 * region + index
-        return agentAt({ name: own, region, httpPort, pid: () => agentPid(cluster.dir, own) })
-      })
-    )
+    const { agents } = cluster
     await allReady(agents)
     const plans = PLAYGROUND_REGIONS.map((_, region) => ({ kind: "confluent-kafka", region }) as const)
     const streams = await startStreams(context, cluster, { plans, recordsPerSecond, enough })

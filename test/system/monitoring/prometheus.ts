@@ -14,7 +14,6 @@ import { platformaticConsume, platformaticProduce } from "../../peers/javascript
 import { installPrometheus, type Prometheus, startPrometheus } from "../../peers/prometheus.ts"
 import { until } from "../../support/until.ts"
 import { alertCaseCount, alertTests } from "./alert-cases.ts"
-import { agentAt } from "../cluster-agent.ts"
 import { freePorts } from "../harness.ts"
 import { type SystemTest } from "../system-test.ts"
 
@@ -42,14 +41,7 @@ export const prometheus: SystemTest = {
     await platformaticProduce({ bootstrap: cluster.bootstrap[0]!, topic, records })
     assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
     await commit(cluster.bootstrap[2]!)
-    const agents = cluster.bootstrap.map((_, region) =>
-      agentAt({
-        name: `region ${region}`,
-        region,
-        httpPort: cluster.httpPort + regionPortStride * region,
-        pid: () => cluster.pidsOf(region)[0]!
-      })
-    )
+    const { agents } = cluster
     for (const agent of agents) {
       await until(`${agent.name} tells the lag`, stepDeadlineMs, async () => {
         const { text } = await agent.http("/metrics")

@@ -12,9 +12,9 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { PLAYGROUND_REGIONS } from "../../../bin/commands/playground/plan.ts"
 import { until } from "../../support/until.ts"
-import { type Agent, agentAt, allReady } from "../cluster-agent.ts"
+import { type Agent, allReady } from "../cluster-agent.ts"
 import { startReaders } from "../workload/group-readers.ts"
-import { agentPid, type Cluster } from "../harness.ts"
+import { type Cluster } from "../harness.ts"
 import { longestPauseMs } from "../workload/numbered-records.ts"
 import { decide, flowing, startStreams } from "../workload/numbered-streams.ts"
 import { type SystemTest } from "../system-test.ts"
@@ -32,15 +32,7 @@ export const topologyChange: SystemTest = {
   deadlineMs: 400_000,
   run: async (context) => {
     const cluster = await context.startCluster({ by: "program" })
-    const agents = PLAYGROUND_REGIONS.map((region, index): Agent => {
-      const name = `${region}-1`
-      return agentAt({
-        name,
-        region: index,
-        httpPort: cluster.httpPort + 100 * index,
-        pid: () => agentPid(cluster.dir, name)
-      })
-    })
+    const { agents } = cluster
     await allReady(agents)
     const pids = agents.map((agent) => agent.pid())
     const plans = PLAYGROUND_REGIONS.map((_, region) => ({ kind: "confluent-kafka", region }) as const)

@@ -10,13 +10,12 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { startPostgres } from "../../peers/postgres/postgres.ts"
 import { until } from "../../support/until.ts"
-import { type Agent, agentAt, allReady } from "../cluster-agent.ts"
-import { startPlayground, type Cluster } from "../harness.ts"
+import { type Agent, allReady } from "../cluster-agent.ts"
+import { startPlayground } from "../harness.ts"
 import { decide, flowing, startStreams } from "../workload/numbered-streams.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 
 const toldDeadlineMs = 90_000
-const regionPortStride = 100
 
 export const fullDisk: SystemTest = {
   name: "disk-full: agents say that the disk of database and buckets is full",
@@ -26,7 +25,7 @@ export const fullDisk: SystemTest = {
     const disk = mountSmallDisk(context, 60)
     const cluster = await startPlayground(join(disk, "playground"), { logFile: join(context.dir, "playground.log") })
     context.onEnd(cluster.stop)
-    const agents = agentsOf(cluster)
+    const { agents } = cluster
     await allReady(agents)
     const free = fill(disk)
     for (const agent of agents) {
@@ -48,7 +47,7 @@ export const fullServer: SystemTest = {
     const server = await startPostgres({ logFile: join(context.dir, "postgres.log"), settings, parent: disk })
     context.onEnd(server.stop)
     const cluster = await context.startCluster({ metadata: server.url() })
-    const agents = agentsOf(cluster)
+    const { agents } = cluster
     await allReady(agents)
     const load = { plans: [{ kind: "confluent-kafka" }], recordsPerSecond: 100, enough: 100 } as const
     const streams = await startStreams(context, cluster, load)
@@ -61,16 +60,6 @@ export const fullServer: SystemTest = {
     await decide(context, cluster, streams, [0])
   }
 }
-
-const agentsOf = (cluster: Cluster): readonly Agent[] =>
-  cluster.bootstrap.map((_, region) =>
-    agentAt({
-      name: `region ${region}`,
-      region,
-      httpPort: cluster.httpPort + regionPortStride * region,
-      pid: () => cluster.pidsOf(region)[0]!
-    })
-  )
 
 async function says(agent: Agent, expected: RegExp): Promise<void> {
   await until(`${agent.name} says ${expected}`, toldDeadlineMs, async () => {

@@ -3,7 +3,7 @@
  * started. Method: the program's own entry, loaded anew for each command line; a process of its own where that is the point.
  */
 import { readFileSync, writeFileSync } from "node:fs"
-import { createServer, type Server } from "node:net"
+import { createServer } from "node:net"
 import { join } from "node:path"
 import { afterAll, afterEach, assert, describe, it, vi } from "vitest"
 import { settingsTable } from "#core/config/settings.ts"
@@ -11,6 +11,7 @@ import { freePort } from "../../support/free-ports.ts"
 import { repository } from "../../support/repository.ts"
 import { type Ended, runMeridian, startMeridianWith } from "./meridian-process.ts"
 import { DIALECTS, digestFileOf, digestOf } from "../../goldens/metadata/parsed-sql.ts"
+import { listenInTest } from "../../support/local-server.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const program = vi.hoisted(() => ({ end: (_exitCode: number): void => {} }))
@@ -68,17 +69,6 @@ const assertRefused = async (args: ReadonlyArray<string>, ...parts: ReadonlyArra
     if (typeof part === "string") assert.include(stderr, part)
     else assert.match(stderr, part)
   }
-}
-
-const listenAnywhere = (): Promise<Server> =>
-  new Promise((resolve) => {
-    const server = createServer()
-    server.listen(0, "127.0.0.1", () => resolve(server))
-  })
-
-const portOf = (server: Server): number => {
-  const address = server.address()
-  return typeof address === "object" && address !== null ? address.port : assert.fail("no port")
 }
 
 describe("mistakes on the command line", () => {
@@ -251,15 +241,10 @@ describe("with --log-format json the last line is JSON, whatever ends the proces
   })
 
   it("a port that is in use, with region and agent", async () => {
-    const server = await listenAnywhere()
-    try {
-      const flags = ["--region", "r1", "--name", "a1", "--port", String(portOf(server))]
-      const { exitCode, line } = lastLineOf(await run(...agentArgs(...flags)))
-      assert.strictEqual(exitCode, 2)
-      assert.include(line, { region: "r1", agent: "a1", level: "error" })
-    } finally {
-      server.close()
-    }
+    const flags = ["--region", "r1", "--name", "a1", "--port", String(await listenInTest(createServer()))]
+    const { exitCode, line } = lastLineOf(await run(...agentArgs(...flags)))
+    assert.strictEqual(exitCode, 2)
+    assert.include(line, { region: "r1", agent: "a1", level: "error" })
   })
 
   it("a defect", async () => {
@@ -332,51 +317,41 @@ describe("metadata commands", () => {
 
 describe("ports in use", () => {
   it("the playground names port and flag, and starts nothing", async () => {
-    const taken = await listenAnywhere()
-    try {
-      const dir = temporaryDirectory()
-      // The first that is looked at: others may be taken by whatever runs beside this test.
-      const port = portOf(taken)
-      const base = port
-      await assertRefused(
-        ["playground", "--dir", dir, "--port-base", String(base), "--http-port-base", String(base + 1)],
-        String(port),
-        "--port-base"
-      )
-    } finally {
-      taken.close()
-    }
+    const dir = temporaryDirectory()
+    // The first that is looked at: others may be taken by whatever runs beside this test.
+    const port = await listenInTest(createServer())
+    const base = port
+    await assertRefused(
+      ["playground", "--dir", dir, "--port-base", String(base), "--http-port-base", String(base + 1)],
+      String(port),
+      "--port-base"
+    )
   })
 
   it("an agent names the port and the flag, and an address that is not there", async () => {
-    const taken = await listenAnywhere()
-    try {
-      const file = join(temporaryDirectory(), "topology.yaml")
-      writeFileSync(file, TOPOLOGY)
-      const port = String(portOf(taken))
-      const free = String(await freePort())
-      const agent = ["agent", "--config", file, "--region", "r1"]
-      const flags = [...agent, "--host", "127.0.0.1"]
-      await assertRefused([...flags, "--port", free, "--http-port", port], port, "--http-port")
-      await assertRefused([...flags, "--port", port], port, "--port")
-      await assertRefused([...flags, "--port", free, "--peer-port", port], port, "--peer-port")
-      await assertRefused([...flags, "--port", port, "--peer-port", port], port, "--peer-port")
-      // Kept for documentation: no machine has it.
-      const foreign = "192.0.2.1"
-      const told = `${foreign} is not an address of this machine: listen on 0.0.0.0, and pass the address as`
-      await assertRefused([...agent, "--host", foreign], `${told} --advertised-host`)
-      await assertRefused([...flags, "--advertised-host", "kafka:9092"], "--advertised-host kafka:9092 has a port")
-      const everywhere = await runMeridian(...flags, "--port", port, "--advertised-host", "0.0.0.0")
-      assert.include(
-        everywhere.stderr,
-        "--advertised-host 0.0.0.0 is not an address that clients can connect to",
-        "it is a warning"
-      )
-      assert.include(everywhere.stderr, `port ${port} is in use`)
-      await assertRefused([...flags, "--port", free, "--peer-host", foreign], `${told} --advertised-peer-host`)
-    } finally {
-      taken.close()
-    }
+    const file = join(temporaryDirectory(), "topology.yaml")
+    writeFileSync(file, TOPOLOGY)
+    const port = String(await listenInTest(createServer()))
+    const free = String(await freePort())
+    const agent = ["agent", "--config", file, "--region", "r1"]
+    const flags = [...agent, "--host", "127.0.0.1"]
+    await assertRefused([...flags, "--port", free, "--http-port", port], port, "--http-port")
+    await assertRefused([...flags, "--port", port], port, "--port")
+    await assertRefused([...flags, "--port", free, "--peer-port", port], port, "--peer-port")
+    await assertRefused([...flags, "--port", port, "--peer-port", port], port, "--peer-port")
+    // Kept for documentation: no machine has it.
+    const foreign = "192.0.2.1"
+    const told = `${foreign} is not an address of this machine: listen on 0.0.0.0, and pass the address as`
+    await assertRefused([...agent, "--host", foreign], `${told} --advertised-host`)
+    await assertRefused([...flags, "--advertised-host", "kafka:9092"], "--advertised-host kafka:9092 has a port")
+    const everywhere = await runMeridian(...flags, "--port", port, "--advertised-host", "0.0.0.0")
+    assert.include(
+      everywhere.stderr,
+      "--advertised-host 0.0.0.0 is not an address that clients can connect to",
+      "it is a warning"
+    )
+    assert.include(everywhere.stderr, `port ${port} is in use`)
+    await assertRefused([...flags, "--port", free, "--peer-host", foreign], `${told} --advertised-peer-host`)
   })
 })
 

@@ -4,7 +4,7 @@
  * clock; at the end one server on the loopback for the real connector.
  */
 import { once } from "node:events"
-import { createServer, type AddressInfo } from "node:net"
+import { createServer } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Scope } from "effect"
 import { TestClock } from "effect/testing"
@@ -24,6 +24,7 @@ import { advertise } from "#core/protocol/registry.ts"
 import { ScriptedServer } from "./scripted-server.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
+import { listenInScope } from "../../support/local-server.ts"
 
 const OPTIONS = { host: "test", port: 1, clientId: "tester" }
 const ASK = { transactionalId: null, transactionTimeoutMs: 1 }
@@ -310,33 +311,26 @@ describe("versions", () => {
 describe("over TCP", () => {
   /** Answers ApiVersions and DescribeCluster; calls back when a client has gone. */
   const listening = (onGone: () => void) =>
-    Effect.acquireRelease(
-      Effect.callback<{ readonly port: number; readonly close: () => void }>((resume) => {
-        const server = createServer((socket) => {
-          socket.on("data", (chunk) => {
-            const { api: asked, apiVersion: version, correlationId } = decodeRequest(chunk.subarray(4))
-            const body =
-              asked.key === ApiVersions.key
-                ? { errorCode: 0, apiKeys: advertise(servedApis) }
-                : { errorCode: 0, clusterId: "c", brokers: [] }
-            const encoded = encodeResponse({ api: asked as never, version, correlationId, body: body as never })
-            socket.write(Buffer.concat(encoded.chunks))
-          })
-          socket.on("close", onGone)
-          socket.on("error", () => socket.destroy())
+    listenInScope(
+      createServer((socket) => {
+        socket.on("data", (chunk) => {
+          const { api: asked, apiVersion: version, correlationId } = decodeRequest(chunk.subarray(4))
+          const body =
+            asked.key === ApiVersions.key
+              ? { errorCode: 0, apiKeys: advertise(servedApis) }
+              : { errorCode: 0, clusterId: "c", brokers: [] }
+          const encoded = encodeResponse({ api: asked as never, version, correlationId, body: body as never })
+          socket.write(Buffer.concat(encoded.chunks))
         })
-        server.listen(0, "127.0.0.1", () => {
-          resume(Effect.succeed({ port: (server.address() as AddressInfo).port, close: () => void server.close() }))
-        })
-      }),
-      (server) => Effect.sync(server.close)
+        socket.on("close", onGone)
+      })
     )
 
   it.effect("a request is answered, and the connection ends with its scope", () =>
     Effect.gen(function* () {
       let gone: () => void = () => {}
       const isGone = new Promise<void>((resolve) => (gone = resolve))
-      const { port } = yield* listening(() => gone())
+      const port = yield* listening(() => gone())
       const answer = yield* Effect.gen(function* () {
         const connection = yield* connect({ host: "127.0.0.1", port, clientId: "tcp" })
         return yield* connection.request(DescribeCluster, 2, { includeClusterAuthorizedOperations: false })
@@ -354,9 +348,7 @@ describe("over TCP", () => {
         const server = createServer((socket) =>
           socket.on("data", arrived.resolve).on("error", ended.resolve).on("end", ended.resolve)
         )
-        yield* Effect.addFinalizer(() => Effect.sync(() => server.close()))
-        yield* Effect.promise(() => once(server.listen(0, "127.0.0.1"), "listening"))
-        const { port } = server.address() as AddressInfo
+        const port = yield* listenInScope(server)
         const connecting = connect({ host: "127.0.0.1", port, clientId: "tcp" }).pipe(
           Effect.scoped,
           Effect.provide(tcp.layer)
@@ -371,7 +363,7 @@ describe("over TCP", () => {
 
   it.effect("a port on which nobody listens is reported as unreachable", () =>
     Effect.gen(function* () {
-      const { port } = yield* Effect.scoped(listening(() => {}))
+      const port = yield* Effect.scoped(listening(() => {}))
       const options = { host: "127.0.0.1", port, clientId: "tcp" }
       const error = yield* Effect.flip(Effect.provide(connect(options), Layer.fresh(tcp.layer)))
       assert.equal(summary(error), "Unreachable definite")

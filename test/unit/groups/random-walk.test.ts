@@ -7,13 +7,12 @@
 import { assert, describe, it } from "vitest"
 import { type GroupAction, type JoinRequest } from "#core/groups/group-types.ts"
 import { Groups } from "#core/groups/groups.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
-import { seededRandom } from "../../support/seeded-random.ts"
 import { scaled, testSeed } from "../../support/random-runs.ts"
-import { GroupLog, type Persist } from "./group-log.ts"
+import { type Persist } from "./group-log.ts"
 import { type Asked, WalkChecker } from "./walk-checker.ts"
 import { type ClientKind, type ClientWorld, PARTITIONS, REBALANCE_MS, WalkClient } from "./walk-client.ts"
 import { defaultGroupSettings } from "./default-settings.ts"
+import { Walk } from "./walk.ts"
 
 const GROUPS = ["g0", "g1"]
 const settings = {
@@ -25,29 +24,15 @@ const settings = {
 }
 type Answered = Extract<GroupAction, { token: number }>
 
-class Walk implements ClientWorld {
-  nowMs = 0
+class ClassicWalk extends Walk implements ClientWorld {
   readonly checker = new WalkChecker()
   readonly clients: Array<WalkClient> = []
   groups = new Groups(settings)
-  /** Things go wrong. */
-  isRough = true
-  /** Of entries that settle, while things go wrong. */
-  private givenUpPart = 0.1
-  takeovers = 0
-  private readonly random01: () => number
-  private readonly wakes = new Map<string, number>()
   private readonly callbacks = new Map<number, (action: Answered) => void>()
-  readonly log = new GroupLog()
-  /** Entries on their way, in order, and the end of the last one. */
-  private entries: Array<Persist> = []
-  private lastSettleMs = 0
-  private tasks: Array<{ readonly atMs: number; readonly run: () => void }> = []
   private lastToken = 0
-  private lastFresh = 0
 
   constructor(seed: number) {
-    this.random01 = seededRandom(seed)
+    super(seed, { confirmationMs: 40, slowConfirmationMs: 5_000, betweenFaultsMs: 4_000 })
     for (const [index, kind] of this.kinds().entries()) {
       const groupId = GROUPS[index % GROUPS.length]!
       const client = new WalkClient(this, `c${index}`, groupId, this.chance(0.4), this.chance(0.3) ? 3 : 9, kind)
@@ -62,27 +47,7 @@ class Walk implements ClientWorld {
     )
   }
 
-  random(): number {
-    return this.random01()
-  }
-
-  fresh(): number {
-    this.lastFresh += 1
-    return this.lastFresh
-  }
-
-  private chance(part: number): boolean {
-    return this.random01() < part
-  }
-
-  after(ms: number, run: () => void): void {
-    const atMs = this.nowMs + ms
-    let index = this.tasks.length
-    while (index > 0 && this.tasks[index - 1]!.atMs > atMs) index -= 1
-    this.tasks.splice(index, 0, { atMs, run })
-  }
-
-  /** A request on its way there, and its answer on its way back: each may be lost. */
+  /** Sends a request. The request or its response may be lost. */
   private request(
     asked: Omit<Asked, "atMs">,
     call: (token: number) => ReadonlyArray<GroupAction>,
@@ -151,7 +116,7 @@ class Walk implements ClientWorld {
     )
   }
 
-  private take(actions: ReadonlyArray<GroupAction>): void {
+  protected take(actions: ReadonlyArray<GroupAction>): void {
     for (const action of actions) {
       if (action.kind === "schedule") this.schedule(action.groupId, action.atMs)
       else if (action.kind === "persist") this.append(action)
@@ -168,48 +133,21 @@ class Walk implements ClientWorld {
     this.after(1 + 20 * this.random(), () => answered(action))
   }
 
-  private schedule(groupId: string, atMs: number): void {
-    this.wakes.set(groupId, atMs)
-    const { groups } = this
-    this.after(Math.max(0, atMs - this.nowMs) + this.random() * 30, () => {
-      if (this.groups !== groups || this.wakes.get(groupId) !== atMs) return
-      this.wakes.delete(groupId)
-      this.take(this.groups.wake(groupId, this.nowMs))
-    })
-  }
-
-  /** Entries settle in their order, or are given up; one that is given up may be in the log all the same. */
-  private append(entry: Persist): void {
+  protected override append(entry: Persist): void {
     if (entry.ends) this.checker.groupEnded(entry.groupId)
-    this.entries.push(entry)
-    const isSlow = this.isRough && this.chance(0.1)
-    this.lastSettleMs = Math.max(this.lastSettleMs, this.nowMs + this.random() * (isSlow ? 5_000 : 40))
-    const { groups } = this
-    this.after(this.lastSettleMs - this.nowMs, () => {
-      if (this.groups !== groups) return
-      this.entries.shift()
-      const isGivenUp = this.isRough && this.chance(this.givenUpPart)
-      if (!isGivenUp || this.chance(0.5)) this.log.apply(entry)
-      const code = isGivenUp ? errorCodes.COORDINATOR_NOT_AVAILABLE : errorCodes.NONE
-      this.take(this.groups.confirmed(entry.id, code, this.nowMs))
-    })
+    super.append(entry)
   }
 
-  /** Some of the entries that are on their way get into the log, the others do not. */
-  private takeOver(): void {
-    this.takeovers += 1
-    this.take(this.groups.unload())
-    assert.strictEqual(this.checker.unanswered, 0, "whoever waits is told when its coordinator ends")
-    for (const entry of this.entries.slice(0, Math.floor(this.random() * (this.entries.length + 1))))
-      this.log.apply(entry)
-    this.entries = []
-    this.wakes.clear()
+  protected get unanswered(): number {
+    return this.checker.unanswered
+  }
+
+  protected makeSuccessor(): Groups {
     this.checker.coordinator += 1
-    this.groups = new Groups(settings)
-    for (const [groupId, records] of this.log.groups) this.take(this.groups.load(groupId, records, this.nowMs))
+    return new Groups(settings)
   }
 
-  private trouble(): void {
+  protected trouble(): void {
     const client = this.clients[Math.floor(this.random() * this.clients.length)]!
     const dice = this.random()
     if (dice < 0.06) this.takeOver()
@@ -222,26 +160,7 @@ class Walk implements ClientWorld {
     else client.join()
   }
 
-  run(ms: number): void {
-    const endMs = this.nowMs + ms
-    while (this.tasks.length > 0 && this.tasks[0]!.atMs <= endMs) {
-      const task = this.tasks.shift()!
-      this.nowMs = task.atMs
-      task.run()
-    }
-    this.nowMs = endMs
-  }
-
-  rough(ms: number): void {
-    for (let passed = 0; passed < ms;) {
-      const step = this.random() * 4_000
-      passed += step
-      this.run(step)
-      this.trouble()
-    }
-  }
-
-  /** Nothing goes wrong any more, and who never behaved is gone. */
+  /** Ends all faults, and crashes the clients that misbehave. */
   calm(): void {
     this.isRough = false
     for (const client of this.clients) {
@@ -251,7 +170,7 @@ class Walk implements ClientWorld {
     this.run(REBALANCE_MS * 10)
   }
 
-  /** All are gone, and things still go wrong: groups end, and coordinators. */
+  /** Crashes all clients, and continues to delete groups and replace coordinators. */
   deserted(): void {
     for (const client of this.clients) client.crash()
     this.givenUpPart = 0.4
@@ -273,7 +192,7 @@ class Walk implements ClientWorld {
   }
 }
 
-const checkShared = (walk: Walk): void => {
+const checkShared = (walk: ClassicWalk): void => {
   for (const groupId of GROUPS) {
     const clients = walk.clients.filter((client) => client.groupId === groupId && client.isAlive)
     if (clients.length === 0) continue
@@ -295,8 +214,8 @@ const checkShared = (walk: Walk): void => {
   }
 }
 
-const walkOnce = (seed: number): Walk => {
-  const walk = new Walk(seed)
+const walkOnce = (seed: number): ClassicWalk => {
+  const walk = new ClassicWalk(seed)
   walk.rough(120_000)
   if (seed % 2 === 0) {
     walk.calm()
@@ -325,7 +244,7 @@ describe("a walk of groups", () => {
     })
   }
 
-  it("gets somewhere", () => {
+  it("reaches many generations, assignments and takeovers", () => {
     assert.isAbove(total.generations, 20 * seeds)
     assert.isAbove(total.assignments, 40 * seeds)
     assert.isAbove(total.takeovers, seeds)

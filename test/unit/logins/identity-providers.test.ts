@@ -2,11 +2,8 @@
  * Goal: commands and mirrors get tokens from providers with different conventions, and mirrors send what their source needs.
  * Method: a provider on loopback that accepts one form of the client's credentials, and records its requests.
  */
-import { writeFileSync } from "node:fs"
 import { createServer as createPlainServer, type RequestListener } from "node:http"
 import { createServer as createSecureServer } from "node:https"
-import { type AddressInfo } from "node:net"
-import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { getCACertificates, setDefaultCACertificates } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
@@ -18,7 +15,8 @@ import { resolveCredentials } from "#replication/mirror/source/mirror-source.ts"
 import { sourceSecurity } from "../../../bin/agent/source-security.ts"
 import { readCommandConfig } from "../../../bin/commands/shared/command-config/command-config.ts"
 import { type Certificate, TEST_AUTHORITY, TestAuthority } from "../../samples/certificates.ts"
-import { temporaryDirectory } from "../bin/temporary-directory.ts"
+import { listenInScope } from "../../support/local-server.ts"
+import { temporaryFile } from "../bin/temporary-directory.ts"
 
 const SECRET = "s3cr@t~+"
 const PLAIN = `app:${SECRET}`
@@ -38,19 +36,9 @@ const startProvider = Effect.fnUntraced(function* (accepted: string, identity?: 
     })
   }
   const server = identity === undefined ? createPlainServer(serve) : createSecureServer(identity, serve)
-  yield* Effect.acquireRelease(
-    Effect.callback<void>((resume) => void server.listen(0, "127.0.0.1", () => resume(Effect.void))),
-    () => Effect.sync(() => server.close().closeAllConnections())
-  )
-  const { port } = server.address() as AddressInfo
+  const port = yield* listenInScope(server)
   return { credentials, bodies, tokenUrl: `${identity === undefined ? "http" : "https"}://127.0.0.1:${port}/token` }
 })
-
-const fileOf = (contents: string): string => {
-  const file = join(temporaryDirectory(), "file")
-  writeFileSync(file, contents)
-  return file
-}
 
 const tokensOf = ({ sasl }: ClientSecurity) =>
   sasl?.mechanism === "OAUTHBEARER" ? sasl.token : assert.fail("no token")
@@ -64,7 +52,7 @@ describe("a command", () => {
       `sasl.jaas.config=OAuthBearerLoginModule required clientId="app" clientSecret="${SECRET}" ${option};`,
       property
     ]
-    return Effect.map(readCommandConfig(fileOf(lines.join("\n"))), tokensOf)
+    return Effect.map(readCommandConfig(temporaryFile(lines.join("\n"))), tokensOf)
   }
 
   it.effect.each([
@@ -116,12 +104,19 @@ describe("a mirror", () => {
     if (!isMirrorDocument(document)) return assert.fail(JSON.stringify(document))
     return resolveCredentials(document, { allowed: "file:*", resolve: sourceSecurity })
   }
-  const clientOf = (tokenUrl: string) => ({ tokenUrl, clientId: "app", clientSecret: `\${file:${fileOf(SECRET)}}` })
+  const clientOf = (tokenUrl: string) => ({
+    tokenUrl,
+    clientId: "app",
+    clientSecret: `\${file:${temporaryFile(SECRET)}}`
+  })
 
   it.effect("sends its audience to the provider, and its extensions to the brokers", () =>
     Effect.gen(function* () {
       const { tokenUrl, bodies } = yield* startProvider(PLAIN)
-      for (const fields of [{ ...clientOf(tokenUrl), audience: "kafka" }, { token: `\${file:${fileOf("a.b.c")}}` }]) {
+      for (const fields of [
+        { ...clientOf(tokenUrl), audience: "kafka" },
+        { token: `\${file:${temporaryFile("a.b.c")}}` }
+      ]) {
         const token = yield* tokensOf(yield* securityOf({ ...fields, extensions: EXTENSIONS }))
         assert.deepStrictEqual(
           bearerExchange(token, () => {})

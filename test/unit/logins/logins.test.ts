@@ -4,7 +4,6 @@
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http"
-import { type AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { afterAll, assert, beforeAll, describe, it, vi } from "@effect/vitest"
@@ -12,6 +11,7 @@ import { Effect } from "effect"
 import { awsKeys } from "#backends/logins/aws-keys.ts"
 import { makeOidcTokenSource } from "#backends/logins/oidc-token.ts"
 import { readTokenFile } from "#backends/logins/token-file.ts"
+import { listenInScope } from "../../support/local-server.ts"
 
 let dir: string
 beforeAll(() => {
@@ -52,13 +52,7 @@ describe("an identity provider", () => {
           answer(asked.length, response)
         })
       }
-      const server = yield* Effect.acquireRelease(
-        Effect.callback<ReturnType<typeof createServer>>((resume) => {
-          const listening = createServer(serve).listen(0, "127.0.0.1", () => resume(Effect.succeed(listening)))
-        }),
-        (listening) => Effect.sync(() => listening.close())
-      )
-      const tokenUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/token`
+      const tokenUrl = `http://127.0.0.1:${yield* listenInScope(createServer(serve))}/token`
       const client = { tokenUrl, clientId: "mirror", clientSecret: "a:b c", scope: "kafka" }
       return { asked, token: makeOidcTokenSource(client) }
     })

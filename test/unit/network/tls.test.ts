@@ -9,24 +9,17 @@ import { Deferred, Effect } from "effect"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { Connector, type TlsSettings } from "#core/ports/connector.ts"
 import { TestAuthority } from "../../samples/certificates.ts"
+import { listenInScope } from "../../support/local-server.ts"
 
 const HOST = "127.0.0.1"
 
 /** Answers each chunk with the same bytes; without TLS it hangs up. */
-const echo = (options: tls.TlsOptions | "plain") =>
-  Effect.map(
-    Effect.acquireRelease(
-      Effect.callback<net.Server>((resume) => {
-        const serve = (socket: net.Socket) => void socket.on("error", () => socket.destroy()).pipe(socket)
-        // As a broker does with a frame that is too long.
-        const hangUp = (socket: net.Socket) => void socket.once("data", () => socket.destroy())
-        const server = options === "plain" ? net.createServer(hangUp) : tls.createServer(options, serve)
-        server.listen(0, HOST, () => resume(Effect.succeed(server)))
-      }),
-      (server) => Effect.sync(() => server.close())
-    ),
-    (server) => (server.address() as net.AddressInfo).port
-  )
+const echo = (options: tls.TlsOptions | "plain") => {
+  const serve = (socket: net.Socket) => void socket.on("error", () => socket.destroy()).pipe(socket)
+  // A broker does this with a frame that is too long.
+  const hangUp = (socket: net.Socket) => void socket.once("data", () => socket.destroy())
+  return listenInScope(options === "plain" ? net.createServer(hangUp) : tls.createServer(options, serve))
+}
 
 /** What comes back, or why the connection ended. */
 const ask = Effect.fnUntraced(function* (port: number, settings: TlsSettings, host = HOST) {

@@ -4,7 +4,6 @@
  */
 import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
 import { join } from "node:path"
 import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect } from "effect"
@@ -16,6 +15,8 @@ import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-stor
 import { startAzureFake } from "../../peers/object-stores/azure-fake.ts"
 import { startGcsFake } from "../../peers/object-stores/gcs-fake.ts"
 import { startHttpProxy } from "../../peers/object-stores/http-proxy.ts"
+import { scopedFake } from "../../peers/object-stores/scoped-fake.ts"
+import { listenInScope } from "../../support/local-server.ts"
 import { temporaryDirectory } from "../bin/temporary-directory.ts"
 import { PLAIN, startFake } from "./s3/fake-store.ts"
 
@@ -53,17 +54,9 @@ const openAzure = (endpoint: string, access: Partial<StoreAccess>) =>
     access: { ...PLAIN_ACCESS, credentials: { accountKey: KEY }, ...access }
   })
 
-const google = Effect.acquireRelease(
-  Effect.promise(() => startGcsFake({ bucket: "segments" })),
-  ({ http }) => Effect.promise(() => http.close())
-)
+const google = scopedFake(() => startGcsFake({ bucket: "segments" }))
 const microsoft = (sig?: string) =>
-  Effect.acquireRelease(
-    Effect.promise(() =>
-      startAzureFake({ account: "acct", container: "segments", ...(sig === undefined ? {} : { sig }) })
-    ),
-    ({ http }) => Effect.promise(() => http.close())
-  )
+  scopedFake(() => startAzureFake({ account: "acct", container: "segments", ...(sig === undefined ? {} : { sig }) }))
 
 describe("a bucket of S3", () => {
   it.live("is asked with its own keys, and says that the requester pays and which key encrypts", () =>
@@ -76,7 +69,7 @@ describe("a bucket of S3", () => {
       const denied = yield* Effect.flip(openS3(fake.endpoint, { credentials }))
       assert.strictEqual(denied.reason, "AccessDenied")
       yield* useAll(yield* openS3(fake.endpoint, { credentials, requesterPays: true, encryptionKey: "alias/orders" }))
-      const puts = fake.requests.filter(({ operation }) => operation === "put")
+      const puts = fake.http.seen.filter(({ operation }) => operation === "put")
       assert.lengthOf(puts, 2)
       for (const { headers } of puts) {
         assert.strictEqual(headers["x-amz-server-side-encryption"], "aws:kms")
@@ -123,7 +116,6 @@ it.live("a bucket of S3 is asked in the role that its profile assumes, or that s
           )
         })
     })
-    yield* Effect.promise(() => new Promise<void>((resolve) => tokens.listen(0, "127.0.0.1", resolve)))
     const file = join(temporaryDirectory(), "config")
     const role = "arn:aws:iam::123456789012:role/archive"
     writeFileSync(
@@ -133,14 +125,8 @@ it.live("a bucket of S3 is asked in the role that its profile assumes, or that s
     )
     vi.stubEnv("AWS_CONFIG_FILE", file)
     vi.stubEnv("AWS_SHARED_CREDENTIALS_FILE", `${file}.none`)
-    vi.stubEnv("AWS_ENDPOINT_URL_STS", `http://127.0.0.1:${(tokens.address() as AddressInfo).port}`)
-    yield* Effect.addFinalizer(() =>
-      Effect.sync(() => {
-        vi.unstubAllEnvs()
-        tokens.closeAllConnections()
-        tokens.close()
-      })
-    )
+    vi.stubEnv("AWS_ENDPOINT_URL_STS", `http://127.0.0.1:${yield* listenInScope(tokens)}`)
+    yield* Effect.addFinalizer(() => Effect.sync(vi.unstubAllEnvs))
     const keys = { accessKeyId: "AKOWN", secretAccessKey: "own" }
     for (const credentials of [
       { profile: "archive" },
@@ -162,8 +148,7 @@ it.live("a bucket of Google names who pays in each request, and the key in each 
     const encryptionKey = "projects/p/locations/us/keyRings/r/cryptoKeys/k"
     yield* useAll(yield* openGcs(fake.url, { requesterPays: "my-project", encryptionKey }))
     assert.isAtLeast(fake.http.seen.length, 7)
-    for (const { operation, path } of fake.http.seen) {
-      const query = new URL(path, fake.url).searchParams
+    for (const { operation, path, query } of fake.http.seen) {
       assert.strictEqual(query.get("userProject"), "my-project", path)
       assert.strictEqual(query.get("kmsKeyName"), operation === "put" ? encryptionKey : null, path)
     }

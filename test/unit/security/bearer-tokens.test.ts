@@ -5,7 +5,6 @@
 import { once } from "node:events"
 import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
-import { join } from "node:path"
 import { Effect, Logger } from "effect"
 import { exportJWK, generateKeyPair, SignJWT, UnsecuredJWT } from "jose"
 import { afterAll, assert, beforeAll, it } from "vitest"
@@ -16,8 +15,9 @@ import { parseTopology } from "#regions/topology/topology.ts"
 import { topologyWarnings } from "#regions/topology/warnings.ts"
 import { watchBearerTokens } from "../../../bin/security/bearer-tokens.ts"
 import { collectGarbage } from "../../support/collect-garbage.ts"
+import { listenInTest } from "../../support/local-server.ts"
 import { until } from "../../support/until.ts"
-import { temporaryDirectory } from "../bin/temporary-directory.ts"
+import { temporaryFile } from "../bin/temporary-directory.ts"
 
 const { keySetPauseMs } = loginLimits
 beforeAll(() => void Object.assign(loginLimits, { keySetPauseMs: 1 }))
@@ -53,14 +53,8 @@ const withVerifier = (url, use, changed = {}) =>
     Effect.runPromise
   )
 
-const fileWith = (text) => {
-  const file = join(temporaryDirectory(), "jwks.json")
-  writeFileSync(file, text)
-  return file
-}
-
 it("signature, issuer, audience, times and subject are checked", async () => {
-  const refusal = await withVerifier(`file:${fileWith(`\uFEFF${setOf(OLD, NEW)}`)}`, async (verify) => {
+  const refusal = await withVerifier(`file:${temporaryFile(`\uFEFF${setOf(OLD, NEW)}`)}`, async (verify) => {
     assert.closeTo((await verify(OLD.sign())).lifetimeMs, 600_000, 100_000)
     for (const token of [NEW.sign({}, {}), OLD.sign({ aud: ["x", "kafka"] }), OLD.sign({ exp: inSeconds(-10) })]) {
       const { subject, lifetimeMs } = await verify(token)
@@ -89,7 +83,7 @@ it("signature, issuer, audience, times and subject are checked", async () => {
 })
 
 it("without an expected audience, only tokens without an aud claim pass", async () => {
-  const url = `file:${fileWith(setOf(OLD))}`
+  const url = `file:${temporaryFile(setOf(OLD))}`
   const { "sasl.oauthbearer.expected.audience": _, ...written } = settingsWith(url)
   const { tokenAudiences } = parseSettings(written).settings
   const verifyAll = (verify) =>
@@ -118,12 +112,10 @@ it("a topology without an expected audience gets a warning, unless ACLs are enfo
   assert.isEmpty(warningsWith({}))
 })
 
-it("a new key is taken at once, and known ones outlast an outage of the provider", async ({ onTestFinished }) => {
+it("a new key is taken at once, and known ones outlast an outage of the provider", async () => {
   let published
   const server = createServer((_, answer) => answer.writeHead(published === undefined ? 503 : 200).end(published))
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  onTestFinished(() => server.close().closeAllConnections())
-  const kinds = await withVerifier(`http://127.0.0.1:${server.address().port}/keys`, async (verify) => {
+  const kinds = await withVerifier(`http://127.0.0.1:${await listenInTest(server)}/keys`, async (verify) => {
     const seen = []
     for (published of [undefined, setOf(OLD), undefined, '{"keys":[]}', setOf(NEW)]) {
       seen.push(`${(await verify(NEW.sign())).kind} ${(await verify(OLD.sign())).kind}`)
@@ -155,7 +147,7 @@ it("the token of a client that has left is not kept while the provider is silent
 })
 
 it("a withdrawn key is dropped at the next refresh", async () => {
-  const file = fileWith(setOf(OLD, NEW))
+  const file = temporaryFile(setOf(OLD, NEW))
   const withdraw = (verify) => {
     writeFileSync(file, setOf(NEW))
     return until("the old key is rejected", async () => (await verify(OLD.sign())).kind === "invalid")
@@ -164,7 +156,7 @@ it("a withdrawn key is dropped at the next refresh", async () => {
 })
 
 it("wrong settings stop the start, with the field and without the file's text", async () => {
-  const refusal = await withVerifier(`file:${fileWith("very secret")}`, async () => "started")
+  const refusal = await withVerifier(`file:${temporaryFile("very secret")}`, async () => "started")
   assert.match(refusal, /^settings.sasl.oauthbearer.jwks.endpoint.url: .* must be JSON/)
   assert.notInclude(refusal, "secret")
   assert.lengthOf(parseSettings({ "sasl.enabled.mechanisms": "oauthbearer" }).problems, 2)

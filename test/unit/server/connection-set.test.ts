@@ -9,23 +9,25 @@ import { LogCollector } from "../../support/log-collector.ts"
 import { fetchFrame, makeFetchAgent, partitionsAt } from "../fetch/fetch-agent.ts"
 import { framed, MemoryTransport } from "./memory-transport.ts"
 
+const POLICY = {
+  frameBytesMax: 100,
+  requestsInFlightMax: 1,
+  dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
+}
+
+const makeSet = Effect.fnUntraced(function* (budgetBytes = 1_000, options = {}) {
+  const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
+  const requestBudget = new RequestBudget(budgetBytes)
+  const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters, ...options })
+  return { set, counters, requestBudget }
+})
+
 describe("a connection set", () => {
   it.effect("counts connections, those that end badly, and pauses of their sockets", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const set = yield* makeConnectionSet({
-        listener: "kafka",
-        idleMs: 60_000,
-        requestBudget: new RequestBudget(1_000),
-        counters
-      })
-      const policy = {
-        frameBytesMax: 100,
-        requestsInFlightMax: 1,
-        dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
-      }
+      const { set, counters } = yield* makeSet()
       const [first, second] = [new MemoryTransport(), new MemoryTransport()]
-      for (const transport of [first, second]) set.accept(transport, policy)
+      for (const transport of [first, second]) set.accept(transport, POLICY)
       first.receive(framed(Buffer.alloc(8)))
       assert.deepStrictEqual(counters, { connectionsAccepted: 2, connectionsFailed: 0, socketsPaused: 0 })
       first.receive(framed(Buffer.alloc(8)))
@@ -39,19 +41,10 @@ describe("a connection set", () => {
   it.effect("warns once a minute about each host whose connections it closes", () => {
     const logs = new LogCollector()
     return Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const requestBudget = new RequestBudget(1_000)
-      const set = yield* makeConnectionSet({
-        listener: "peers",
-        isPaced: false,
-        idleMs: 60_000,
-        requestBudget,
-        counters
-      })
-      const dispatcher = { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
+      const { set, counters } = yield* makeSet(1_000, { listener: "peers", isPaced: false })
       const misbehave = (peer: string): void => {
         const transport = Object.assign(new MemoryTransport(), { peer })
-        set.accept(transport, { frameBytesMax: 100, requestsInFlightMax: 1, dispatcher })
+        set.accept(transport, POLICY)
         transport.receive(framed(Buffer.alloc(101)))
       }
       for (let port = 1; port <= 500; port++) misbehave(`10.0.0.1:${port}`)
@@ -73,16 +66,9 @@ describe("a connection set", () => {
 
   it.effect("begins with many connections one after the other, and not with those that have ended", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const requestBudget = new RequestBudget(1_000)
-      const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
+      const { set, counters } = yield* makeSet()
       let ended = 0
-      const policy = {
-        frameBytesMax: 100,
-        requestsInFlightMax: 1,
-        dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never },
-        onEnd: () => void ended++
-      }
+      const policy = { ...POLICY, onEnd: () => void ended++ }
       const transports = Array.from({ length: 1_000 }, () => new MemoryTransport())
       for (const transport of transports) set.accept(transport, policy)
       assert.strictEqual(counters.connectionsAccepted, serverLimits.connectionsAtOnce)
@@ -100,16 +86,9 @@ describe("a connection set", () => {
 
   it.effect("begins with the others that wait where one hits a defect", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const requestBudget = new RequestBudget(1_000)
-      const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
+      const { set } = yield* makeSet()
       let ended = 0
-      const policy = {
-        frameBytesMax: 100,
-        requestsInFlightMax: 1,
-        dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never },
-        onEnd: () => void ended++
-      }
+      const policy = { ...POLICY, onEnd: () => void ended++ }
       const transports = Array.from({ length: 100 }, () => new MemoryTransport())
       const odd = transports[50]!
       odd.readInto = () => {
@@ -123,24 +102,13 @@ describe("a connection set", () => {
 
   it.effect("ends idle connections also where the check of one fails", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const set = yield* makeConnectionSet({
-        listener: "kafka",
-        idleMs: 60_000,
-        requestBudget: new RequestBudget(1_000),
-        counters
-      })
-      const policy = {
-        frameBytesMax: 100,
-        requestsInFlightMax: 1,
-        dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
-      }
+      const { set } = yield* makeSet()
       const overdue = () => {
         throw new Error("a defect")
       }
       const [odd, idle] = [new MemoryTransport(), new MemoryTransport()]
-      set.accept(odd, { ...policy, overdue })
-      set.accept(idle, policy)
+      set.accept(odd, { ...POLICY, overdue })
+      set.accept(idle, POLICY)
       yield* TestClock.adjust(70_000)
       assert.deepStrictEqual([odd.destroyed, idle.destroyed], [false, true])
     })
@@ -148,15 +116,9 @@ describe("a connection set", () => {
 
   it.effect("ends a connection that holds memory that others wait for, and hardly sends, within five seconds", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const requestBudget = new RequestBudget(4 * 50_000)
-      const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
+      const { set, requestBudget } = yield* makeSet(4 * 50_000)
       const slowClient = new MemoryTransport()
-      set.accept(slowClient, {
-        frameBytesMax: 50_000,
-        requestsInFlightMax: 1,
-        dispatcher: { traitsOf: () => ({ overlaps: true }), dispatch: () => Effect.never }
-      })
+      set.accept(slowClient, { ...POLICY, frameBytesMax: 50_000 })
       slowClient.receive(framed(Buffer.alloc(50_000)).subarray(0, 20_000))
       yield* TestClock.adjust(3_000)
       assert.isFalse(slowClient.destroyed, "nobody waits")
@@ -169,10 +131,8 @@ describe("a connection set", () => {
 
   it.effect("has a fetch answered that waits for records, where others wait for the memory of its request", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
       const frame = fetchFrame({ sessionId: 0, sessionEpoch: -1, topics: partitionsAt([0, 0]) })
-      const requestBudget = new RequestBudget(4 * frame.length)
-      const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
+      const { set, requestBudget } = yield* makeSet(4 * frame.length)
       const patient = new MemoryTransport()
       const { dispatcher } = makeFetchAgent(1)
       set.accept(patient, { frameBytesMax: 1_000, requestsInFlightMax: 1, dispatcher })
@@ -188,9 +148,7 @@ describe("a connection set", () => {
 
   it.effect("reads small requests while others, small as well, hold their memory until records are durable", () =>
     Effect.gen(function* () {
-      const counters = { connectionsAccepted: 0, connectionsFailed: 0, socketsPaused: 0 }
-      const requestBudget = new RequestBudget(4 * 8)
-      const set = yield* makeConnectionSet({ listener: "kafka", idleMs: 60_000, requestBudget, counters })
+      const { set, counters, requestBudget } = yield* makeSet(4 * 8)
       const dispatcher = {
         traitsOf: (head: Buffer) => ({ overlaps: true, holdsUntilDurable: head[1] === 0 }),
         dispatch: () => Effect.never

@@ -37,7 +37,7 @@ afterAll(async () => {
     if (value === undefined) delete process.env[name]
     else process.env[name] = value
   }
-  await Promise.all([s3.stop(), gcs.http.close(), azure.http.close()])
+  await Promise.all([s3.http.close(), gcs.http.close(), azure.http.close()])
 })
 
 const urlOf = (kind: (typeof KINDS)[number], bucket: string): string =>

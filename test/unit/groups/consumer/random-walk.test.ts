@@ -9,11 +9,10 @@ import { assert, describe, it } from "vitest"
 import { type ConsumerHeartbeatResponse } from "#core/groups/consumer/consumer-types.ts"
 import { type GroupActions, Groups } from "#core/groups/groups.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { seededRandom } from "../../../support/seeded-random.ts"
 import { scaled, testSeed } from "../../../support/random-runs.ts"
-import { GroupLog, type Persist } from "../group-log.ts"
 import { GROUP, TestTopics } from "./consumer-script.ts"
 import { defaultConsumerGroupSettings, defaultGroupSettings } from "../default-settings.ts"
+import { Walk } from "../walk.ts"
 
 const SESSION_MS = 10_000
 const HEARTBEAT_MS = 1_000
@@ -24,7 +23,7 @@ const settings = { ...defaultGroupSettings, consumerGroup: () => consumer }
 /** As KafkaConsumer behaves, as far as its coordinator can see. */
 class Client {
   readonly instanceId: string | null
-  private readonly walk: Walk
+  private readonly walk: ConsumerWalk
   memberId = ""
   epoch = 0
   life = 0
@@ -38,7 +37,7 @@ class Client {
   private mustSayAll = true
   private frozenUntilMs = -Infinity
 
-  constructor(walk: Walk, instanceId: string | null) {
+  constructor(walk: ConsumerWalk, instanceId: string | null) {
     this.walk = walk
     this.instanceId = instanceId
   }
@@ -147,47 +146,20 @@ type MemberDetails = Pick<
   "memberId" | "memberEpoch" | "instanceId" | "rebalanceTimeoutMs" | "subscribedTopicNames" | "topicPartitions"
 >
 
-class Walk {
-  nowMs = 0
-  isRough = true
+class ConsumerWalk extends Walk {
   readonly topics = new TestTopics()
   readonly clients: ReadonlyArray<Client>
-  readonly log = new GroupLog()
   groups: Groups
-  readonly counts = { assignments: 0, takeovers: 0, shared: 0 }
-  private readonly random01: () => number
-  private tasks: Array<{ readonly atMs: number; readonly run: () => void }> = []
-  private readonly wakes = new Map<string, number>()
+  readonly counts = { assignments: 0, shared: 0 }
   private readonly callbacks = new Map<number, (response: ConsumerHeartbeatResponse) => void>()
-  private entries: Array<Persist> = []
-  private settledByMs = 0
-  private last = 0
 
   constructor(seed: number) {
-    this.random01 = seededRandom(seed)
+    super(seed, { confirmationMs: 60, slowConfirmationMs: 4_000, betweenFaultsMs: 5_000 })
     this.topics.create("t", 7)
     this.topics.create("u", 2)
     this.groups = new Groups(settings, this.topics)
     this.clients = Array.from({ length: 6 }, (_, index) => new Client(this, index < 2 ? `i${index}` : null))
     for (const client of this.clients) this.after(this.random() * 5_000, () => client.start())
-  }
-
-  random(): number {
-    return this.random01()
-  }
-  fresh(): number {
-    this.last += 1
-    return this.last
-  }
-  private chance(part: number): boolean {
-    return this.random01() < part
-  }
-
-  after(ms: number, run: () => void): void {
-    const atMs = this.nowMs + ms
-    let index = this.tasks.length
-    while (index > 0 && this.tasks[index - 1]!.atMs > atMs) index -= 1
-    this.tasks.splice(index, 0, { atMs, run })
   }
 
   /** The answer is undefined where it, or the request, was lost: clients wait for it until they give up. */
@@ -248,7 +220,7 @@ class Walk {
     }
   }
 
-  private take(actions: GroupActions): void {
+  protected take(actions: GroupActions): void {
     for (const action of actions) {
       if (action.kind === "schedule") this.schedule(action.groupId, action.atMs)
       else if (action.kind === "persist") this.append(action)
@@ -264,46 +236,15 @@ class Walk {
     assert(this.groups.used.members === members && this.groups.used.bytes === bytes, "members and bytes that count")
   }
 
-  private schedule(groupId: string, atMs: number): void {
-    this.wakes.set(groupId, atMs)
-    const { groups } = this
-    this.after(Math.max(0, atMs - this.nowMs) + this.random() * 30, () => {
-      if (this.groups !== groups || this.wakes.get(groupId) !== atMs) return
-      this.wakes.delete(groupId)
-      this.take(this.groups.wake(groupId, this.nowMs))
-    })
+  protected get unanswered(): number {
+    return this.callbacks.size
   }
 
-  /** In their order, or given up; one that is given up may be in the log all the same. */
-  private append(entry: Persist): void {
-    this.entries.push(entry)
-    const isSlow = this.isRough && this.chance(0.1)
-    this.settledByMs = Math.max(this.settledByMs, this.nowMs + this.random() * (isSlow ? 4_000 : 60))
-    const { groups } = this
-    this.after(this.settledByMs - this.nowMs, () => {
-      if (this.groups !== groups) return
-      this.entries.shift()
-      const isGivenUp = this.isRough && this.chance(0.1)
-      if (!isGivenUp || this.chance(0.5)) this.log.apply(entry)
-      const code = isGivenUp ? errorCodes.COORDINATOR_NOT_AVAILABLE : errorCodes.NONE
-      this.take(this.groups.confirmed(entry.id, code, this.nowMs))
-    })
+  protected makeSuccessor(): Groups {
+    return new Groups(settings, this.topics)
   }
 
-  private takeOver(): void {
-    this.counts.takeovers += 1
-    this.take(this.groups.unload())
-    assert.strictEqual(this.callbacks.size, 0, "whoever waits is told when its coordinator ends")
-    for (const entry of this.entries.slice(0, Math.floor(this.random() * (this.entries.length + 1)))) {
-      this.log.apply(entry)
-    }
-    this.entries = []
-    this.wakes.clear()
-    this.groups = new Groups(settings, this.topics)
-    for (const [groupId, records] of this.log.groups) this.take(this.groups.load(groupId, records, this.nowMs))
-  }
-
-  private trouble(): void {
+  protected trouble(): void {
     const client = this.clients[Math.floor(this.random() * this.clients.length)]!
     const dice = this.random()
     if (dice < 0.15) this.takeOver()
@@ -316,25 +257,6 @@ class Walk {
     else client.freeze(this.random() * 2 * SESSION_MS)
   }
 
-  run(ms: number): void {
-    const endMs = this.nowMs + ms
-    while (this.tasks.length > 0 && this.tasks[0]!.atMs <= endMs) {
-      const task = this.tasks.shift()!
-      this.nowMs = task.atMs
-      task.run()
-    }
-    this.nowMs = endMs
-  }
-
-  rough(ms: number): void {
-    for (let passed = 0; passed < ms;) {
-      const step = this.random() * 5_000
-      passed += step
-      this.run(step)
-      this.trouble()
-    }
-  }
-
   calm(): void {
     this.isRough = false
     for (const client of this.clients) if (!client.isAlive) client.start()
@@ -342,7 +264,7 @@ class Walk {
   }
 }
 
-const checkShared = (walk: Walk): void => {
+const checkShared = (walk: ConsumerWalk): void => {
   const group = walk.groups.get(GROUP)!
   assert.strictEqual(group.state, "Stable")
   assert.sameMembers(
@@ -362,7 +284,7 @@ describe("a walk of consumer groups", () => {
   const total = { assignments: 0, takeovers: 0, shared: 0 }
   for (let seed = first; seed < first + seeds; seed += 1) {
     it(`with seed ${seed}`, () => {
-      const walk = new Walk(seed)
+      const walk = new ConsumerWalk(seed)
       walk.rough(200_000)
       walk.calm()
       checkShared(walk)
@@ -371,11 +293,12 @@ describe("a walk of consumer groups", () => {
       assert.strictEqual(walk.groups.get(GROUP)!.state, "Empty")
       assert.strictEqual(walk.groups.used.members, 0)
       assert.deepStrictEqual([...walk.log.groups.get(GROUP)!.keys()], ["group"])
-      for (const key of ["assignments", "takeovers", "shared"] as const) total[key] += walk.counts[key]
+      for (const key of ["assignments", "shared"] as const) total[key] += walk.counts[key]
+      total.takeovers += walk.takeovers
     })
   }
 
-  it("gets somewhere", () => {
+  it("reaches many assignments, takeovers and commits", () => {
     assert.isAbove(total.assignments, 50 * seeds)
     assert.isAbove(total.takeovers, 3 * seeds)
     assert.isAbove(total.shared, 100 * seeds)

@@ -4,9 +4,9 @@
  * the adapter on the fake of the blob service, which takes the token.
  */
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { text as readText } from "node:stream/consumers"
 import { assert, beforeEach, describe, it, vi } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { type AzureEnvironment, azureIdentity } from "#backends/object/azure/identity.ts"
@@ -15,6 +15,8 @@ import * as azure from "#backends/object/azure/store.ts"
 import { changeLimits, withLimits } from "../../../support/limits.ts"
 import { useManualTimers } from "../../../support/manual-timers.ts"
 import { startAzureFake } from "../../../peers/object-stores/azure-fake.ts"
+import { scopedFake } from "../../../peers/object-stores/scoped-fake.ts"
+import { listenInScope } from "../../../support/local-server.ts"
 import { until, untilEffect } from "../../../support/until.ts"
 import { temporaryDirectory } from "../../bin/temporary-directory.ts"
 
@@ -32,37 +34,30 @@ const token = (text: string, lifeSeconds: number | string = 3_600): Answer => ({
   body: { access_token: text, expires_in: lifeSeconds }
 })
 
-/** A server of tokens; it answers what `answer` says at the time. */
-const startServer = Effect.acquireRelease(
-  Effect.promise(async () => {
-    const asked: Array<Asked> = []
-    const state = { answer: token("t1"), asked, url: "", close: () => {} }
-    const server = createServer((request, response) => {
-      let text = ""
-      request.on("data", (piece) => (text += String(piece)))
-      request.on("end", () => {
-        asked.push({
-          method: request.method!,
-          url: new URL(request.url!, "http://x"),
-          headers: request.headers,
-          form: Object.fromEntries(new URLSearchParams(text))
-        })
-        const { answer } = state
-        if (answer === "hang") return
-        response.writeHead(answer.status, { "content-type": "application/json" })
-        response.end(typeof answer.body === "string" ? answer.body : JSON.stringify(answer.body))
-      })
+/** A token server, which responds with the current value of `answer`. */
+const startServer = Effect.gen(function* () {
+  const server = createServer(async (request, response) => {
+    const form = Object.fromEntries(new URLSearchParams(await readText(request)))
+    state.asked.push({
+      method: request.method!,
+      url: new URL(request.url!, "http://x"),
+      headers: request.headers,
+      form
     })
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", () => resolve()))
-    state.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-    state.close = () => {
-      server.close()
-      server.closeAllConnections()
-    }
-    return state
-  }),
-  (server) => Effect.sync(server.close)
-)
+    const { answer } = state
+    if (answer === "hang") return
+    response.writeHead(answer.status, { "content-type": "application/json" })
+    response.end(typeof answer.body === "string" ? answer.body : JSON.stringify(answer.body))
+  })
+  const url = `http://127.0.0.1:${yield* listenInScope(server)}`
+  const state = {
+    answer: token("t1"),
+    asked: new Array<Asked>(),
+    url,
+    close: () => server.close().closeAllConnections()
+  }
+  return state
+})
 
 const tokenOf = (environment: AzureEnvironment, requestMs = 5_000) =>
   Effect.acquireRelease(
@@ -216,10 +211,7 @@ describe("the adapter for Azure with an identity", () => {
   const open = Effect.gen(function* () {
     const server = yield* startServer
     const options = { account: "acct", container: "segments", bearer: "t1" }
-    const fake = yield* Effect.acquireRelease(
-      Effect.promise(() => startAzureFake(options)),
-      ({ http }) => Effect.promise(() => http.close())
-    )
+    const fake = yield* scopedFake(() => startAzureFake(options))
     const location = { kind: "azure", account: "acct", container: "segments", prefix: "", endpoint: fake.url } as const
     const make = azure.make({ bucket: "test", location, environment: principalAt(server.url) })
     return { server, make, accept: (bearer: string) => void (options.bearer = bearer) }

@@ -4,12 +4,12 @@
  * too, where it answers 404.
  */
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
 import { text } from "node:stream/consumers"
 import { assert, describe, it, onTestFinished, vi } from "vitest"
 import { loadGoogleCredentials } from "#backends/object/gcs/credentials.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
 import { PLAIN_ACCESS } from "#backends/object/store-access.ts"
+import { listenInTest } from "../../../support/local-server.ts"
 
 const AUDIENCE = "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/p/providers/aws"
 const KEYS = { AccessKeyId: "TASK", SecretAccessKey: "secret", Token: "session", Expiration: "2999-01-01T00:00:00Z" }
@@ -28,13 +28,8 @@ const inTask = async (environment: Readonly<Record<string, string | undefined>> 
       response.end(JSON.stringify(answer ?? {}))
     })
   })
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
-  onTestFinished(() => {
-    vi.unstubAllEnvs()
-    server.close()
-    server.closeAllConnections()
-  })
-  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const origin = `http://127.0.0.1:${await listenInTest(server)}`
   for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) vi.stubEnv(name, undefined)
   const variables = {
     AWS_REGION: "eu-west-1",

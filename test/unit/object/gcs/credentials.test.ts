@@ -2,59 +2,41 @@
  * Google's default credentials through the SDK, as far as they go without Google: workload identity, whose token server can
  * be any. Method: a token server in this process and a credentials file that names it.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import { assert, describe, it, vi } from "@effect/vitest"
 import { Effect, Exit, Cause } from "effect"
 import { loadGoogleCredentials } from "#backends/object/gcs/credentials.ts"
 import { CloudFault } from "#backends/object/http/fault.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
+import { listenInScope } from "../../../support/local-server.ts"
 import { untilEffect } from "../../../support/until.ts"
+import { temporaryFile } from "../../bin/temporary-directory.ts"
 
 const VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
 
-/** Counts the tokens that it gave; refuses with `error` where there is one; says nothing to the first so many. */
-const tokenServer = (error?: string, silent = 0) =>
-  Effect.acquireRelease(
-    Effect.promise(async () => {
-      const folder = mkdtempSync(join(tmpdir(), "meridian-gcs-"))
-      const given = { tokens: 0, requests: 0 }
-      const server = createServer((request, response) => {
-        if (++given.requests <= silent) return
-        request.resume().on("end", () => {
-          response.writeHead(error === undefined ? 200 : 400, { "content-type": "application/json" })
-          const token = { access_token: `token-${++given.tokens}`, token_type: "Bearer", expires_in: 3_600 }
-          const kind = "urn:ietf:params:oauth:token-type:access_token"
-          response.end(JSON.stringify(error === undefined ? { ...token, issued_token_type: kind } : { error }))
-        })
-      })
-      await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
-      const { port } = server.address() as AddressInfo
-      writeFileSync(join(folder, "subject"), "subject")
-      const credentials = {
-        type: "external_account",
-        audience: "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/p/providers/q",
-        subject_token_type: "urn:ietf:params:oauth:token-type:jwt",
-        token_url: `http://127.0.0.1:${port}/token`,
-        credential_source: { file: join(folder, "subject") }
-      }
-      writeFileSync(join(folder, "credentials.json"), JSON.stringify(credentials))
-      const before = process.env[VARIABLE]
-      process.env[VARIABLE] = join(folder, "credentials.json")
-      return { folder, server, given, before }
-    }),
-    ({ folder, server, before }) =>
-      Effect.sync(() => {
-        if (before === undefined) delete process.env[VARIABLE]
-        else process.env[VARIABLE] = before
-        server.close()
-        server.closeAllConnections()
-        rmSync(folder, { recursive: true, force: true })
-      })
-  )
+/** Counts the tokens that it issues. It ignores the first `silent` requests, and rejects the others if `error` is set. */
+const tokenServer = Effect.fnUntraced(function* (error?: string, silent = 0) {
+  const given = { tokens: 0, requests: 0 }
+  const server = createServer((request, response) => {
+    if (++given.requests <= silent) return
+    request.resume().on("end", () => {
+      response.writeHead(error === undefined ? 200 : 400, { "content-type": "application/json" })
+      const token = { access_token: `token-${++given.tokens}`, token_type: "Bearer", expires_in: 3_600 }
+      const kind = "urn:ietf:params:oauth:token-type:access_token"
+      response.end(JSON.stringify(error === undefined ? { ...token, issued_token_type: kind } : { error }))
+    })
+  })
+  const credentials = {
+    type: "external_account",
+    audience: "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/p/providers/q",
+    subject_token_type: "urn:ietf:params:oauth:token-type:jwt",
+    token_url: `http://127.0.0.1:${yield* listenInScope(server)}/token`,
+    credential_source: { file: temporaryFile("subject") }
+  }
+  vi.stubEnv(VARIABLE, temporaryFile(JSON.stringify(credentials)))
+  yield* Effect.addFinalizer(() => Effect.sync(vi.unstubAllEnvs))
+  return { given }
+})
 
 describe("Google's default credentials", () => {
   it.effect("give the header of each request, of one token for all, and ask nobody else", () =>

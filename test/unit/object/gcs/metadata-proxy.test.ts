@@ -4,11 +4,12 @@
  */
 import { once } from "node:events"
 import * as http from "node:http"
-import { type AddressInfo, createServer, type Server } from "node:net"
+import { createServer, type Server } from "node:net"
 import { gcpMetadata } from "google-auth-library"
 import { afterEach, assert, beforeEach, it, onTestFinished, vi } from "vitest"
 import { loadGoogleCredentials } from "#backends/object/gcs/credentials.ts"
 import { bypassProxyForMetadata } from "#backends/object/gcs/token-transport.ts"
+import { listenInTest } from "../../../support/local-server.ts"
 import { temporaryDirectory } from "../../bin/temporary-directory.ts"
 
 const CLEARED = [
@@ -25,11 +26,7 @@ const CLEARED = [
 beforeEach(() => CLEARED.forEach((name) => vi.stubEnv(name, undefined)))
 afterEach(() => void vi.unstubAllEnvs())
 
-const listen = async (server: Server): Promise<string> => {
-  await once(server.listen(0, "127.0.0.1"), "listening")
-  onTestFinished(() => void server.close())
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`
-}
+const listen = async (server: Server): Promise<string> => `127.0.0.1:${await listenInTest(server)}`
 
 it("gets the machine's token without the environment's proxy", async () => {
   const proxy = createServer()

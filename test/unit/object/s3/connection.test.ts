@@ -2,7 +2,7 @@
  * Goal: what is wrong with address, credentials, certificate, clock or session is told with its fix, and connections are
  * kept, bounded and given back. Method: the adapter on the fake over real HTTP and TLS.
  */
-import { type AddressInfo, createServer as createPlainServer } from "node:net"
+import { createServer as createPlainServer } from "node:net"
 import { getCACertificates, setDefaultCACertificates } from "node:tls"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
@@ -11,6 +11,7 @@ import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { makeSelfSigned } from "../../../samples/certificates.ts"
+import { listenInScope } from "../../../support/local-server.ts"
 import { untilEffect } from "../../../support/until.ts"
 import { assertError, BODY, open, openExpress, PLAIN, requested, startFake } from "./fake-store.ts"
 
@@ -78,7 +79,7 @@ describe("opening", () => {
         fake.settings.isDenied = () => true
         assertError(yield* Effect.flip(open(fake)), "AccessDenied", "definite", /s3:GetObject.*s3:ListBucket/)
         fake.settings.isDenied = () => false
-        fake.settings.clockAheadMs = 3_600_000
+        fake.http.clockSkewMs = 3_600_000
         assertError(yield* Effect.flip(open(fake)), "Unavailable", "definite", /RequestTimeTooSkewed.*clock/)
       })
   )
@@ -107,31 +108,20 @@ describe("opening", () => {
         const store = yield* open(fake)
         yield* store.put("k", [BODY])
         assert.deepStrictEqual((yield* store.get("k")).bytes, BODY)
-        const put = fake.requests.find(({ operation }) => operation === "put")
-        assert.strictEqual(put?.payload, "UNSIGNED-PAYLOAD")
-        fake.faults.add({ operation: "put", times: 1, fault: { kind: "corrupt-request", byteIndex: 5 } })
+        const put = fake.http.seen.find(({ operation }) => operation === "put")
+        assert.strictEqual(put?.headers["x-amz-content-sha256"], "UNSIGNED-PAYLOAD")
+        fake.http.add({ operation: "put", times: 1, fault: { kind: "corrupt-request", byteIndex: 5 } })
         assertError(yield* Effect.flip(store.put("damaged", [BODY])), "Unavailable", "definite", /BadDigest/)
         assert.isFalse(fake.objects(PLAIN).has("p/damaged"))
-        fake.faults.add({ operation: "put", fault: { kind: "cut", when: "after" } })
+        fake.http.add({ operation: "put", fault: { kind: "cut", when: "after" } })
         assertError(yield* Effect.flip(store.put("other", [BODY])), "Unavailable", "indefinite")
       })
   )
 
   it.effect("of a server that speaks no HTTP is Unavailable", () =>
     Effect.gen(function* () {
-      const server = yield* Effect.acquireRelease(
-        Effect.promise(
-          () =>
-            new Promise<ReturnType<typeof createPlainServer>>((resolve) => {
-              const listening = createPlainServer(
-                (socket) => void socket.on("error", () => {}).end("220 mail ready\r\n")
-              )
-              listening.listen(0, "127.0.0.1", () => resolve(listening))
-            })
-        ),
-        (listening) => Effect.sync(() => listening.close())
-      )
-      const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      const server = createPlainServer((socket) => void socket.end("220 mail ready\r\n"))
+      const endpoint = `http://127.0.0.1:${yield* listenInScope(server)}`
       const error = yield* Effect.flip(open({ endpoint, accessKeyId: "a", secretAccessKey: "b" }))
       assertError(error, "Unavailable", "definite", /does not come from S3/)
     })
@@ -146,7 +136,7 @@ describe("a directory bucket's session", () => {
       yield* Effect.forEach(Array.from({ length: 20 }), (_, index) => store.put(`k${index}`, [BODY]), {
         concurrency: "unbounded"
       })
-      assert.strictEqual(fake.requests.filter(({ operation }) => operation === "session").length, 1)
+      assert.strictEqual(fake.http.seen.filter(({ operation }) => operation === "session").length, 1)
     })
   )
 
@@ -177,7 +167,7 @@ describe("a directory bucket's session", () => {
         /CreateSession at s3:\/\/express--use1.*allow s3express:CreateSession/
       )
       fake.settings.isDenied = () => false
-      fake.faults.add({ operation: "session", times: 1, fault: { kind: "cut", when: "before" } })
+      fake.http.add({ operation: "session", times: 1, fault: { kind: "cut", when: "before" } })
       assertError(yield* Effect.flip(store.put("k", [BODY])), "Unavailable", "definite")
       yield* store.put("k", [BODY])
     })
@@ -200,10 +190,10 @@ describe("connections", () => {
         yield* store.list({ prefix: "one", limit: 100 })
         yield* Effect.flip(store.get("missing"))
       }
-      assert.strictEqual(fake.connections(), 1)
+      assert.strictEqual(fake.http.socketsAccepted, 1)
       yield* puts(1)
       yield* puts(2)
-      assert.isAtMost(fake.connections(), limits.storeSocketsMax)
+      assert.isAtMost(fake.http.socketsAccepted, limits.storeSocketsMax)
     })
   )
 
@@ -211,7 +201,7 @@ describe("connections", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      const remove = fake.faults.add({ operation: "put", fault: { kind: "hang", when: "before" } })
+      const remove = fake.http.add({ operation: "put", fault: { kind: "hang", when: "before" } })
       const hanging = yield* Effect.forEach(
         Array.from({ length: limits.storeSocketsMax + objectStoreLimits.storeCallsWaiting }),
         (_, index) => Effect.forkChild(store.put(`k${index}`, [BODY]), { startImmediately: true })
@@ -236,12 +226,12 @@ describe("connections", () => {
         fake.settings.isDenied = () => true
         for (let attempt = 0; attempt < 5; attempt++) yield* Effect.flip(open(fake))
         fake.settings.isDenied = () => false
-        fake.faults.add({ operation: "get", fault: { kind: "hang", when: "before" } })
+        fake.http.add({ operation: "get", fault: { kind: "hang", when: "before" } })
         const fiber = yield* Effect.forkChild(open(fake), { startImmediately: true })
         yield* requested(fake, "get", 1)
         yield* Fiber.interrupt(fiber)
-        yield* untilEffect("all connections are closed", () => fake.connectionsOpen() === 0)
-        assert.isAbove(fake.connections(), 5)
+        yield* untilEffect("all connections are closed", () => fake.http.openSockets === 0)
+        assert.isAbove(fake.http.socketsAccepted, 5)
       })
   )
 

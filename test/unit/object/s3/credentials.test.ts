@@ -4,7 +4,6 @@
  * that the test moves.
  */
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
 import { existsSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { GetObjectCommand } from "@aws-sdk/client-s3"
@@ -12,7 +11,8 @@ import { assert, describe, it, vi } from "@effect/vitest"
 import { connect } from "#backends/object/s3/client.ts"
 import { PLAIN_ACCESS } from "#backends/object/store-access.ts"
 import { limits } from "#core/model/limits.ts"
-import { temporaryDirectory } from "../../bin/temporary-directory.ts"
+import { listenInTest } from "../../../support/local-server.ts"
+import { temporaryDirectory, temporaryFile } from "../../bin/temporary-directory.ts"
 
 /** Of the event loop: for what happens on sockets. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -20,16 +20,13 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 describe("credentials of a token server that hangs", () => {
   it("fail the call that waits for them, and the next one asks again", async ({ onTestFinished }) => {
     let asked = 0
-    const server = createServer(() => void asked++)
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
-    const file = join(temporaryDirectory(onTestFinished), "token")
-    writeFileSync(file, "token")
+    const port = await listenInTest(createServer(() => void asked++))
     vi.stubEnv("AWS_ACCESS_KEY_ID", undefined)
     vi.stubEnv("AWS_SECRET_ACCESS_KEY", undefined)
     vi.stubEnv("AWS_PROFILE", undefined)
-    vi.stubEnv("AWS_WEB_IDENTITY_TOKEN_FILE", file)
+    vi.stubEnv("AWS_WEB_IDENTITY_TOKEN_FILE", temporaryFile("token"))
     vi.stubEnv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/agent")
-    vi.stubEnv("AWS_ENDPOINT_URL_STS", `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    vi.stubEnv("AWS_ENDPOINT_URL_STS", `http://127.0.0.1:${port}`)
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
     const options = { bucket: "logs", region: "us-east-1", endpoint: "http://127.0.0.1:1", pathStyle: true }
     const { client } = connect({ ...options, isExpress: false, credentials: undefined })
@@ -37,8 +34,6 @@ describe("credentials of a token server that hangs", () => {
       vi.useRealTimers()
       vi.unstubAllEnvs()
       client.destroy()
-      server.closeAllConnections()
-      server.close()
     })
     for (let call = 0; call < 2; call++) {
       let outcome = "none"

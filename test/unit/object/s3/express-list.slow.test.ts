@@ -11,7 +11,7 @@ import { type S3Fake } from "../../../peers/object-stores/s3-fake.ts"
 import { seededRandom } from "../../../support/seeded-random.ts"
 import { assertError, BODY, EXPRESS, openExpress, startFake } from "./fake-store.ts"
 
-const lists = ({ requests }: S3Fake): number => requests.filter(({ operation }) => operation === "list").length
+const lists = ({ http }: S3Fake): number => http.seen.filter(({ operation }) => operation === "list").length
 
 const fill = (fake: S3Fake, keys: Iterable<string>): void => {
   for (const key of keys) fake.objects(EXPRESS).set(`p/${key}`, { bytes: BODY, crc32c: "" })

@@ -4,6 +4,7 @@ import { Effect, type Scope } from "effect"
 import * as s3 from "#backends/object/s3/store.ts"
 import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type S3Fake, type S3FakeOptions, startS3Fake } from "../../../peers/object-stores/s3-fake.ts"
+import { scopedFake } from "../../../peers/object-stores/scoped-fake.ts"
 import { untilEffect } from "../../../support/until.ts"
 
 export const PLAIN = "plain-bucket"
@@ -11,10 +12,7 @@ export const EXPRESS = "express--use1-az4--x-s3"
 export const BODY = Buffer.from("0123456789")
 
 export const startFake = (options: Partial<S3FakeOptions> = {}): Effect.Effect<S3Fake, never, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.promise(() => startS3Fake({ buckets: [PLAIN, EXPRESS], ...options })),
-    (fake) => Effect.promise(() => fake.stop())
-  )
+  scopedFake(() => startS3Fake({ buckets: [PLAIN, EXPRESS], ...options }))
 
 export const open = (
   fake: Pick<S3Fake, "endpoint" | "accessKeyId" | "secretAccessKey">,
@@ -50,5 +48,5 @@ export const assertError = (
 export const requested = (fake: S3Fake, operation: string, count: number): Effect.Effect<void> =>
   untilEffect(
     `${count} ${operation} requests have arrived`,
-    () => fake.requests.filter((request) => request.operation === operation).length >= count
+    () => fake.http.seen.filter((request) => request.operation === operation).length >= count
   )

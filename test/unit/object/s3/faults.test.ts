@@ -9,18 +9,18 @@ import { TestClock } from "effect/testing"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type S3Fault } from "../../../peers/object-stores/s3-faults.ts"
+import { type WireFault } from "../../../peers/object-stores/http-fake.ts"
 import { assertError, BODY, open, PLAIN, requested, startFake } from "./fake-store.ts"
 
 const MIB = 1024 * 1024
 
-const closed: S3Fault = { kind: "cut", when: "before" }
+const closed: WireFault = { kind: "cut", when: "before" }
 
 describe("a put", () => {
   const cases: ReadonlyArray<
     readonly [
       what: string,
-      fault: S3Fault,
+      fault: WireFault,
       reason: ObjectStoreError["reason"],
       outcome: "definite" | "indefinite",
       stored: boolean
@@ -28,24 +28,24 @@ describe("a put", () => {
   > = [
     ["whose connection ends before it took effect", closed, "Unavailable", "indefinite", false],
     ["whose reply is lost", { kind: "cut", when: "after" }, "Unavailable", "indefinite", true],
-    ["whose connection ends in its body", { kind: "cut-body", afterBytes: 1 }, "Unavailable", "indefinite", false],
+    ["whose connection ends in its body", { kind: "cut", when: "body" }, "Unavailable", "indefinite", false],
     [
       "that is throttled",
-      { kind: "answer", when: "before", status: 503, code: "SlowDown" },
+      { kind: "status", when: "before", status: 503, code: "SlowDown" },
       "Unavailable",
       "indefinite",
       false
     ],
     [
       "that is stored and answered 500",
-      { kind: "answer", when: "after", status: 500, code: "InternalError" },
+      { kind: "status", when: "after", status: 500, code: "InternalError" },
       "Unavailable",
       "indefinite",
       true
     ],
     [
       "that races with a delete (409)",
-      { kind: "answer", when: "before", status: 409, code: "ConditionalRequestConflict" },
+      { kind: "status", when: "before", status: 409, code: "ConditionalRequestConflict" },
       "Unavailable",
       "definite",
       false
@@ -61,7 +61,7 @@ describe("a put", () => {
     ],
     [
       "into a full store",
-      { kind: "answer", when: "before", status: 507, code: "XMinioStorageFull" },
+      { kind: "status", when: "before", status: 507, code: "XMinioStorageFull" },
       "StorageFull",
       "definite",
       false
@@ -72,7 +72,7 @@ describe("a put", () => {
       Effect.gen(function* () {
         const fake = yield* startFake()
         const store = yield* open(fake)
-        fake.faults.add({ operation: "put", times: 1, fault })
+        fake.http.add({ operation: "put", times: 1, fault })
         assertError(
           yield* Effect.flip(store.put("k", [BODY])),
           reason,
@@ -93,11 +93,11 @@ describe("a put", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      fake.faults.add({ fault: { kind: "answer", when: "before", status: 503, code: "SlowDown" } })
+      fake.http.add({ fault: { kind: "status", when: "before", status: 503, code: "SlowDown" } })
       yield* Effect.flip(store.put("k", [BODY]))
       yield* Effect.flip(store.deleteMany(["k"]))
       yield* Effect.flip(store.get("k"))
-      const operations = fake.requests.slice(1).map(({ operation }) => operation)
+      const operations = fake.http.seen.slice(1).map(({ operation }) => operation)
       assert.deepStrictEqual(operations, ["put", "delete", "get"])
     })
   )
@@ -106,7 +106,7 @@ describe("a put", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      fake.faults.add({ operation: "put", fault: { kind: "answer-early", status: 412, code: "PreconditionFailed" } })
+      fake.http.add({ operation: "put", fault: { kind: "early", status: 412, code: "PreconditionFailed" } })
       for (let round = 0; round < 10; round++) {
         const error = yield* Effect.flip(store.put(`k${round}`, [Buffer.alloc(8 * MIB)]))
         if (error.reason === "AlreadyExists") assertError(error, "AlreadyExists")
@@ -119,7 +119,7 @@ describe("a put", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      fake.faults.add({ operation: "put", times: 1, fault: { kind: "hang", when: "after" } })
+      fake.http.add({ operation: "put", times: 1, fault: { kind: "hang", when: "after" } })
       const fiber = yield* Effect.forkChild(Effect.flip(store.put("k", [Buffer.alloc(3 * MIB)])))
       yield* requested(fake, "put", 1)
       yield* TestClock.adjust(objectStoreLimits.storeCallMs + 3 * limits.storeCallMsPerMiB - 1)
@@ -134,14 +134,14 @@ describe("a put", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      fake.faults.add({ operation: "put", fault: { kind: "hang", when: "before" } })
+      fake.http.add({ operation: "put", fault: { kind: "hang", when: "before" } })
       for (let round = 0; round < 2 * limits.storeSocketsMax; round++) {
         const fiber = yield* Effect.forkChild(store.put(`k${round}`, [BODY]), { startImmediately: true })
         yield* requested(fake, "put", round + 1)
         yield* Fiber.interrupt(fiber)
       }
       // Were one of them still there, no turn would be left.
-      fake.faults.clear()
+      fake.http.clearFaults()
       yield* store.put("after", [BODY])
     })
   )
@@ -154,17 +154,17 @@ describe("a get", () => {
     yield* store.put("k", [BODY])
     return { fake, store }
   })
-  const cases: ReadonlyArray<readonly [what: string, fault: S3Fault, reason: ObjectStoreError["reason"]]> = [
+  const cases: ReadonlyArray<readonly [what: string, fault: WireFault, reason: ObjectStoreError["reason"]]> = [
     ["with a corrupt byte", { kind: "corrupt", byteIndex: 3 }, "Corrupt"],
     ["whose connection ends in mid-body", { kind: "truncate", bytes: 4 }, "Unavailable"],
     ["of a body that is shorter than was kept", { kind: "shorten", bytes: 4 }, "Corrupt"],
     ["whose connection ends", closed, "Unavailable"],
-    ["that is throttled", { kind: "answer", when: "before", status: 503, code: "SlowDown" }, "Unavailable"],
-    ["of a bucket that vanished", { kind: "answer", when: "before", status: 404, code: "NoSuchBucket" }, "Unavailable"],
+    ["that is throttled", { kind: "status", when: "before", status: 503, code: "SlowDown" }, "Unavailable"],
+    ["of a bucket that vanished", { kind: "status", when: "before", status: 404, code: "NoSuchBucket" }, "Unavailable"],
     ["answered 404 by something else", { kind: "page", status: 404 }, "Unavailable"],
     [
       "of an archived object",
-      { kind: "answer", when: "before", status: 403, code: "InvalidObjectState" },
+      { kind: "status", when: "before", status: 403, code: "InvalidObjectState" },
       "Unavailable"
     ]
   ]
@@ -172,14 +172,14 @@ describe("a get", () => {
     it.effect(`${what}: ${reason}`, () =>
       Effect.gen(function* () {
         const { fake, store } = yield* filled
-        fake.faults.add({ operation: "get", times: 1, fault })
+        fake.http.add({ operation: "get", times: 1, fault })
         assertError(yield* Effect.flip(store.get("k")), reason)
         assert.deepStrictEqual((yield* store.get("k")).bytes, BODY)
       })
     )
   }
 
-  const ranges: ReadonlyArray<readonly [what: string, fault: S3Fault]> = [
+  const ranges: ReadonlyArray<readonly [what: string, fault: WireFault]> = [
     ["shorter than its range", { kind: "shorten", bytes: 2 }],
     ["of another range", { kind: "headers", headers: { "content-range": "bytes 3-6/10" } }],
     ["of an object of another size", { kind: "headers", headers: { "content-range": "bytes 2-5/4" } }]
@@ -188,7 +188,7 @@ describe("a get", () => {
     it.effect(`answered with a body ${what}: Corrupt`, () =>
       Effect.gen(function* () {
         const { fake, store } = yield* filled
-        fake.faults.add({ operation: "get", times: 1, fault })
+        fake.http.add({ operation: "get", times: 1, fault })
         assertError(yield* Effect.flip(store.get("k", { offset: 2, length: 4 })), "Corrupt")
         assert.strictEqual((yield* store.get("k", { offset: 2, length: 4 })).bytes.toString(), "2345")
       })
@@ -199,7 +199,7 @@ describe("a get", () => {
     Effect.gen(function* () {
       const { fake, store } = yield* filled
       const length = String(limits.objectBytesMax + 1)
-      const remove = fake.faults.add({
+      const remove = fake.http.add({
         operation: "get",
         fault: { kind: "headers", headers: { "content-length": length } }
       })
@@ -215,7 +215,7 @@ describe("a get", () => {
   it.effect("takes an object without a checksum, as older stores keep them", () =>
     Effect.gen(function* () {
       const { fake, store } = yield* filled
-      fake.faults.add({ operation: "get", fault: { kind: "headers", headers: { "x-amz-checksum-crc32c": undefined } } })
+      fake.http.add({ operation: "get", fault: { kind: "headers", headers: { "x-amz-checksum-crc32c": undefined } } })
       assert.deepStrictEqual((yield* store.get("k")).bytes, BODY)
     })
   )
@@ -223,7 +223,7 @@ describe("a get", () => {
   it.effect("that hangs is TimedOut, also in mid-body", () =>
     Effect.gen(function* () {
       const { fake, store } = yield* filled
-      fake.faults.add({ operation: "get", fault: { kind: "hang", when: "after" } })
+      fake.http.add({ operation: "get", fault: { kind: "hang", when: "after" } })
       const fiber = yield* Effect.forkChild(Effect.flip(store.get("k", { last: 4 })))
       yield* requested(fake, "get", 2)
       yield* TestClock.adjust(objectStoreLimits.storeCallMs + limits.storeCallMsPerMiB)
@@ -237,7 +237,7 @@ describe("a clock that is wrong", () => {
     Effect.gen(function* () {
       const fake = yield* startFake()
       const store = yield* open(fake)
-      fake.settings.clockAheadMs = 3_600_000
+      fake.http.clockSkewMs = 3_600_000
       const error = yield* Effect.flip(store.put("k", [BODY]))
       assertError(error, "Unavailable", "definite", /RequestTimeTooSkewed.*synchronise/)
       assert.isTrue(error.isRetryable)
@@ -264,7 +264,7 @@ describe("a delete", () => {
       const fake = yield* startFake()
       const store = yield* open(fake)
       yield* store.put("a", [BODY])
-      fake.faults.add({ operation: "delete", times: 1, fault: { kind: "cut", when: "after" } })
+      fake.http.add({ operation: "delete", times: 1, fault: { kind: "cut", when: "after" } })
       assertError(yield* Effect.flip(store.deleteMany(["a"])), "Unavailable", "indefinite")
       yield* store.deleteMany(["a"])
     })

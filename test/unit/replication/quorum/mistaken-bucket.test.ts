@@ -14,6 +14,7 @@ import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-stor
 import { startAzureFake } from "../../../peers/object-stores/azure-fake.ts"
 import { startGcsFake } from "../../../peers/object-stores/gcs-fake.ts"
 import { startS3Fake } from "../../../peers/object-stores/s3-fake.ts"
+import { scopedFake } from "../../../peers/object-stores/scoped-fake.ts"
 import { untilEffect } from "../../../support/until.ts"
 import { makeAddress, makeWorld } from "./quorum-world.ts"
 
@@ -40,14 +41,11 @@ const CLOUDS: Readonly<Record<string, Cloud>> = {
   s3: {
     place: /put at s3:\/\/orders\/p\/ on http/,
     open: Effect.gen(function* () {
-      const fake = yield* Effect.acquireRelease(
-        Effect.promise(() => startS3Fake({ buckets: ["orders"] })),
-        ({ stop }) => Effect.promise(stop)
-      )
+      const fake = yield* scopedFake(() => startS3Fake({ buckets: ["orders"] }))
       const { endpoint } = fake
       const location = { kind: "s3", bucket: "orders", prefix: "p/", endpoint, pathStyle: true } as const
       const refuse = (refusal: Refusal) =>
-        void fake.faults.add({ operation: "put", fault: { kind: "answer", when: "before", ...refusal } })
+        void fake.http.add({ operation: "put", fault: { kind: "status", when: "before", ...refusal } })
       return { store: yield* s3.make({ name: NAME, location, credentials: fake }), refuse }
     }),
     mistakes: [
@@ -72,10 +70,7 @@ const CLOUDS: Readonly<Record<string, Cloud>> = {
   gcs: {
     place: /put at gs:\/\/orders\/p\/ on http/,
     open: Effect.gen(function* () {
-      const fake = yield* Effect.acquireRelease(
-        Effect.promise(() => startGcsFake({ bucket: "orders" })),
-        ({ http }) => Effect.promise(() => http.close())
-      )
+      const fake = yield* scopedFake(() => startGcsFake({ bucket: "orders" }))
       const location = { kind: "gcs", bucket: "orders", prefix: "p/", endpoint: fake.url } as const
       const refuse = (refusal: Refusal) =>
         void fake.http.add({ operation: "put", fault: { kind: "status", when: "before", ...refusal } })
@@ -91,10 +86,7 @@ const CLOUDS: Readonly<Record<string, Cloud>> = {
   azure: {
     place: /put at az:\/\/acct\/orders\/p\/ on http/,
     open: Effect.gen(function* () {
-      const fake = yield* Effect.acquireRelease(
-        Effect.promise(() => startAzureFake({ account: "acct", container: "orders" })),
-        ({ http }) => Effect.promise(() => http.close())
-      )
+      const fake = yield* scopedFake(() => startAzureFake({ account: "acct", container: "orders" }))
       const location = {
         kind: "azure",
         account: "acct",

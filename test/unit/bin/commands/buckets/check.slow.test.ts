@@ -12,6 +12,7 @@ import { type CheckedBucket, checkBucket, movesOf, reportOf } from "../../../../
 import { startAzureFake } from "../../../../peers/object-stores/azure-fake.ts"
 import { startGcsFake } from "../../../../peers/object-stores/gcs-fake.ts"
 import { type S3Fake, startS3Fake } from "../../../../peers/object-stores/s3-fake.ts"
+import { scopedFake } from "../../../../peers/object-stores/scoped-fake.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 const PLAIN = "plain-bucket"
@@ -26,7 +27,7 @@ beforeAll(async () => {
 afterAll(async () => {
   delete process.env["AWS_ACCESS_KEY_ID"]
   delete process.env["AWS_SECRET_ACCESS_KEY"]
-  await fake.stop()
+  await fake.http.close()
 })
 
 const checkedAt = (location: TopologyBucket["location"]) =>
@@ -82,10 +83,7 @@ describe("a bucket that does all that is needed", () => {
 describe("a bucket of Google's", () => {
   it.live("passes also where it refuses to change an object twice within a second", () =>
     Effect.gen(function* () {
-      const google = yield* Effect.acquireRelease(
-        Effect.promise(() => startGcsFake({ bucket: PLAIN })),
-        ({ http }) => Effect.promise(() => http.close())
-      )
+      const google = yield* scopedFake(() => startGcsFake({ bucket: PLAIN }))
       const fault = { kind: "status", when: "before", status: 429, code: "rateLimitExceeded" } as const
       // The put of a key that is taken; behind it and eight that race, the one that replaces.
       for (const skip of [1, 10]) google.http.add({ operation: "put", skip, times: 1, fault })
@@ -97,11 +95,7 @@ describe("a bucket of Google's", () => {
 })
 
 describe("a bucket that keeps what is deleted", () => {
-  const startGoogle = (keeps: number | "versions") =>
-    Effect.acquireRelease(
-      Effect.promise(() => startGcsFake({ bucket: PLAIN, keeps })),
-      ({ http }) => Effect.promise(() => http.close())
-    )
+  const startGoogle = (keeps: number | "versions") => scopedFake(() => startGcsFake({ bucket: PLAIN, keeps }))
 
   it.live("of S3, by its versions, passes with a warning and the fix", () =>
     Effect.gen(function* () {
@@ -134,9 +128,8 @@ describe("a bucket that keeps what is deleted", () => {
 
   it.live("of Azure says for how long", () =>
     Effect.gen(function* () {
-      const azure = yield* Effect.acquireRelease(
-        Effect.promise(() => startAzureFake({ account: "acct", container: "segments", softDeleteDays: 14 })),
-        ({ http }) => Effect.promise(() => http.close())
+      const azure = yield* scopedFake(() =>
+        startAzureFake({ account: "acct", container: "segments", softDeleteDays: 14 })
       )
       process.env["AZURE_STORAGE_KEY_ACCT"] = Buffer.alloc(64, 5).toString("base64")
       yield* Effect.addFinalizer(() => Effect.sync(() => delete process.env["AZURE_STORAGE_KEY_ACCT"]))

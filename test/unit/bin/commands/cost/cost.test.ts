@@ -4,7 +4,6 @@
  */
 import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
-import { type AddressInfo } from "node:net"
 import { join } from "node:path"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Result } from "effect"
@@ -16,6 +15,7 @@ import { LIST_PRICES } from "#replication/cost/prices.ts"
 import { type CostFlags, flagProblem, run } from "../../../../../bin/commands/cost/cost.ts"
 import { measure, parseAddresses } from "../../../../../bin/commands/cost/measure.ts"
 import { jsonReport, textReport } from "../../../../../bin/commands/cost/report.ts"
+import { listenInScope } from "../../../../support/local-server.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 const MIB = 1024 ** 2
@@ -195,8 +195,7 @@ describe("the load of running agents", () => {
       const server = createServer((request, response) => {
         response.end(request.url === "/metrics" ? metricsOf("e1", "east", (segments += 50)) : "")
       })
-      yield* Effect.promise(() => new Promise<void>((resolve) => server.listen(0, "127.0.0.1", () => resolve())))
-      const { port } = server.address() as AddressInfo
+      const port = yield* listenInScope(server)
       const measured = yield* measure([`http://127.0.0.1:${port}/metrics`], 0.2)
       server.close()
       server.closeAllConnections()

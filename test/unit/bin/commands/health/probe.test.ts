@@ -3,10 +3,8 @@
  * word. Method: the real HTTP port with the answers of an agent's life, and servers that are no agent.
  */
 import { createServer, type RequestListener } from "node:http"
-import { type AddressInfo } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
-import { onTestFinished } from "vitest"
 import { HttpState } from "../../../../../bin/agent/http-state.ts"
 import { listen } from "../../../../../bin/agent/http-server.ts"
 import {
@@ -15,6 +13,7 @@ import {
   type HealthFlags,
   plainHealthFlags
 } from "../../../../../bin/commands/health/probe.ts"
+import { listenInTest } from "../../../../support/local-server.ts"
 
 /** Ample on a loaded machine. */
 const PATIENT_MS = 60_000
@@ -29,12 +28,10 @@ const agentPort = Effect.fnUntraced(function* () {
   return { answers, ask }
 })
 
-const otherServer = async (listener: RequestListener) => {
-  const server = createServer(listener)
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve))
-  onTestFinished(() => server.close().closeAllConnections())
-  return { ...HEALTH_DEFAULTS, httpPort: (server.address() as AddressInfo).port }
-}
+const otherServer = async (listener: RequestListener) => ({
+  ...HEALTH_DEFAULTS,
+  httpPort: await listenInTest(createServer(listener))
+})
 
 describe("an agent", () => {
   it.effect("has started from when it first served, whatever happens later", () =>

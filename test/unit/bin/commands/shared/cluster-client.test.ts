@@ -2,7 +2,7 @@
  * Goal: a command gets its answer from any agent that can give one, soon, and says of each other one why not.
  * Method: servers on this machine, of which one takes connections and says nothing.
  */
-import { type AddressInfo, createServer, type Socket } from "node:net"
+import { createServer, type Socket } from "node:net"
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
@@ -12,22 +12,13 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { encodeResponse } from "#core/protocol/frame.ts"
 import { noResponseText, sendClusterCommand } from "../../../../../bin/commands/shared/cluster-client.ts"
 import { programLimits } from "../../../../../bin/limits.ts"
+import { listenInScope } from "../../../../support/local-server.ts"
 import { untilEffect } from "../../../../support/until.ts"
 
-const listening = (onData: (socket: Socket, chunk: Buffer) => void) =>
-  Effect.map(
-    Effect.acquireRelease(
-      Effect.callback<ReturnType<typeof createServer>>((resume) => {
-        const server = createServer((socket) => {
-          socket.on("data", (chunk) => onData(socket, chunk))
-          socket.on("error", () => socket.destroy())
-        })
-        server.listen(0, "127.0.0.1", () => resume(Effect.succeed(server)))
-      }),
-      (server) => Effect.sync(() => void server.close())
-    ),
-    (server) => ({ host: "127.0.0.1", port: (server.address() as AddressInfo).port })
-  )
+const listening = Effect.fnUntraced(function* (onData: (socket: Socket, chunk: Buffer) => void) {
+  const server = createServer((socket) => socket.on("data", (chunk) => onData(socket, chunk)))
+  return { host: "127.0.0.1", port: yield* listenInScope(server) }
+})
 
 interface Answer {
   readonly errorCode: number

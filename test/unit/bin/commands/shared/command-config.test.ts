@@ -11,14 +11,9 @@ import { Effect } from "effect"
 import { ClientProperties } from "../../../../../bin/commands/shared/command-config/client-properties.ts"
 import { readCommandConfig } from "../../../../../bin/commands/shared/command-config/command-config.ts"
 import { TEST_AUTHORITY, TestAuthority } from "../../../../samples/certificates.ts"
-import { temporaryDirectory } from "../../temporary-directory.ts"
+import { temporaryDirectory, temporaryFile } from "../../temporary-directory.ts"
 
-const fileOf = (text: string): string => {
-  const file = join(temporaryDirectory(), "file")
-  writeFileSync(file, text)
-  return file
-}
-const read = (...lines: ReadonlyArray<string>) => readCommandConfig(fileOf(lines.join("\n")))
+const read = (...lines: ReadonlyArray<string>) => readCommandConfig(temporaryFile(lines.join("\n")))
 
 const SSL = "security.protocol=SSL"
 const PLAIN = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN"
@@ -57,8 +52,8 @@ it.effect("reads PEM from stores, from properties and from librdkafka's files", 
     const inline = (pem: string) => pem.trim().replaceAll("\n", " \\\n")
     for (const lines of [
       [
-        `ssl.truststore.location=${fileOf(ca)}`,
-        `ssl.keystore.location=${fileOf(encrypted + cert)}`,
+        `ssl.truststore.location=${temporaryFile(ca)}`,
+        `ssl.keystore.location=${temporaryFile(encrypted + cert)}`,
         "ssl.key.password=31415"
       ],
       [
@@ -66,7 +61,11 @@ it.effect("reads PEM from stores, from properties and from librdkafka's files", 
         `ssl.keystore.key=${inline(key)}`,
         `ssl.keystore.certificate.chain=${inline(cert)}`
       ],
-      [`ssl.ca.location=${fileOf(ca)}`, `ssl.key.location=${fileOf(key)}`, `ssl.certificate.location=${fileOf(cert)}`]
+      [
+        `ssl.ca.location=${temporaryFile(ca)}`,
+        `ssl.key.location=${temporaryFile(key)}`,
+        `ssl.certificate.location=${temporaryFile(cert)}`
+      ]
     ]) {
       assert.deepStrictEqual((yield* read(SSL, ...lines)).tls, { ca, cert, key, verify: "full" })
     }
@@ -101,7 +100,7 @@ it.effect.each(["pbes2", "3des"])("opens a PKCS #12 store whose password is not 
 
 it.effect("takes a token from a file", () =>
   Effect.gen(function* () {
-    const { sasl } = yield* read(`${OAUTH}file://${fileOf("a.b.c\n")}`)
+    const { sasl } = yield* read(`${OAUTH}file://${temporaryFile("a.b.c\n")}`)
     assert.deepStrictEqual(sasl?.mechanism === "OAUTHBEARER" && (yield* sasl.token), { value: "a.b.c" })
   })
 )
@@ -125,10 +124,10 @@ it.effect("names the property and the fix, never the secret", () =>
       [/needs a username/, PLAIN, `${JAAS} user="ann" password="31415";`],
       [/client.id: is missing/, `${OAUTH}http://127.0.0.1/`, "sasl.oauthbearer.client.secret=31415"],
       [/ssl.ca.location: cannot read .* no such file/, SSL, "ssl.ca.location=missing.pem"],
-      [/convert it: keytool/, SSL, `ssl.truststore.location=${fileOf("31415")}`],
-      [/set ssl.key.password/, SSL, `ssl.keystore.location=${fileOf(encrypted + cert)}`],
-      [/has no certificate for the key/, SSL, `ssl.keystore.location=${fileOf(key + ca)}`],
-      [/ssl.certificate.location: is missing/, SSL, `ssl.key.location=${fileOf(key)}`]
+      [/convert it: keytool/, SSL, `ssl.truststore.location=${temporaryFile("31415")}`],
+      [/set ssl.key.password/, SSL, `ssl.keystore.location=${temporaryFile(encrypted + cert)}`],
+      [/has no certificate for the key/, SSL, `ssl.keystore.location=${temporaryFile(key + ca)}`],
+      [/ssl.certificate.location: is missing/, SSL, `ssl.key.location=${temporaryFile(key)}`]
     ] as const) {
       const { message, exitCode } = yield* Effect.flip(read(...lines))
       assert.match(message, expected)
