@@ -67,7 +67,7 @@ export const makeControlPlaneGate = () => {
       Effect.sync(() => (running = { handlers, status })),
       () => Effect.sync(() => (running = undefined))
     )
-    return { commands, clusterStatus: Effect.suspend(() => running?.status.cluster ?? Effect.undefined) }
+    return { commands, clusterStatus: Effect.suspend(() => running?.status.clusterOverHttp ?? Effect.undefined) }
   })
   return {
     commands,

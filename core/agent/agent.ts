@@ -94,7 +94,7 @@ export class Agent extends Context.Service<
      * Live counters of the data that clients have produced and fetched through this agent, by topic. Callers must not
      * modify them.
      */
-    readonly traffic: Pick<TopicTraffic, "counts">
+    readonly traffic: Pick<TopicTraffic, "counts" | "produceLatencies">
     /** See `ConnectionSet.endQuiet`. */
     readonly endQuiet: (quietMs: number) => Effect.Effect<void>
   }

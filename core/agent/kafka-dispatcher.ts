@@ -161,7 +161,9 @@ export const makeKafkaDispatcher = (services: AgentServices): RequestDispatcher 
     quotas: services.quotas,
     appliedSeq: () => services.log.state.seq,
     onResponse: ({ key }, tookMs) => {
-      if (key === Produce.key) record.produceLatencyMs(tookMs)
+      if (key !== Produce.key) return
+      record.produceLatencyMs(tookMs)
+      services.traffic.produceLatencies.add(tookMs)
     }
   })
 }

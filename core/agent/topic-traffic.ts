@@ -8,8 +8,9 @@
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Metrics } from "#core/telemetry/metrics.ts"
-import { agentLimits } from "./limits.ts"
 import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
+import { LatencyCounts } from "#core/telemetry/latency-counts.ts"
+import { agentLimits } from "./limits.ts"
 
 interface TopicCounts {
   produceRecords: number
@@ -19,9 +20,11 @@ interface TopicCounts {
 }
 
 /** The label of the shared counters. It is not a valid topic name, so it cannot collide with a real topic. */
-const OTHER_TOPICS = "(other)"
+export const OTHER_TOPICS = "(other)"
 
 export class TopicTraffic {
+  /** The latencies of the Produce requests for all topics, which the cluster status reports. */
+  readonly produceLatencies = new LatencyCounts()
   private readonly byName = new Map<string, TopicCounts>()
   private readonly others = noCounts()
   private readonly topicsMax: number

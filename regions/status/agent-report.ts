@@ -5,10 +5,14 @@
  * Agents of the previous and the next version read the report too. New fields must therefore be `optionalKey`, and no
  * field may be removed or change its meaning. A point in time is reported as the number of milliseconds that have
  * passed since then, because the machines' clocks differ. Rates cover the last few seconds.
+ *
+ * A section of the status may add fields of its own, which it reads with `reportsWith`.
  */
-import { Option, Schema } from "effect"
+import { Schema } from "effect"
 import { parseJson } from "#core/model/json.ts"
 import { truncateStrings } from "#core/model/text/user-text.ts"
+import { type Traffic } from "./overview.ts"
+import { roundRate } from "./words.ts"
 
 const Count = Schema.Finite
 
@@ -65,7 +69,7 @@ export const TopologyReport = Schema.Struct({
   refusedWhy: Schema.optionalKey(Schema.String)
 })
 
-/** The failures that the database survives. `DatabaseSurvivalStatus` in cluster-status.ts describes the fields. */
+/** The failures that the database survives. `DatabaseSurvivalStatus` in overview.ts describes the fields. */
 export const SurvivalReport = Schema.Struct({
   goal: Schema.Literals(["region", "zone", "none", "unknown"]),
   isRegionGoalExpected: Schema.Boolean,
@@ -125,12 +129,6 @@ export const AgentReport = Schema.Struct({
   }),
   /** Only the group coordinator reports groups, at most `statusLimits.statusGroupsMax` of them. */
   groups: Schema.optionalKey(Schema.Array(GroupReport)),
-  /** The transactions that have ended while this agent was the sequencer. `timeouts` counts from the agent's start. */
-  transactions: Schema.optionalKey(
-    Schema.Struct({ committedPerSecond: Count, abortedPerSecond: Count, timeouts: Count })
-  ),
-  /** The used part of each limit whose usage the agent knows, by name (core/telemetry/capacity-limits.ts). */
-  limits: Schema.optionalKey(Schema.Record(Schema.String, Count)),
   topology: Schema.optionalKey(TopologyReport),
   /** Present only with `security.peers`. core/peer/proof-survey.ts describes the lists. */
   peers: Schema.optionalKey(
@@ -148,10 +146,31 @@ export interface Reporter {
   readonly report: AgentReport
 }
 
-const decode = Schema.decodeUnknownOption(AgentReport)
+const isReport = Schema.is(AgentReport)
 
 export const encodeReport = (report: AgentReport): Buffer => Buffer.from(JSON.stringify(report, truncateStrings))
 
 /** Returns undefined if the bytes are not a valid report. */
-export const decodeReport = (bytes: Uint8Array): AgentReport | undefined =>
-  Option.getOrUndefined(decode(parseJson(new TextDecoder().decode(bytes))))
+export const decodeReport = (bytes: Uint8Array): AgentReport | undefined => {
+  const report = parseJson(new TextDecoder().decode(bytes))
+  return isReport(report) ? report : undefined
+}
+
+/** Selects the agents whose reports have these fields. The reports of another version may lack them. */
+export const reportsWith = <Fields>(
+  reports: ReadonlyArray<Reporter>,
+  schema: Schema.Schema<Fields>
+): ReadonlyArray<Reporter & { readonly report: Fields }> => {
+  const hasFields = Schema.is(schema)
+  return reports.filter((each): each is Reporter & { readonly report: Fields } => hasFields(each.report))
+}
+
+export const sumOfTraffic = (all: ReadonlyArray<Traffic>): Traffic => {
+  const sum = (field: keyof Traffic): number => roundRate(all.reduce((total, each) => total + each[field], 0))
+  return {
+    recordsWrittenPerSecond: sum("recordsWrittenPerSecond"),
+    bytesWrittenPerSecond: sum("bytesWrittenPerSecond"),
+    recordsReadPerSecond: sum("recordsReadPerSecond"),
+    bytesReadPerSecond: sum("bytesReadPerSecond")
+  }
+}

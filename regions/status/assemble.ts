@@ -1,5 +1,5 @@
 /**
- * Assembles the status of a cluster from the reports of its agents [pure].
+ * Assembles the overview of a cluster from the reports of its agents [pure].
  *
  * Agents may observe different things. A bucket is reported as down if at least half of the responding agents cannot
  * write to it. A failure that fewer agents observe is reported as a problem of those agents.
@@ -16,42 +16,34 @@ import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { NO_PLAINTEXT_PORT } from "#regions/topology/listeners.ts"
 import { type BucketMembers, activeBucketSets } from "#regions/bucket-members.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { truncate } from "#core/model/text/user-text.ts"
 import { databaseNameOf } from "#regions/topology/metadata.ts"
-import { type AgentReport, type Reporter } from "./agent-report.ts"
+import { type AgentReport, type Reporter, sumOfTraffic } from "./agent-report.ts"
 import {
   type AgentGroupStatus,
   type AgentStatus,
   type BucketStatus,
-  type ClusterStatus,
   type DatabaseStatus,
-  type GroupStatus,
+  type Overview,
   type RegionLoss,
   type RegionStatus,
   type RolesStatus,
   type SequencerStatus,
   type TopicCondition,
-  type TopicStatus,
   type Traffic,
   type WayStatus,
   isLive
-} from "#replication/status/cluster-status.ts"
+} from "./overview.ts"
 import { type StandingDatabase } from "./database-loss.ts"
 import { statusLimits } from "./limits.ts"
-import { byLag, type LogFacts, type TopicFacts } from "./log-facts.ts"
+import { type LogFacts, type TopicFacts } from "./log-facts.ts"
 import { rolesStatusOf } from "./missing-roles.ts"
-import { peerProofOf } from "#replication/status/sections/peer-proof/collect.ts"
 import { type PlacementFacts } from "./placement-facts.ts"
 import { moveStatusOf, placementsOf } from "./placement-status.ts"
 import { topicProblemsOf, topicStatesOf, withAffectedTopics } from "./topic-problems.ts"
-import { sumOfTraffic } from "./traffic.ts"
 import { problemsOf } from "./problems.ts"
 import { type Prospect, type Standing, prospectWithout, whyNoCommits } from "./region-loss.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { roundRate, sinceOf } from "./words.ts"
-import { type TransactionFacts } from "#replication/status/sections/transactions/collect.ts"
-import { transactionProblems, transactionsOf } from "./transaction-status.ts"
-import { limitsOf } from "#replication/status/sections/limits/collect.ts"
 
 /** One agent, and its response to the request for its report. */
 export interface AgentFacts {
@@ -71,7 +63,12 @@ export type AgentResponse =
   | { readonly kind: "report"; readonly report: AgentReport }
   | { readonly kind: "starting" | "unknown" }
   | { readonly kind: "silent"; readonly why: string; readonly forMs: number }
-  | { readonly kind: "gone"; readonly forMs: number }
+  | {
+      readonly kind: "gone"
+      readonly forMs: number
+      /** The agent stopped responding while it was a member, which a graceful shutdown does not cause. */
+      readonly hasFailed?: boolean
+    }
 
 export interface StatusFacts {
   /** The time on the machine that assembles the status. */
@@ -87,13 +84,15 @@ export interface StatusFacts {
   /** The sequencer according to the log. */
   readonly holder: { readonly name: string; readonly region: string } | undefined
   readonly log: LogFacts
-  readonly transactions: TransactionFacts
   readonly placement: PlacementFacts
-  /** The maximum number of topics, and of groups, to list. */
-  readonly shownMax: number
 }
 
-export const assemble = (given: StatusFacts): ClusterStatus => {
+export interface Assembled {
+  readonly overview: Overview
+  readonly stateOfTopic: (topic: TopicFacts) => TopicCondition
+}
+
+export const assembleOverview = (given: StatusFacts): Assembled => {
   const bucketSets = activeBucketSets(given.topology, given.log.members)
   const agents = given.agents.filter(({ agentGroup }) => agentGroup === undefined)
   const facts = { ...given, agents, topology: { ...given.topology, bucketSets } }
@@ -121,10 +120,9 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
     database,
     sequencer,
     agentGroups,
-    reports: allReports,
-    ofTransactions: transactionProblems(facts.transactions, nowMs)
+    reports: allReports
   })
-  return {
+  const overview: Overview = {
     cluster: topology.cluster,
     state: stateOf(now, problems.length),
     time: isoTime(nowMs),
@@ -134,24 +132,16 @@ export const assemble = (given: StatusFacts): ClusterStatus => {
     sequencer,
     database,
     roles,
-    peerProof: peerProofOf(membersOf(given), topology.security.clientsLogIn),
     traffic: sumOfTraffic(allReports.map(({ report }) => report)),
     connections: allReports.reduce((sum, { report }) => sum + report.connections, 0),
     regions,
     agentGroups,
     buckets,
     placements,
-    moves: { total: moves.length, shown: moves.slice(0, facts.shownMax).map(moveStatusOf) },
-    ways: waysOf(facts, reports),
-    topics: { total: facts.log.topics.length, shown: topicsOf(facts, allReports, topicStatesOf(ofTopics, stored)) },
-    groups: { total: facts.log.groups.length, shown: groupsOf(facts, reports) },
-    transactions: transactionsOf(facts.transactions, reports, nowMs),
-    limits: limitsOf(allReports, {
-      sequencer: sequencer.agent,
-      database: database.kind,
-      agentCount: membersOf(given).length
-    })
+    moves: { total: moves.length, shown: moves.slice(0, statusLimits.statusListedMax).map(moveStatusOf) },
+    ways: waysOf(facts, reports)
   }
+  return { overview, stateOfTopic: topicStatesOf(ofTopics, stored) }
 }
 
 export const reportsOf = (agents: ReadonlyArray<AgentFacts>): ReadonlyArray<Reporter> =>
@@ -173,7 +163,7 @@ const lossOf = (standing: Standing, { name, agents }: RegionStatus): RegionLoss 
   ...prospectWithout(standing, name)
 })
 
-const stateOf = ({ writes }: Prospect, problems: number): ClusterStatus["state"] =>
+const stateOf = ({ writes }: Prospect, problems: number): Overview["state"] =>
   writes.goOn ? (problems === 0 ? "healthy" : "degraded") : "unavailable"
 
 const sequencerOf = (
@@ -287,7 +277,7 @@ const agentGroupsOf = ({ agents, nowMs }: StatusFacts): ReadonlyArray<AgentGroup
         }))
       }
     })
-    .toSorted((left, right) => compare(left.name, right.name))
+    .toSorted(byName)
 
 const loadOf = (agents: ReadonlyArray<AgentFacts>): Traffic & { readonly connections: number } => {
   const reports = reportsOf(agents).map(({ report }) => report)
@@ -317,6 +307,9 @@ const agentOf = (
 
 const conditionOf = (response: AgentResponse): Pick<AgentStatus, "state" | "why"> => {
   if (response.kind === "silent") return { state: "silent", why: response.why }
+  if (response.kind === "gone" && response.hasFailed === true) {
+    return { state: "gone", why: "it stopped responding, and its membership expired" }
+  }
   if (response.kind !== "report") return { state: response.kind, why: null }
   const { isFenced, notReady } = response.report
   if (notReady.length === 0 && !isFenced) return { state: "ready", why: null }
@@ -382,7 +375,7 @@ const waysOf = ({ topology }: StatusFacts, reports: ReadonlyArray<Reporter>): Re
 
 const standingOf = (
   { topology }: StatusFacts,
-  known: Pick<ClusterStatus, "sequencer" | "database" | "buckets" | "regions">
+  known: Pick<Overview, "sequencer" | "database" | "buckets" | "regions">
 ): Standing => ({
   home: topology.home,
   secondary: topology.secondary,
@@ -412,57 +405,6 @@ const serverOf = (
   return { kind: "cockroachdb", goal: survival.goal, primaryRegions: primary.map(({ name }) => name) }
 }
 
-const NO_TRAFFIC: Traffic = {
-  recordsWrittenPerSecond: 0,
-  bytesWrittenPerSecond: 0,
-  recordsReadPerSecond: 0,
-  bytesReadPerSecond: 0
-}
-
-const topicsOf = (
-  { log, shownMax }: StatusFacts,
-  reports: ReadonlyArray<Reporter>,
-  stateOfTopic: (topic: TopicFacts) => TopicCondition
-): ReadonlyArray<TopicStatus> => {
-  const byName = Map.groupBy(
-    reports.flatMap(({ report }) => report.topics),
-    ({ name }) => name
-  )
-  const trafficOf = (name: string): Traffic => {
-    const seen = byName.get(name)
-    return seen === undefined ? NO_TRAFFIC : sumOfTraffic(seen)
-  }
-  const busyness = (topic: Traffic): number => topic.bytesWrittenPerSecond + topic.bytesReadPerSecond
-  const rank = ({ state }: TopicStatus): number => (state === "available" ? 1 : 0)
-  return log.topics
-    .map(({ unconfirmedMirror: _mirror, ...topic }) => ({
-      ...topic,
-      state: stateOfTopic(topic),
-      ...trafficOf(topic.name)
-    }))
-    .toSorted(
-      (left, right) => rank(left) - rank(right) || busyness(right) - busyness(left) || compare(left.name, right.name)
-    )
-    .slice(0, shownMax)
-}
-
-const groupsOf = ({ log, shownMax }: StatusFacts, reports: ReadonlyArray<Reporter>): ReadonlyArray<GroupStatus> => {
-  const coordinated = reports.find(({ report }) => report.groups !== undefined)?.report.groups
-  // An agent of an older version reports group names without truncating them, so truncate them here.
-  const known = new Map(coordinated?.map((group) => [truncate(group.name), group]))
-  return log.groups
-    .toSorted(byLag)
-    .slice(0, shownMax)
-    .map(({ name, lag, partitions }): GroupStatus => {
-      const { state = null, members = null } = known.get(name) ?? {}
-      return { name, state, members, lag: lag ?? null, ...(partitions === undefined ? {} : { partitions }) }
-    })
-}
-
 /** Compares by code units, so that the order is the same on every machine. */
-const compare = (left: string, right: string): number => (left < right ? -1 : left > right ? 1 : 0)
-
-const membersOf = ({ agents }: StatusFacts) =>
-  agents.flatMap(({ name, response }) =>
-    response.kind === "gone" ? [] : [{ name, report: response.kind === "report" ? response.report : undefined }]
-  )
+export const byName = ({ name: left }: { readonly name: string }, { name: right }: { readonly name: string }): number =>
+  left < right ? -1 : left > right ? 1 : 0

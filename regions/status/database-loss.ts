@@ -1,5 +1,5 @@
 /** Whether the metadata database would keep working without one region [pure]. */
-import { type DatabaseSurvivalStatus } from "#replication/status/cluster-status.ts"
+import { type DatabaseSurvivalStatus } from "./overview.ts"
 
 export interface StandingDatabase {
   readonly isAnswering: boolean

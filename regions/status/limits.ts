@@ -27,9 +27,16 @@ export const statusLimits = {
    * The maximum number of topics, and of groups, that the status lists. The status always includes the total counts.
    */
   statusListedMax: 500,
-  /** The maximum number of partitions whose lag the status lists: for one group, and for all groups together. */
+  /** The maximum number of partitions that the status lists: for one group or topic, and for all groups or all topics. */
   statusGroupPartitionsMax: 100,
   statusPartitionsMax: 1_000,
+  /** The maximum number of groups that the status lists for a topic, and of topics for a snapshot or an event. */
+  statusNamesMax: 5,
+  /** How many index pages one status may read to find the lag in time, and how long it waits for them. */
+  statusPageReadsMax: 20,
+  statusPageReadMs: 500,
+  /** The number of events of each kind that an agent keeps. */
+  statusEventsMax: 20,
   /** The maximum number of groups in the coordinator's report. */
   statusGroupsMax: 2_000,
   /** The maximum number of open transactions that the status lists, and that it reports as problems. */

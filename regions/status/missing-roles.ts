@@ -12,7 +12,7 @@
  */
 import { type Role, ROLES } from "#core/model/agent-profile.ts"
 import { isBucketsOnly, type NamedRegion } from "../topology/agent-regions.ts"
-import { type MissingRole, type RolesStatus } from "#replication/status/cluster-status.ts"
+import { type MissingRole, type RolesStatus } from "./overview.ts"
 
 export interface RoleFacts {
   /** `roles` is undefined for an agent of an older version. */

@@ -2,7 +2,7 @@
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type RegionRisk } from "#core/log/features/risks/segment-risks.ts"
 import { pinnedRegionOf, regionOfLocalSet } from "#core/model/topic-placement.ts"
-import { type MoveStatus } from "#replication/status/cluster-status.ts"
+import { type MoveStatus } from "./overview.ts"
 
 export interface PlacementFacts {
   readonly risks: ReadonlyArray<RegionRisk>

@@ -3,11 +3,10 @@ import { logLimits } from "#core/log/limits.ts"
 import { localSetOf, parsePlacement } from "#core/model/topic-placement.ts"
 import { isBucketsOnly } from "../topology/agent-regions.ts"
 import { countFailureDomains, type Topology, type TopologyBucketSet } from "../topology/topology.ts"
-import { type Reporter } from "./agent-report.ts"
-import { type MoveStatus, type PlacementStatus, type RegionLoss } from "#replication/status/cluster-status.ts"
+import { type Reporter, sumOfTraffic } from "./agent-report.ts"
+import { type MoveStatus, type PlacementStatus, type RegionLoss } from "./overview.ts"
 import { type TopicFacts } from "./log-facts.ts"
 import { type PlacementFacts } from "./placement-facts.ts"
-import { sumOfTraffic } from "./traffic.ts"
 
 export interface PlacedCluster extends PlacementFacts {
   readonly topology: Pick<Topology, "regions" | "buckets">

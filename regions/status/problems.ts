@@ -4,24 +4,22 @@
 import { type Reporter } from "./agent-report.ts"
 import {
   type AgentGroupStatus,
-  type ClusterStatus,
+  type Overview,
   type RegionStatus,
   type RolesStatus,
   type StatusProblem,
   isLive
-} from "#replication/status/cluster-status.ts"
+} from "./overview.ts"
 import { type Prospect } from "./region-loss.ts"
 import { settingProblems } from "./setting-problems.ts"
 import { topologyProblems } from "./topology-problems.ts"
-import { agentGroupProblems } from "./agent-group-problems.ts"
 
-interface Known extends Pick<ClusterStatus, "regions" | "buckets" | "database" | "sequencer"> {
+interface Known extends Pick<Overview, "regions" | "buckets" | "database" | "sequencer"> {
   readonly roles: RolesStatus
   readonly agentGroups: ReadonlyArray<AgentGroupStatus>
   readonly now: Prospect
   readonly reports: ReadonlyArray<Reporter>
   readonly ofTopics: ReadonlyArray<StatusProblem>
-  readonly ofTransactions: ReadonlyArray<StatusProblem>
 }
 
 export const problemsOf = (known: Known): ReadonlyArray<StatusProblem> => {
@@ -44,13 +42,24 @@ export const problemsOf = (known: Known): ReadonlyArray<StatusProblem> => {
     ...known.agentGroups.flatMap(({ agents }) =>
       agentProblems({ agents: agents.filter(({ region }) => !lostNames.has(region)) })
     ),
-    ...agentGroupProblems(known.agentGroups, known.regions),
-    ...known.ofTransactions,
+    ...agentGroupProblems(known),
     ...topologyProblems(known.reports),
     ...settingProblems(known.reports),
     ...copyProblems(known),
     ...noteProblems(known)
   ]
+}
+
+/** Adds the problems of the sections, which are more severe than missing copies and notes. */
+export const withProblems = (overview: Overview, added: ReadonlyArray<StatusProblem>): Overview => {
+  if (added.length === 0) return overview
+  const { state, problems } = overview
+  const index = problems.findLastIndex(({ kind }) => kind !== "copies" && kind !== "note") + 1
+  return {
+    ...overview,
+    state: state === "healthy" ? "degraded" : state,
+    problems: problems.toSpliced(index, 0, ...added)
+  }
 }
 
 const problem = (
@@ -158,6 +167,21 @@ const agentProblems = ({ agents }: Pick<RegionStatus, "agents">): ReadonlyArray<
   agents.flatMap(({ name, state, why, since }) =>
     state in TEXTS ? [problem("agent", name, TEXTS[state as keyof typeof TEXTS], { why, since })] : []
   )
+
+/** An agent group that has no agents left is not a problem, because that is how an agent group is removed. */
+const agentGroupProblems = ({ agentGroups, regions }: Known): ReadonlyArray<StatusProblem> => {
+  const note = (text: string, why: string): StatusProblem => problem("note", "", text, { why })
+  const isAlone = agentGroups.length > 0 && !regions.some(({ agents }) => agents.some(isLive))
+  const mixed = agentGroups.filter(
+    ({ isReadOnly, agents }) => !isReadOnly && agents.some((agent) => agent.isReadOnly && agent.state !== "gone")
+  )
+  return [
+    ...(isAlone ? [note("only agent groups are running", "writes and consumer groups need a production agent")] : []),
+    ...mixed.map(({ name }) =>
+      note(`only some agents of agent group ${name} are read-only`, "start all of them with --read-only, or none")
+    )
+  ]
+}
 
 const copyProblems = ({ buckets, reports }: Known): ReadonlyArray<StatusProblem> =>
   buckets.flatMap(({ name, isInAckPath, missingCopies, oldestMissingCopy: since, isFilling, membership }) => {

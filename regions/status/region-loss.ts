@@ -5,7 +5,7 @@
  * belong to. The prediction assumes the worst case, in which all buckets lack the same segments.
  */
 import { countFailureDomains, type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { type RegionLoss } from "#replication/status/cluster-status.ts"
+import { type RegionLoss } from "./overview.ts"
 import { type DatabaseLoss, databaseLossWithout, type StandingDatabase } from "./database-loss.ts"
 
 /** The state of the cluster, as far as its agents know it. */

@@ -8,7 +8,7 @@
 import { hash } from "node:crypto"
 import { type Settings, settingsTable } from "#core/config/settings.ts"
 import { type Reporter } from "./agent-report.ts"
-import { type StatusProblem } from "#replication/status/cluster-status.ts"
+import { type StatusProblem } from "./overview.ts"
 
 const SHARED = settingsTable.filter(({ isShared }) => isShared)
 const DIGEST_CHARACTERS = 8

@@ -13,7 +13,7 @@ import {
   type RegionLoss,
   type StatusProblem,
   type TopicCondition
-} from "#replication/status/cluster-status.ts"
+} from "./overview.ts"
 import { statusLimits } from "./limits.ts"
 import { type TopicFacts } from "./log-facts.ts"
 import { type PlacedCluster } from "./placement-status.ts"

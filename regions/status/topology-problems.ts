@@ -8,7 +8,7 @@
  * age. Without ages, each agent is compared with the majority.
  */
 import { type AgentReport, type Reporter } from "./agent-report.ts"
-import { type StatusProblem } from "#replication/status/cluster-status.ts"
+import { type StatusProblem } from "./overview.ts"
 import { statusLimits } from "./limits.ts"
 
 type Known = NonNullable<AgentReport["topology"]>

@@ -71,7 +71,6 @@ interface Running {
 }
 
 const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
-const STOPPED = { ...NOT_RUNNING, isStopped: true }
 
 const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: PlacementCheck) {
   const services: MirrorServices = {
@@ -109,14 +108,15 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
       yield* logEvent("mirror.login_unavailable", { mirror: document.name, why })
     }
     running.loginProblem = why
-    if (running.fiber === undefined && why !== undefined) running.report = () => STOPPED
+    const stopped = () => stoppedReport(services, document.name)
+    if (running.fiber === undefined && why !== undefined) running.report = stopped
     if (login._tag === "Failure") return
     const key = clientKeyOf(document, login.success, sourceClusterIdOf(services.log.state, document.name))
     if (running.key === key) return
     yield* stop(running)
     running.key = key
     running.fiber = yield* Effect.forkScoped(
-      Effect.forever(run(running, (purpose) => open(document, login.success, purpose)))
+      Effect.forever(run(running, stopped, (purpose) => open(document, login.success, purpose)))
     )
   })
   const check = Effect.gen(function* () {
@@ -137,18 +137,17 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     services,
     open: (document, purpose, brokerCheck) =>
       Effect.flatMap(resolveCredentials(document, secrets), (login) => open(document, login, purpose, brokerCheck)),
-    reports: () => reportsOf(all, forwarding.reports()).map((report) => withoutHarmlessStop(services, report))
+    reports: () => reportsOf(all, forwarding.reports())
   })
 })
 
 /** An agent that copies none of the mirror's topics blocks nothing if it cannot run the mirror. */
-const withoutHarmlessStop = ({ log, directory }: MirrorServices, report: MirrorReport): MirrorReport => {
-  if (report.isStopped !== true) return report
-  const isCopier = topicsOfMirror(log.state, report.mirror).some((topic) =>
+const stoppedReport = ({ log, directory }: MirrorServices, mirror: string): Omit<MirrorReport, "mirror"> => ({
+  ...NOT_RUNNING,
+  isStopped: topicsOfMirror(log.state, mirror).some((topic) =>
     copiersOf(topic, directory.members()).some(({ session }) => session === directory.self.session)
   )
-  return { ...report, isStopped: isCopier }
-}
+})
 
 /** An agent of an agent group runs no mirrors, but it forwards writes. */
 const reportsOf = (
@@ -168,6 +167,7 @@ const reportsOf = (
  */
 const run = (
   running: Running,
+  stopped: Running["report"],
   open: (purpose?: string) => Effect.Effect<OpenMirror, never, Scope.Scope>
 ): Effect.Effect<unknown> =>
   Effect.gen(function* () {
@@ -180,7 +180,7 @@ const run = (
     Effect.scoped,
     Effect.catchDefect((defect) => {
       const why = String(defect)
-      running.report = () => ({ ...STOPPED, problem: `the mirror has failed and will restart: ${why}` })
+      running.report = () => ({ ...stopped(), problem: `the mirror has failed and will restart: ${why}` })
       return Effect.andThen(logEvent("mirror.internal_error", { why }), Effect.sleep(mirrorLimits.mirrorRetryMsMax))
     })
   )

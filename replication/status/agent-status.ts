@@ -3,11 +3,8 @@ import { Context, Effect, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
-import { movesOf } from "../move/move-progress.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type AgentReport } from "#regions/status/agent-report.ts"
-import { type ClusterStatus } from "#replication/status/cluster-status.ts"
-import { makeStatusBoard } from "#replication/status/status-board.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
 import { type PeerRollout } from "#regions/topology/peer-rollout.ts"
 import { type RestartTurns } from "#regions/topology/restart-turns.ts"
@@ -15,9 +12,12 @@ import { type BucketSets } from "#regions/topology/topology.ts"
 import { type TopologyWatch } from "#regions/topology/watch.ts"
 import { type KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { type Ownership } from "#replication/buckets/ownership.ts"
-import { makeMirrorFacts } from "#replication/mirror/plan/status-plans.ts"
 import { BackgroundScrubStatus } from "#replication/scrub/background-scrub.ts"
 import { MoveStatus } from "#replication/tiering/tiering.ts"
+import { IndexPages } from "#core/fetch/index-pages.ts"
+import { type ClusterStatus, SECTIONS } from "./cluster-status.ts"
+import { type Collector } from "./collector.ts"
+import { makeStatusBoard } from "./status-board.ts"
 import { makeOwnReport } from "./own-report.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { watchInlineOnly } from "./inline-only.ts"
@@ -31,6 +31,8 @@ export class AgentStatus extends Context.Service<
     readonly report: () => AgentReport
     /** Requests the reports of all agents, and combines them. */
     readonly cluster: Effect.Effect<ClusterStatus>
+    /** The same status for the HTTP port, whose callers may be allowed to see more. */
+    readonly clusterOverHttp: Effect.Effect<ClusterStatus>
   }
 >()("meridian/replication/status/AgentStatus") {}
 
@@ -89,8 +91,10 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         ...[changes.watch.refusedWhy()].filter((why) => why !== undefined).map(refusedText),
         ...notes()
       ]
+      const collectors = yield* startCollectors
       const report = yield* makeOwnReport({
         ...process,
+        collectors,
         file,
         clientPort,
         buckets,
@@ -105,15 +109,27 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
         })
       })
       yield* watchRoles(file.topology.regions)
-      const cluster = yield* makeStatusBoard({
-        topology: file.topology,
-        ownReport: report,
-        moves: () => movesOf(state),
-        mirrors: makeMirrorFacts(yield* CommitLog)
-      })
-      return { notReady, degraded, logStopped: readiness.logStopped, report, cluster }
+      const { topology } = file
+      const whole = yield* makeStatusBoard({ topology, ownReport: report, collectors })
+      // Where ACLs are enforced, a caller may lack the permission DescribeConfigs. Only the HTTP token grants everything.
+      const cluster = topology.settings.aclMode === "enforce" ? Effect.map(whole, withoutConfigs(collectors)) : whole
+      const clusterOverHttp = topology.security.httpToken === undefined ? cluster : whole
+      return { notReady, degraded, logStopped: readiness.logStopped, report, cluster, clusterOverHttp }
     })
-  )
+  ).pipe(Layer.provide(IndexPages.layer))
+
+type SectionServices = Effect.Services<Extract<(typeof SECTIONS)[number], { readonly start: unknown }>["start"]>
+
+/** The sections of the overview have nothing to collect. */
+const startCollectors = Effect.forEach(
+  SECTIONS.filter((section) => "start" in section),
+  ({ start }): Effect.Effect<Collector<object>, never, SectionServices> => start
+)
+
+const withoutConfigs =
+  (collectors: ReadonlyArray<Collector<object>>) =>
+  (status: ClusterStatus): ClusterStatus =>
+    Object.assign({}, status, ...collectors.map((collector) => collector.withoutConfigs?.(status)))
 
 const FENCED = "the agent is fenced: it cannot work while other agents can, so its clients are redirected to them"
 

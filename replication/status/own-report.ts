@@ -20,20 +20,20 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { type OwnedBucket } from "#replication/buckets/ownership.ts"
 import { type TopologyWatch } from "#regions/topology/watch.ts"
 import { type AgentReport } from "#regions/status/agent-report.ts"
-import { type Traffic } from "#replication/status/cluster-status.ts"
+import { type Traffic } from "#regions/status/overview.ts"
 import { statusLimits } from "#regions/status/limits.ts"
-import { type Counts, RateWindow } from "#replication/status/rate-window.ts"
+import { type Counts, RateWindow } from "./rate-window.ts"
 import { sharedSettings } from "#regions/status/setting-problems.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
-import { Metrics } from "#core/telemetry/metrics.ts"
-import { LimitUsage } from "#core/telemetry/limit-usage.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { type Collector } from "./collector.ts"
 import { watchLostRecords } from "./lost-records.ts"
 
 export interface OwnReportParts {
   readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
   readonly watch: Pick<TopologyWatch, "isWaiting" | "refusedWhy">
+  readonly collectors: ReadonlyArray<Collector<object>>
   readonly version: string
   readonly uptimeMs: () => number
   /** See `AgentReport`. */
@@ -49,7 +49,6 @@ type Needs =
   | WriteCheck
   | Agent
   | MetadataStore
-  | Metrics
   | Mirrors
   | GroupCoordinator
   | CommitLog
@@ -59,7 +58,7 @@ type Needs =
   | RepairStatus
   | BackgroundScrubStatus
 
-/** Samples the traffic counters until the scope closes. */
+/** Samples the traffic counters and the sections until the scope closes. */
 export const makeOwnReport = Effect.fnUntraced(function* (
   parts: OwnReportParts
 ): Effect.fn.Return<() => AgentReport, never, Needs | Scope.Scope> {
@@ -75,16 +74,8 @@ export const makeOwnReport = Effect.fnUntraced(function* (
   const nowMs = (): number => monotonicMsOf(clock)
   const topicRates = new RateWindow(statusLimits.statusSamplesMax)
   const bucketRates = new RateWindow(statusLimits.statusSamplesMax)
-  const transactionRates = new RateWindow(statusLimits.statusSamplesMax)
-  const { counters, observe } = yield* Metrics
-  const usages = yield* LimitUsage
-  const { isActing } = yield* SequencerView
-  yield* observe("limitUsage", () =>
-    Object.entries(usages.ratios()).map(([limit, value]) => ({ value, attributes: { limit } }))
-  )
   const sample = Effect.sync(() => {
-    usages.sample(isActing())
-    transactionRates.add(nowMs(), new Map([["ended", [counters.transactionsCommitted, counters.transactionsAborted]]]))
+    for (const collector of parts.collectors) collector.sample?.(nowMs())
     topicRates.add(nowMs(), topicCounts(agent.traffic))
     bucketRates.add(nowMs(), bucketCounts(parts.buckets))
   })
@@ -97,8 +88,9 @@ export const makeOwnReport = Effect.fnUntraced(function* (
   return () => {
     const topics = [...topicRates.rates()].map(([name, rates]) => ({ name, ...trafficOf(rates) }))
     const groups = coordinator.groups()
-    const [committedPerSecond = 0, abortedPerSecond = 0] = transactionRates.rates().get("ended") ?? []
+    const ofSections: object = Object.assign({}, ...parts.collectors.map(({ report }) => report?.()))
     return {
+      ...ofSections,
       version: parts.version,
       clientPort: parts.clientPort,
       upForMs: Math.round(parts.uptimeMs()),
@@ -115,8 +107,6 @@ export const makeOwnReport = Effect.fnUntraced(function* (
       missingListeners: missingListenersOf(directory, pinnedRegions()),
       database: parts.database(),
       sequencer: sequencer(),
-      transactions: { committedPerSecond, abortedPerSecond, timeouts: counters.transactionsTimedOut },
-      limits: usages.ratios(),
       topology: topology(clock.currentTimeMillisUnsafe()),
       ...(groups === undefined ? {} : { groups: groupReports(groups) }),
       ...mirrorReports(mirrors)

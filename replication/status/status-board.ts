@@ -7,43 +7,47 @@
  */
 import { Clock, Effect, Fiber, FiberSet, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
-import { inSlices } from "#core/log/tail/in-slices.ts"
-import { agentGroupOf, profileOf } from "#core/model/agent-profile.ts"
-import { requestReport } from "#core/peer/peer-report.ts"
-import { PeerLinks } from "#core/peer/peer-links.ts"
-import { type AgentRecord } from "#core/ports/metadata-store.ts"
-import { PeerDirectory } from "#core/ports/peer-directory.ts"
-import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { risksByRegion } from "#core/log/features/risks/segment-risks.ts"
 import { findTopicsAtRisk } from "#core/log/features/risks/sole-copies.ts"
+import { inSlices } from "#core/log/tail/in-slices.ts"
+import { agentGroupOf, profileOf } from "#core/model/agent-profile.ts"
+import { PeerLinks } from "#core/peer/peer-links.ts"
+import { requestReport } from "#core/peer/peer-report.ts"
+import { type AgentRecord } from "#core/ports/metadata-store.ts"
+import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { findUnmoved, type PlacementFacts } from "#regions/status/placement-facts.ts"
-import { type Topology } from "#regions/topology/topology.ts"
-import { type AgentReport, decodeReport, type Reporter } from "#regions/status/agent-report.ts"
-import { type AgentResponse, type AgentFacts, assemble, reportsOf } from "#regions/status/assemble.ts"
-import { type ClusterStatus } from "./cluster-status.ts"
-import { GoneAgents } from "./gone-agents.ts"
+import { monotonicMs } from "#core/runtime/monotonic.ts"
+import { type AgentReport, decodeReport } from "#regions/status/agent-report.ts"
+import {
+  type AgentFacts,
+  type AgentResponse,
+  assembleOverview,
+  byName,
+  reportsOf,
+  type StatusFacts
+} from "#regions/status/assemble.ts"
 import { statusLimits } from "#regions/status/limits.ts"
 import { logFacts } from "#regions/status/log-facts.ts"
-import { type MirrorPlan } from "../mirror/plan/plan-document.ts"
-import { transactionFacts } from "./sections/transactions/collect.ts"
-
-export interface MirrorFacts {
-  readonly plans: ReadonlyArray<MirrorPlan>
-  readonly blocked: PlacementFacts["blockedForwarding"]
-}
+import { findUnmoved } from "#regions/status/placement-facts.ts"
+import { withProblems } from "#regions/status/problems.ts"
+import { type Topology } from "#regions/topology/topology.ts"
+import { makeMirrorFacts } from "../mirror/plan/status-plans.ts"
+import { movesOf } from "../move/move-progress.ts"
+import { type ClusterStatus } from "./cluster-status.ts"
+import { type Collector, type StatusSource } from "./collector.ts"
+import { GoneAgents } from "./gone-agents.ts"
 
 export interface StatusBoardOptions {
   readonly topology: Topology
   readonly ownReport: () => AgentReport
-  readonly moves: () => PlacementFacts["moves"]
-  readonly mirrors: (reports: ReadonlyArray<Reporter>) => MirrorFacts
+  readonly collectors: ReadonlyArray<Collector<object>>
 }
 
 interface Board extends StatusBoardOptions {
   readonly log: CommitLog["Service"]
   readonly directory: PeerDirectory["Service"]
   readonly links: PeerLinks["Service"]
+  readonly mirrors: ReturnType<typeof makeMirrorFacts>
   readonly gone: GoneAgents
   /** The time since which an agent has not responded, by session. */
   readonly silentSinceMs: Map<string, number>
@@ -63,6 +67,7 @@ export const makeStatusBoard = Effect.fnUntraced(function* (
     log: yield* CommitLog,
     directory: yield* PeerDirectory,
     links: yield* PeerLinks,
+    mirrors: makeMirrorFacts(yield* CommitLog),
     gone: new GoneAgents({ keptMs: statusLimits.statusGoneMs, countMax: statusLimits.statusGoneMax }),
     silentSinceMs: new Map(),
     dead: new Set()
@@ -116,25 +121,50 @@ const collectStatus = Effect.fnUntraced(function* (board: Board) {
   const report = board.ownReport()
   const agents = [factsOf(self)({ kind: "report", report }), ...there, ...unasked, ...left].toSorted(byName)
   const mirrors = board.mirrors(reportsOf(agents))
-  const status = assemble({
+  const gathered: StatusFacts = {
     nowMs: yield* Clock.currentTimeMillis,
     topology,
     self: { name: self.name, report },
     agents,
     holder: log.state.holder,
     log: facts,
-    transactions: transactionFacts(log.state, log.databaseMs()),
     placement: {
       risks: risksByRegion(log.state, log.nowMs()),
       findTopicsAtRisk: (region) => findTopicsAtRisk(log.state, region).map(({ name }) => name),
-      moves: board.moves(),
+      moves: movesOf(log.state),
       unmoved: findUnmoved(log.state),
       leasedRegions: directory.pinnedOnly().map(({ region }) => region),
       blockedForwarding: mirrors.blocked
-    },
-    shownMax: statusLimits.statusListedMax
+    }
+  }
+  return yield* assembleStatus(gathered, { log, mirrorPlans: mirrors.plans }, board.collectors)
+})
+
+/** Assembles the overview, and adds the fields and problems of the sections. */
+export const assembleStatus = Effect.fnUntraced(function* (
+  facts: StatusFacts,
+  parts: Pick<StatusSource, "log" | "mirrorPlans">,
+  collectors: ReadonlyArray<Collector<object>>
+): Effect.fn.Return<ClusterStatus> {
+  const { nowMs, topology, agents } = facts
+  const source: StatusSource = {
+    ...assembleOverview(facts),
+    ...parts,
+    nowMs,
+    topology,
+    topics: facts.log.topics,
+    members: agents.flatMap(({ name, response }) => (response.kind === "gone" ? [] : name)),
+    reports: reportsOf(agents)
+  }
+  const sections = yield* Effect.forEach(collectors, ({ collect }) => {
+    const collected = collect(source)
+    return Effect.isEffect(collected) ? collected : Effect.succeed(collected)
   })
-  return { ...status, mirrors: mirrors.plans }
+  const overview = withProblems(
+    source.overview,
+    sections.flatMap(({ problems = [] }) => problems)
+  )
+  return Object.assign({}, overview, ...sections, { problems: overview.problems })
 })
 
 const AT_ONCE = { concurrency: "unbounded" } as const
@@ -155,7 +185,8 @@ const queryGoneAgents = Effect.fnUntraced(function* (board: Board) {
       dead.add(agent.session)
       // Prefer the time at which the agent stopped responding, because its membership expired a little later.
       const sinceMs = board.silentSinceMs.get(agent.session) ?? goneAtMs
-      return factsOf(agent)({ kind: "gone", forMs: (yield* monotonicMs) - Math.min(sinceMs, goneAtMs) })
+      const forMs = (yield* monotonicMs) - Math.min(sinceMs, goneAtMs)
+      return factsOf(agent)({ kind: "gone", forMs, hasFailed: sinceMs < goneAtMs })
     }),
     AT_ONCE
   )
@@ -173,9 +204,6 @@ const factsOf =
     agentGroup: agentGroupOf({ session }),
     response
   })
-
-const byName = (left: AgentFacts, right: AgentFacts): number =>
-  left.name < right.name ? -1 : left.name > right.name ? 1 : 0
 
 const queryAgent = Effect.fnUntraced(function* (
   { links, silentSinceMs }: Board,

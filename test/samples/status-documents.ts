@@ -1,5 +1,6 @@
-/** Status documents of a playground with three regions, for the tests of the status page. */
-import { type AgentStatus, type BucketStatus, type ClusterStatus } from "#replication/status/cluster-status.ts"
+/** Status documents of a playground with three regions, for the tests of the status page. By default, they have only the fields of an older agent. */
+import { type AgentStatus, type BucketStatus } from "#regions/status/overview.ts"
+import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { type MirrorPlan, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import { commandOf } from "#replication/mirror/plan/plan-words.ts"
 
@@ -91,7 +92,10 @@ export const DRAINED = problem("region", "is drained")
 
 export const outageStatus = (): ClusterStatus =>
   sampleStatus(
-    { agent: { state: "gone", since: SINCE }, bucket: { isInAckPath: false, since: SINCE, missingCopies: 80 } },
+    {
+      agent: { state: "gone", since: SINCE, connections: null },
+      bucket: { isInAckPath: false, since: SINCE, missingCopies: 80 }
+    },
     {
       problems: [problem("region", "has no live agent"), BUCKET_DOWN, problem("copies", "is missing 80 copies")],
       ifRegionLost: REGIONS.map((region) => lossOf(region, region === WEST, region === WEST))
@@ -101,15 +105,47 @@ export const outageStatus = (): ClusterStatus =>
 export const drainStatus = (bucket: Partial<BucketStatus> = {}): ClusterStatus =>
   sampleStatus({ isDrained: true, agent: { state: "fenced" }, bucket }, { problems: [DRAINED] })
 
-export const sampleTopics = (count: number): ClusterStatus["topics"] => ({
+export const sampleTopics = (count: number, consumer = "billing"): ClusterStatus["topics"] => ({
   total: count,
   shown: Array.from({ length: count }, (_, index) => ({
     name: `topic-${index + 1}`,
-    partitions: 3,
+    partitions: 2,
     records: 900,
+    placement: index % 3 === 2 ? "local:eu-west-1" : "quorum",
+    state: "available",
+    sizeBytes: 3 * 2 ** 30,
+    retention: { ms: 604_800_000, bytesPerPartition: -1, isCompacted: index % 3 === 1, followsSource: false },
+    largestPartitions: [2, 1].map((size) => ({
+      partition: 2 - size,
+      startOffset: 0,
+      endOffset: 300 * size,
+      sizeBytes: size * 2 ** 30
+    })),
+    consumers: { total: 1, shown: [{ group: consumer, lag: 1_500 }] },
     ...traffic(25)
   }))
 })
+
+const LATENCY = { requestsPerSecond: 40, p50Ms: 76, p99Ms: 215 }
+
+/** The sections that older agents omit. */
+export const NEWER_SECTIONS: Partial<ClusterStatus> = {
+  produceLatency: { ...LATENCY, agentsUnknown: 0, regions: REGIONS.map((region) => ({ region, ...LATENCY })) },
+  events: {
+    since: SINCE,
+    shown: [{ time: SINCE, kind: "agent", level: "warning", text: "agent us-west-2-2 left the cluster" }]
+  },
+  snapshots: [
+    {
+      name: "month-end",
+      takenAt: SINCE,
+      expiresAt: "2026-01-02T12:00:00.000Z",
+      topics: { total: 1, shown: ["topic-1"] },
+      partitions: 2
+    }
+  ],
+  format: { level: 5, levelMax: 6 }
+}
 
 export const sampleTransactions = (openIds: ReadonlyArray<string>): NonNullable<ClusterStatus["transactions"]> => ({
   isEnabled: true,

@@ -2,7 +2,8 @@
  * Formats the output of `meridian mirror plan` [pure]. Clients and steps are listed once with all of their topics, so the
  * output stays short for thousands of topics.
  */
-import { type MirrorPlan, type Shortened, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
+import { type Shortened } from "#regions/status/overview.ts"
+import { type MirrorPlan, type Step, type TopicPlan } from "#replication/mirror/plan/plan-document.ts"
 import {
   blockersHeading,
   CLIENT_COLUMNS,

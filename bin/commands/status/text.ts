@@ -1,158 +1,111 @@
 /**
- * Formats the status of a cluster for a terminal [pure]: a table of regions, the current problems, and the effect of
- * losing one more region.
+ * Formats the status of a cluster for a terminal [pure]: its state, the views of the sections
+ * (replication/status/view.ts), the current problems, and the effect of losing one more region.
  */
-import { type AgentStatus, type ClusterStatus, isLive, type RegionStatus } from "#replication/status/cluster-status.ts"
+import { agoText } from "#core/model/text/formatting.ts"
+import { type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
 import {
-  moveTexts,
-  placementStateText,
-  topicCountText,
-  usesPlacements
-} from "#replication/status/sections/overview/placements.ts"
-import { agoText, bytesText, countText } from "#core/model/text/formatting.ts"
-import {
-  agentGroupText,
   lossTone,
-  isNear,
-  limitTexts,
-  peerProofTexts,
   problemText,
   quorumText,
   readsText,
-  roleNotices,
-  rolesText,
   sequencerText,
   survivalText,
-  transactionTexts,
   writesText
 } from "#regions/status/words.ts"
-import { printable, textTable } from "../shared/output.ts"
+import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
+import { type Block, blocksFor, type Cell, cellOf, type Content, facts } from "#replication/status/view.ts"
+import { type Lines, printable, textTable } from "../shared/output.ts"
 
-export type Paint = (colour: "good" | "warning" | "bad" | "faint", text: string) => string
+export type Paint = (tone: Cell["tone"], text: string) => string
 
-const PLAIN: Paint = (_colour, text) => text
+const PLAIN: Paint = (_tone, text) => text
 
-const CODES = { good: 32, warning: 33, bad: 31, faint: 2 } as const
+const CODES: Readonly<Record<string, number>> = { good: 32, warning: 33, bad: 31, quiet: 2 }
 
-export const inColour: Paint = (colour, text) => `\u001b[${CODES[colour]}m${text}\u001b[0m`
+export const inColour: Paint = (tone, text) => (tone && tone in CODES ? `\u001b[${CODES[tone]}m${text}\u001b[0m` : text)
 
-const COLOURS = { healthy: "good", degraded: "warning", unavailable: "bad" } as const
+const TONES = { healthy: "good", degraded: "warning", unavailable: "bad" } as const
 
 export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string => {
-  const { problems, ifRegionLost, time } = status
-  const out = problems.map((problem) => {
-    const before = problem.kind === "copies" ? ", the oldest for" : ", for"
-    const since = problem.since === null ? "" : `${before} ${agoText(problem.since, time)}`
-    const why = problem.why === null ? "" : paint("faint", `\n    ${printable(problem.why)}`)
-    return `  ${printable(problemText(problem))}${since}${why}`
-  })
-  const losses = ifRegionLost.map((loss) => {
-    const texts = [writesText(loss), readsText(loss), sequencerText(loss), quorumText(loss)]
-    const text = loss.isLost ? "is already down" : texts.filter((each) => each !== undefined).join("; ")
-    return [loss.region, paint(loss.isLost ? "faint" : lossTone(loss), text)]
-  })
-  return [
-    `cluster ${status.cluster}: ${paint(COLOURS[status.state], status.state)}`,
-    paint("faint", factsText(status)),
-    ...peerProofTexts(status.peerProof).map((text, index) => `${index === 0 ? "" : "  "}${printable(text)}`),
-    "",
-    ...textTable(COLUMNS, status.regions.map(rowOf(status))),
-    "",
-    ...placementLines(status),
-    ...agentGroupLines(status),
-    ...roleLines(status),
-    ...transactionLines(status),
-    ...limitLines(status, paint),
-    problems.length === 0 ? "no problems" : "problems:",
-    ...out,
-    "",
-    "if one more region fails:",
-    ...rows(losses).map((line) => `  ${line}`),
-    ""
-  ].join("\n")
-}
-
-const placementLines = (status: ClusterStatus): ReadonlyArray<string> => {
-  if (!usesPlacements(status)) return []
-  const cells = (status.placements ?? []).map((each) => [
-    each.placement,
-    topicCountText(each),
-    rateText(each.recordsWrittenPerSecond, each.bytesWrittenPerSecond),
-    rateText(each.recordsReadPerSecond, each.bytesReadPerSecond),
-    placementStateText(each)
-  ])
-  return [...textTable(["placement", "topics", "written", "read", "state"], cells), ...moveTexts(status), ""]
-}
-
-/** A cluster without agent groups gets no lines. */
-const agentGroupLines = ({ agentGroups = [] }: ClusterStatus): ReadonlyArray<string> => {
-  if (agentGroups.length === 0) return []
-  const cells = agentGroups.map((group) => [
-    agentGroupText(group),
-    agentsText(group.agents),
-    String(group.connections),
-    rateText(group.recordsWrittenPerSecond, group.bytesWrittenPerSecond),
-    rateText(group.recordsReadPerSecond, group.bytesReadPerSecond),
-    [...new Set(group.agents.filter(isLive).map(({ region }) => region))].join(", ") || "-"
-  ])
-  return [...textTable(["agent group", "agents", "clients", "written", "read", "regions"], cells), ""]
-}
-
-/** Counts the live agents of each region by their roles. A cluster that does not use roles gets no lines. */
-const roleLines = ({ roles, regions }: ClusterStatus): ReadonlyArray<string> => {
-  if (roles === undefined || roles.state === "unused") return []
-  const pools = regions.flatMap(({ name, agents }) => {
-    const counts = [...Map.groupBy(agents.filter(isLive), rolesText)].map(([text, { length }]) => `${length} ${text}`)
-    return counts.length === 0 ? [] : [[name, counts.join("; ")]]
-  })
-  return ["roles:", ...[...rows(pools), ...roleNotices(roles)].map((line) => `  ${line}`), ""]
-}
-
-/** A cluster that has no transactional ids and no blocked partitions gets no lines. */
-const transactionLines = ({ transactions, time }: ClusterStatus): ReadonlyArray<string> => {
-  if (transactions?.isEnabled && transactions.transactionalIds === 0 && transactions.stableOffsetLag === null) return []
-  const [first, ...rest] = transactionTexts(transactions, time).map((text) => printable(text))
-  return [`transactions: ${first}`, ...rest.map((text) => `  ${text}`), ""]
-}
-
-const limitLines = ({ limits }: ClusterStatus, paint: Paint): ReadonlyArray<string> => {
-  const [first = "", ...rest] = limitTexts(limits).map((text) => printable(text))
-  const nearest = isNear(limits?.nearest?.usage ?? 0) ? paint("warning", first) : first
-  return [`nearest limit: ${nearest}`, ...rest.map((text) => paint("faint", `  ${text}`)), ""]
-}
-
-const COLUMNS = ["region", "agents", "clients", "written", "read", "buckets", "missing copies"]
-
-const rowOf =
-  ({ buckets, sequencer }: ClusterStatus) =>
-  (region: RegionStatus): ReadonlyArray<string> => {
-    const own = buckets.filter((bucket) => bucket.region === region.name)
-    const out = own.filter(({ isInAckPath }) => !isInAckPath).length
-    const missing = own.reduce((sum, { missingCopies }) => sum + missingCopies, 0)
-    return [
-      `${region.name}${region.name === sequencer.region ? " *" : ""}`,
-      region.isBucketsOnly === true && !region.agents.some(isLive) ? "-" : agentsText(region.agents),
-      region.isBucketsOnly === true ? "-" : String(region.connections),
-      rateText(region.recordsWrittenPerSecond, region.bytesWrittenPerSecond),
-      rateText(region.recordsReadPerSecond, region.bytesReadPerSecond),
-      own.length === 0 ? "-" : out === 0 ? `${own.length} in use` : `${out} of ${own.length} not in use`,
-      missing === 0 ? "-" : countText(missing)
-    ]
+  const { cluster, state, problems, ifRegionLost, time } = status
+  const paragraphs: Array<Lines> = [
+    [`cluster ${cluster}: ${paint(TONES[state], state)}`, paint("quiet", factsText(status))]
+  ]
+  let followsNotes = false
+  for (const { view } of SECTIONS) {
+    const blocks = blocksFor("terminal", view(status)).filter(({ kind }) => kind !== "figure")
+    if (blocks.length === 0) continue
+    // Consecutive sections that have only a few lines of text share a paragraph.
+    const hasOnlyNotes = blocks.every(({ kind }) => kind === "note")
+    const before = hasOnlyNotes && followsNotes ? paragraphs.pop()! : []
+    paragraphs.push([...before, ...blocks.flatMap((block) => linesOf(block, paint))])
+    followsNotes = hasOnlyNotes
   }
-
-/**
- * Formats the number of live agents, and the expected number if it differs. An agent that has left the cluster is not
- * expected.
- */
-const agentsText = (agents: ReadonlyArray<AgentStatus>): string => {
-  const live = agents.filter(isLive).length
-  const expected = agents.filter(({ state }) => state !== "gone").length
-  if (live === 0) return "none"
-  return live === expected ? String(live) : `${live} of ${expected}`
+  paragraphs.push(
+    problems.length === 0
+      ? ["no problems"]
+      : ["problems:", ...problems.flatMap((each) => problemLines(each, time, paint))],
+    linesOf(
+      facts(
+        "if one more region fails",
+        ifRegionLost.map((loss) => [loss.region, lossCell(loss)])
+      ),
+      paint
+    )
+  )
+  return paragraphs.map((lines) => `${lines.join("\n")}\n`).join("\n")
 }
 
-const rateText = (records: number, bytes: number): string =>
-  records === 0 && bytes === 0 ? "-" : `${countText(records)}/s, ${bytesText(bytes)}/s`
+const linesOf = (block: Block, paint: Paint): Lines => {
+  const painted = (content: Content): string => paint(cellOf(content).tone, textOf(content))
+  switch (block.kind) {
+    case "note": {
+      const lines = block.lines.map(painted)
+      return block.label === undefined
+        ? lines
+        : lines.map((line, index) => (index === 0 ? `${block.label}: ${line}` : `  ${line}`))
+    }
+    case "facts": {
+      const width = Math.max(0, ...block.entries.map(([term]) => term.length))
+      const lines = block.entries.map(([term, value]) => `  ${printable(term).padEnd(width)}  ${painted(value)}`)
+      return block.label === undefined ? lines : [`${block.label}:`, ...lines]
+    }
+    case "table": {
+      const { shown, total } = block.rows
+      // The cells have no colours, because their codes would count as part of a column's width.
+      const lines = textTable(
+        block.columns.map(({ head }) => head),
+        shown.map(({ cells }) => cells().map(textOf))
+      )
+      return total > shown.length ? [...lines, `and ${total - shown.length} more`] : lines
+    }
+    case "progress":
+      return [printable(block.text)]
+    case "figure":
+      return []
+  }
+}
+
+const textOf = (content: Content): string => {
+  const { text, detail } = cellOf(content)
+  return printable(detail === undefined ? text : `${text}, ${detail}`)
+}
+
+const problemLines = (problem: StatusProblem, now: string, paint: Paint): Lines => {
+  const { kind, since, why } = problem
+  const duration = since === null ? "" : `, ${kind === "copies" ? "the oldest for" : "for"} ${agoText(since, now)}`
+  return [
+    `  ${printable(problemText(problem))}${duration}`,
+    ...(why === null ? [] : [paint("quiet", `    ${printable(why)}`)])
+  ]
+}
+
+const lossCell = (loss: RegionLoss): Cell => {
+  if (loss.isLost) return { text: "is already down", tone: "quiet" }
+  const texts = [writesText(loss), readsText(loss), sequencerText(loss), quorumText(loss)]
+  return { text: texts.filter((text) => text !== undefined).join("; "), tone: lossTone(loss) }
+}
 
 const factsText = ({ sequencer, database, time }: ClusterStatus): string => {
   const since = sequencer.since === null ? "" : ` (for ${agoText(sequencer.since, time)})`
@@ -162,10 +115,4 @@ const factsText = ({ sequencer, database, time }: ClusterStatus): string => {
     sequencer.agent === null ? "there is no sequencer" : `* ${printable(sequencer.agent)} is the sequencer${since}`
   const survival = database.survival ? `, ${survivalText(database.survival.goal)}` : ""
   return `${who}; database (${server}) ${latency}${survival}`
-}
-
-/** Formats two columns without a header. The second may contain colour codes, so it is not padded. */
-const rows = (cells: ReadonlyArray<ReadonlyArray<string>>): ReadonlyArray<string> => {
-  const width = Math.max(0, ...cells.map(([first]) => first!.length))
-  return cells.map(([first, text]) => `${first!.padEnd(width)}  ${text}`)
 }

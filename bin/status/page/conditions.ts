@@ -1,40 +1,13 @@
-/**
- * Decides how the page presents a problem, a region, an agent, a bucket or a topic [pure].
- *
- * Planned maintenance (a drain or an evacuation) has its own tone, so that it does not look like an outage. A state that is
- * not known never has the tone `good`.
- */
-import {
-  type AgentStatus,
-  type BucketStatus,
-  type ClusterStatus,
-  type RegionStatus,
-  type StatusProblem,
-  type TopicCondition,
-  type TopicStatus,
-  isLive,
-  isServing
-} from "#replication/status/cluster-status.ts"
+/** Decides how the page presents a problem or a region [pure]. A state that is not known never has the tone `good`. */
 import { agoText, plural } from "#core/model/text/formatting.ts"
+import { isLive, isServing, type Overview, type RegionStatus, type StatusProblem } from "#regions/status/overview.ts"
+import { isEvacuated, maintenanceOf } from "#regions/status/words.ts"
+import { type Cell } from "#replication/status/view.ts"
 
-/** Each tone is also a CSS class. */
-export type Tone = "good" | "planned" | "unknown" | "warning" | "bad"
-
-export interface Condition {
-  readonly tone: Tone
-  readonly text: string
-}
-
-export const isPlanned = ({ kind, name }: StatusProblem, { regions }: Pick<ClusterStatus, "regions">): boolean =>
+export const isPlanned = ({ kind, name }: StatusProblem, { regions }: Pick<Overview, "regions">): boolean =>
   kind === "region" && regions.some((region) => region.name === name && region.isDrained)
 
-/** An evacuation removes a region's buckets from the quorum, after which they may be switched off. */
-export const isEvacuated = ({ membership }: BucketStatus): boolean => membership === "leaving" || membership === "left"
-
-export const regionCondition = (
-  region: RegionStatus,
-  { buckets, time }: Pick<ClusterStatus, "buckets" | "time">
-): Condition => {
+export const regionCondition = (region: RegionStatus, { buckets, time }: Pick<Overview, "buckets" | "time">): Cell => {
   const live = region.agents.filter(isLive)
   const own = buckets.filter((bucket) => bucket.region === region.name)
   const down = own.filter((bucket) => !bucket.isInAckPath && !isEvacuated(bucket))
@@ -67,54 +40,3 @@ export const regionCondition = (
 /** Whether an agent is ready to serve the region's clients. */
 export const hasReadyAgent = ({ agents }: RegionStatus): boolean =>
   agents.some((agent) => agent.state === "ready" && isServing(agent))
-
-/** Names the maintenance of a drained region, given its buckets. */
-export const maintenanceOf = (buckets: ReadonlyArray<BucketStatus>): string => {
-  if (buckets.some(({ membership }) => membership === "leaving")) return "being evacuated"
-  return buckets.some(isEvacuated) ? "evacuated" : "drained"
-}
-
-const AGENT_CONDITIONS: Readonly<Record<AgentStatus["state"], Condition>> = {
-  ready: { tone: "good", text: "ready" },
-  "not-ready": { tone: "warning", text: "not ready" },
-  fenced: { tone: "warning", text: "fenced" },
-  starting: { tone: "warning", text: "starting" },
-  silent: { tone: "bad", text: "not responding" },
-  gone: { tone: "unknown", text: "left" },
-  unknown: { tone: "unknown", text: "unknown" }
-}
-
-export const agentCondition = (
-  { state, isSequencer }: AgentStatus,
-  { isDrained }: Pick<RegionStatus, "isDrained">
-): Condition => {
-  const { tone, text }: Condition =
-    isDrained && (state === "fenced" || state === "ready")
-      ? { tone: "planned", text: "drained" }
-      : AGENT_CONDITIONS[state]
-  return { tone, text: isSequencer ? `${text}, sequencer` : text }
-}
-
-export const bucketCondition = (bucket: BucketStatus): Condition => {
-  if (isEvacuated(bucket)) return { tone: "planned", text: maintenanceOf([bucket]) }
-  if (!bucket.isInAckPath) return { tone: "bad", text: "down" }
-  if (bucket.isFilling) return { tone: "warning", text: "being filled" }
-  return bucket.membership === "joining" ? { tone: "warning", text: "joining" } : { tone: "good", text: "in use" }
-}
-
-const TOPIC_TONES: Readonly<Record<TopicCondition, Tone>> = {
-  available: "good",
-  "records-lost": "bad",
-  unavailable: "bad",
-  "records-unreachable": "bad",
-  unknown: "unknown",
-  "partly-writable": "warning",
-  "at-risk": "warning",
-  "not-writable": "bad"
-}
-
-/** An agent of an older version reports no state. */
-export const topicCondition = ({ state = "unknown" }: TopicStatus): Condition => ({
-  tone: TOPIC_TONES[state],
-  text: state.replace("-", " ")
-})

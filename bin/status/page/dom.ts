@@ -1,72 +1,65 @@
 /**
- * Helpers that create and update elements. Text is always inserted as text, never as HTML, because users choose the
- * names of topics and groups.
+ * Updates the document to match a description of its elements. Text is always inserted as text, never as HTML, because
+ * users choose the names of topics and groups.
  *
- * An unchanged value is not written again, so that selections, animations and screen readers are not disturbed.
+ *     patch(list, names.map((name) => tag("li", { key: name }, name)))
+ *
+ * An element is kept for as long as it has the same key, or the same position if it has no key. An unchanged value is not
+ * written again, so that the focus, selections, animations and screen readers are not disturbed.
  */
-type Child = Node | string
-
-export const make = <Tag extends keyof HTMLElementTagNameMap>(
-  tag: Tag,
-  className = "",
-  ...children: ReadonlyArray<Child>
-): HTMLElementTagNameMap[Tag] => {
-  const element = document.createElement(tag)
-  if (className !== "") element.className = className
-  element.append(...children)
-  return element
+export interface Markup {
+  readonly name: string
+  /** A function is an event handler, such as `onclick`. An attribute without a value is omitted. */
+  readonly attributes: Readonly<Record<string, string | number | ((event: Event) => void) | null | undefined>>
+  readonly children: ReadonlyArray<Child>
 }
 
-export const draw = <Tag extends keyof SVGElementTagNameMap>(
-  tag: Tag,
-  attributes: Readonly<Record<string, string | number>> = {}
-): SVGElementTagNameMap[Tag] => {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag)
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value))
-  return element
-}
+/** `false` keeps the position of a child that is not shown. */
+export type Child = Markup | string | false
 
-export const byId = (id: string): HTMLElement => {
-  const element = document.getElementById(id)
-  if (element === null) throw new Error(`the page has no ${id}`)
-  return element
-}
+export const tag = (name: string, attributes: Markup["attributes"], ...children: ReadonlyArray<Child>): Markup => ({
+  name,
+  attributes,
+  children
+})
 
-export const setText = (element: Element, text: string): void => {
-  if (element.textContent !== text) element.textContent = text
-}
+export const byId = (id: string): HTMLElement => document.getElementById(id)!
 
-export const setClass = (element: Element, className: string): void => {
-  if (element.getAttribute("class") !== className) element.setAttribute("class", className)
-}
+const keys = new WeakMap<Node, string>()
+const attributeNames = new WeakMap<Node, ReadonlyArray<string>>()
 
-export const setTitle = (element: HTMLElement, text: string | null): void => {
-  if (element.title !== (text ?? "")) element.title = text ?? ""
-}
-
-/** Keeps one child element for each item, matched by key and in the order of the items. */
-export const keepList = <Item, Kept extends { readonly element: Element }>(
-  parent: Element,
-  known: Map<string, Kept>,
-  items: ReadonlyArray<Item>,
-  how: {
-    readonly keyOf: (item: Item) => string
-    readonly make: (item: Item) => Kept
-    readonly update: (kept: Kept, item: Item) => void
-  }
-): void => {
-  const keys = new Set(items.map(how.keyOf))
-  for (const [key, { element }] of known) {
-    if (keys.has(key)) continue
-    element.remove()
-    known.delete(key)
-  }
-  for (const [index, item] of items.entries()) {
-    const key = how.keyOf(item)
-    const kept = known.get(key) ?? how.make(item)
-    known.set(key, kept)
-    how.update(kept, item)
+/** Gives the parent exactly these children. */
+export const patch = (parent: Element, children: ReadonlyArray<Child>): void => {
+  const unused = new Map(Array.from(parent.childNodes, (node): [string | undefined, Node] => [keys.get(node), node]))
+  const nodes = children.flatMap((child, index) => {
+    if (child === false || child === "") return []
+    const key = typeof child === "string" ? String(index) : `${child.name} ${String(child.attributes["key"] ?? index)}`
+    const node = unused.get(key) ?? create(parent, child)
+    unused.delete(key)
+    keys.set(node, key)
+    if (typeof child !== "string") update(node as Element, child)
+    else if (node.textContent !== child) node.textContent = child
+    return node
+  })
+  for (const node of Array.from(parent.childNodes)) if (!nodes.includes(node)) node.remove()
+  for (const [index, node] of nodes.entries()) {
     // An element is moved only if necessary, because moving it removes its focus.
-    if (parent.children[index] !== kept.element) parent.insertBefore(kept.element, parent.children[index] ?? null)
+    if (parent.childNodes[index] !== node) parent.insertBefore(node, parent.childNodes[index] ?? null)
   }
+}
+
+const create = (parent: Element, child: Markup | string): Node =>
+  typeof child === "string"
+    ? document.createTextNode(child)
+    : document.createElementNS(child.name === "svg" ? "http://www.w3.org/2000/svg" : parent.namespaceURI, child.name)
+
+const update = (element: Element, { attributes, children }: Markup): void => {
+  for (const name of [...(attributeNames.get(element) ?? []), ...Object.keys(attributes)]) {
+    const value = name === "key" ? undefined : attributes[name]
+    if (typeof value === "function") Object.assign(element, { [name]: value })
+    else if (value === undefined || value === null) element.removeAttribute(name)
+    else if (element.getAttribute(name) !== String(value)) element.setAttribute(name, String(value))
+  }
+  attributeNames.set(element, Object.keys(attributes))
+  patch(element, children)
 }

@@ -1,7 +1,8 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
-import { type ClusterStatus, isLive, type RegionLoss, type StatusProblem } from "#replication/status/cluster-status.ts"
-import { problemText } from "#regions/status/words.ts"
-import { hasReadyAgent, isPlanned, maintenanceOf, type Tone } from "./conditions.ts"
+import { isLive, type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
+import { maintenanceOf, problemText } from "#regions/status/words.ts"
+import { type Tone } from "#replication/status/view.ts"
+import { hasReadyAgent, isPlanned } from "./conditions.ts"
 
 export interface Headline {
   readonly tone: Tone
@@ -11,7 +12,7 @@ export interface Headline {
   readonly lead: string
 }
 
-export const headlineOf = (status: ClusterStatus): Headline => {
+export const headlineOf = (status: Overview): Headline => {
   const { state, problems } = status
   if (state === "healthy") return incompleteHeadline(status) ?? healthyHeadline(status)
   // Maintenance must not hide a failure that happens at the same time.
@@ -35,7 +36,7 @@ const isOfTopics = ({ kind }: StatusProblem): boolean => ["placement", "records"
 
 /** The names of topics can be long, so they are in the lead. `cause` is a more severe problem, such as a failed region. */
 const topicsHeadline = (
-  status: ClusterStatus,
+  status: Overview,
   cause: string | undefined,
   problems: ReadonlyArray<StatusProblem>
 ): Headline => {
@@ -48,7 +49,7 @@ const topicsHeadline = (
  * Returns a headline if a region has no agent that is known to be ready. An agent that is starting or sends no report
  * is not listed as a problem, but it is not known to serve clients either.
  */
-const incompleteHeadline = ({ regions }: ClusterStatus): Headline | undefined => {
+const incompleteHeadline = ({ regions }: Overview): Headline | undefined => {
   const unconfirmed = regions
     .filter((region) => region.isBucketsOnly !== true && !region.isDrained && !hasReadyAgent(region))
     .map(({ name }) => name)
@@ -57,14 +58,14 @@ const incompleteHeadline = ({ regions }: ClusterStatus): Headline | undefined =>
   return { tone: "unknown", problem: "", title: "The status is incomplete.", lead }
 }
 
-const healthyHeadline = (status: ClusterStatus): Headline => {
+const healthyHeadline = (status: Overview): Headline => {
   const { regions } = status
   const areAllServing = regions.length > 1 && regions.every(({ isBucketsOnly }) => isBucketsOnly !== true)
   const title = areAllServing ? `All ${numberText(regions.length)} regions are serving.` : "The cluster is healthy."
   return { tone: "good", problem: "", title, lead: forecastOf(status) }
 }
 
-const problemSentence = (problem: StatusProblem, status: ClusterStatus): string => {
+const problemSentence = (problem: StatusProblem, status: Overview): string => {
   // A region that has lost only its serving agents is not down.
   const isUp = status.regions.some(({ name, agents }) => name === problem.name && agents.some(isLive))
   if (problem.kind === "region" && (isPlanned(problem, status) || !isUp)) {
@@ -76,7 +77,7 @@ const problemSentence = (problem: StatusProblem, status: ClusterStatus): string 
 }
 
 /** For a region that is already down, its entry in `ifRegionLost` describes the current state. */
-const readable = ({ ifRegionLost }: ClusterStatus): ReadonlyArray<string> =>
+const readable = ({ ifRegionLost }: Overview): ReadonlyArray<string> =>
   ifRegionLost.some(({ isLost, reads }) => isLost && reads.extent === "all")
     ? ["Every acknowledged record can still be read."]
     : []
@@ -88,7 +89,7 @@ const numberText = (count: number): string => NUMBERS[count] ?? String(count)
 const anyOf = (names: ReadonlyArray<string>): string =>
   names.length === 1 ? names[0]! : `${names.slice(0, -1).join(", ")} or ${names.at(-1)}`
 
-const forecastOf = ({ ifRegionLost }: ClusterStatus): string => {
+const forecastOf = ({ ifRegionLost }: Overview): string => {
   const remaining = ifRegionLost.filter(({ isLost }) => !isLost)
   const isOneDown = remaining.length < ifRegionLost.length
   const needed = remaining.filter((loss) => !isHarmless(loss)).map(({ region }) => region)

@@ -3,99 +3,106 @@
  *
  * A hidden tab does not poll. While the agent does not respond, the page keeps the last status and marks it as stale.
  */
-import { type ClusterStatus, isLive } from "#replication/status/cluster-status.ts"
-import { bytesText, countText, plural } from "#core/model/text/formatting.ts"
-import { survivalText } from "#regions/status/words.ts"
-import { drillCommandOf } from "./drill-command.ts"
-import { byId, make, setClass, setText } from "./dom.ts"
+import { type ClusterStatus, SECTIONS } from "#replication/status/cluster-status.ts"
+import { type Block, blocksFor } from "#replication/status/view.ts"
+import { Place, renderBlocks } from "./blocks.ts"
+import { byId, type Child, patch, tag } from "./dom.ts"
+import { renderFigure } from "./figures.ts"
 import { type Headline, headlineOf } from "./headline.ts"
-import { RegionMap } from "./map.ts"
-import { MirrorPanel } from "./mirrors.ts"
-import { LossPanel, ProblemPanel } from "./panels.ts"
-import { Spark } from "./spark.ts"
-import { Tables } from "./tables.ts"
+import { drawMap } from "./map.ts"
+import { drillCommandOf, type Preview, renderLoss, renderProblems } from "./panels.ts"
 
 const INTERVAL_MS = 1_000
 const TIMEOUT_MS = 5_000
 
-const figure = (name: string, className: string, isCharted: boolean) => {
-  const [value, unit, note] = [make("b"), make("span", "unit"), make("span", "note")]
-  const spark = isCharted ? new Spark() : undefined
-  const element = make("div", `figure ${className}`, make("dt", "", name), make("dd", "", value, unit, note))
-  if (spark !== undefined) element.append(spark.element)
-  byId("figures").append(element)
-  return { value, unit, note, spark }
+/** The last status that was received, and the view of each section. */
+let shown: { readonly status: ClusterStatus; readonly views: ReadonlyArray<ReadonlyArray<Block>> } | undefined
+let preview: Preview = {}
+
+/** Draws everything that the user can interact with. */
+const redraw = (): void => {
+  if (shown === undefined) return
+  const { status, views } = shown
+  patch(
+    byId("losses"),
+    status.ifRegionLost.map((loss) => renderLoss(loss, preview, changePreview))
+  )
+  patch(byId("sections"), views.map(renderPanel))
+  drawMap(status, preview.hovered ?? preview.pressed)
 }
 
-const written = figure("Written", "written", true)
-const read = figure("Read", "read", true)
-const clients = figure("Clients", "", false)
-const database = figure("Database", "", false)
-const map = new RegionMap(byId("stage"))
-const losses = new LossPanel((region) => map.without(region))
-const problems = new ProblemPanel()
-const tables = new Tables()
-const mirrors = new MirrorPanel()
+const changePreview = (changes: Preview): void => {
+  preview = { ...preview, ...changes }
+  redraw()
+}
+
+const places = SECTIONS.map(({ title }) => new Place(title, redraw))
+
+const renderPanel = (blocks: ReadonlyArray<Block>, index: number): Child => {
+  const { title, isWide } = SECTIONS[index]!
+  const contents = renderBlocks(blocks, places[index]!)
+  const total = blocksFor("page", blocks).find((block) => block.kind === "table")?.rows.total
+  const head = tag(
+    "div",
+    { class: "panel-head" },
+    tag("h2", {}, title),
+    tag("p", { class: "count" }, String(total ?? ""))
+  )
+  const id = title.toLowerCase().replaceAll(" ", "-")
+  return (
+    contents.length > 0 &&
+    tag("section", { id, class: isWide ? "panel wide" : "panel", "aria-label": title }, head, ...contents)
+  )
+}
+
+const setText = (id: string, text: string): void => patch(byId(id), [text])
 
 /** Prevents line breaks at the hyphens in region names. */
 const unbroken = (text: string): string => text.replaceAll("-", "-\u2060")
 
 const showHeadline = ({ tone, problem, title, lead }: Headline): void => {
-  setClass(byId("headline"), tone)
-  setText(byId("problem"), unbroken(problem))
-  setText(byId("title"), unbroken(title))
-  setText(byId("lead"), lead)
+  byId("headline").className = tone
+  setText("problem", unbroken(problem))
+  setText("title", unbroken(title))
+  setText("lead", lead)
   // Screen readers announce the headline when it changes, but not the figures.
-  setText(byId("announcement"), `${problem} ${title} ${lead}`)
+  setText("announcement", `${problem} ${title} ${lead}`)
   const cluster = byId("cluster").textContent
   document.title = `${tone === "good" || tone === "planned" ? "" : "⚠ "}${cluster ? `${cluster} – ` : ""}Meridian`
 }
 
 const show = (status: ClusterStatus): void => {
-  setText(byId("cluster"), status.cluster)
+  shown = { status, views: SECTIONS.map(({ view }) => view(status)) }
+  document.documentElement.className = "current"
+  setText("cluster", status.cluster)
   showHeadline(headlineOf(status))
-  setClass(document.documentElement, "current")
+  patch(
+    byId("figures"),
+    shown.views
+      .flat()
+      .filter((block) => block.kind === "figure")
+      .map(renderFigure)
+  )
+  patch(byId("problems"), renderProblems(status))
+  setText("problems-count", String(status.problems.length || ""))
   const drillCommand = drillCommandOf(status)
   byId("drill").hidden = drillCommand === undefined
-  setText(byId("drill-command"), drillCommand ?? "")
-  const { traffic } = status
-  setText(written.value, countText(traffic.recordsWrittenPerSecond))
-  setText(written.unit, "records/s")
-  setText(written.note, `${bytesText(traffic.bytesWrittenPerSecond)}/s`)
-  written.spark!.add(traffic.recordsWrittenPerSecond)
-  setText(read.value, countText(traffic.recordsReadPerSecond))
-  setText(read.unit, "records/s")
-  setText(read.note, `${bytesText(traffic.bytesReadPerSecond)}/s`)
-  read.spark!.add(traffic.recordsReadPerSecond)
-  setText(clients.value, String(status.connections))
-  setText(clients.unit, "connections")
-  const agents = [...status.regions, ...(status.agentGroups ?? [])].flatMap((each) => each.agents).filter(isLive).length
-  setText(clients.note, `to ${plural(agents, "agent")}`)
-  const { latencyMs, kind, server, survival } = status.database
-  setText(database.value, latencyMs === null ? "–" : String(latencyMs))
-  setText(database.unit, latencyMs === null ? "no response" : "ms")
-  setText(database.note, survival ? survivalText(survival.goal) : (server ?? kind))
-  map.update(status)
-  losses.update(status)
-  problems.update(status)
-  tables.update(status)
-  mirrors.update(status)
-  setText(byId("source"), `Reported by ${status.answeredBy}. Every agent serves this page for the whole cluster.`)
+  setText("drill-command", drillCommand ?? "")
+  setText("source", `Reported by ${status.answeredBy}. Every agent serves this page for the whole cluster.`)
+  redraw()
 }
 
 const pulse = (className: string, text: string): void => {
-  setClass(byId("pulse"), `pulse ${className}`)
-  setText(byId("pulse"), text)
+  byId("pulse").className = `pulse ${className}`
+  setText("pulse", text)
 }
-
-/** The time of the last status that was received. */
-let shownAt: string | undefined
 
 /** Replaces the headline and dims the rest, because an old status must not look current. */
 const showStale = (state: string, title: string, advice: string): void => {
-  const age = shownAt === undefined ? "" : ` The status below is from ${new Date(shownAt).toLocaleTimeString()}.`
+  const age =
+    shown === undefined ? "" : ` The status below is from ${new Date(shown.status.time).toLocaleTimeString()}.`
   showHeadline({ tone: "unknown", problem: "", title, lead: advice + age })
-  if (shownAt !== undefined) setClass(document.documentElement, "stale")
+  if (shown !== undefined) document.documentElement.className = "stale"
   pulse("late", state)
 }
 
@@ -110,9 +117,7 @@ const poll = async (): Promise<void> => {
       const { reasons = [] } = body as { readonly reasons?: ReadonlyArray<string> }
       return showStale("starting", "This agent is starting.", reasons.map((reason) => `${reason}.`).join(" "))
     }
-    const status = body as ClusterStatus
-    show(status)
-    shownAt = status.time
+    show(body as ClusterStatus)
     pulse("live", "live")
   } catch {
     showStale("reconnecting", "This agent is not responding.", "Try the status page of another agent.")
@@ -141,4 +146,5 @@ const run = async (): Promise<never> => {
   }
 }
 
+new ResizeObserver(redraw).observe(byId("stage"))
 void run()

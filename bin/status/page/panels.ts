@@ -1,111 +1,77 @@
-/** The panels that list the current problems and the effects of losing one more region. */
-import { type ClusterStatus, type RegionLoss, type StatusProblem } from "#replication/status/cluster-status.ts"
+/** The panels beside the map: the effects of losing one more region, the current problems, and the suggested drill. */
 import { agoText } from "#core/model/text/formatting.ts"
-import { problemText, lossTone, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
+import { type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
+import { lossTone, problemText, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
 import { isPlanned } from "./conditions.ts"
-import { byId, keepList, make, setClass, setText, setTitle } from "./dom.ts"
+import { type Markup, tag } from "./dom.ts"
 import { isHarmless } from "./headline.ts"
-import { problemKey } from "./problem-key.ts"
 
-interface LossRow {
-  readonly element: HTMLElement
-  readonly button: HTMLButtonElement
-  readonly mark: HTMLElement
-  readonly verdict: HTMLElement
-  readonly details: HTMLElement
+/** The region whose loss the map previews. Hovering over a forecast selects its region, and a click keeps it selected. */
+export interface Preview {
+  readonly hovered?: string | undefined
+  readonly pressed?: string | undefined
 }
 
-/** Hovering over a row previews the loss of its region on the map. A click pins the preview. */
-export class LossPanel {
-  readonly #list = byId("losses")
-  readonly #rows = new Map<string, LossRow>()
-  readonly #show: (region: string | undefined) => void
-  #pinned: string | undefined
-
-  constructor(show: (region: string | undefined) => void) {
-    this.#show = show
-  }
-
-  update({ ifRegionLost }: ClusterStatus): void {
-    keepList(this.#list, this.#rows, ifRegionLost, {
-      keyOf: ({ region }) => region,
-      make: ({ region }) => this.#make(region),
-      update: updateLoss
-    })
-  }
-
-  #make(region: string): LossRow {
-    const [mark, verdict, details] = [make("i", "mark"), make("span", "verdict"), make("span", "details")]
-    const button = make("button", "loss", mark, make("span", "without-name", `Without ${region}`), verdict, details)
-    button.type = "button"
-    button.setAttribute("aria-pressed", "false")
-    const preview = (): void => this.#show(region)
-    const end = (): void => this.#show(this.#pinned)
-    button.addEventListener("pointerenter", preview)
-    button.addEventListener("pointerleave", end)
-    button.addEventListener("focus", preview)
-    button.addEventListener("blur", end)
-    button.addEventListener("click", () => {
-      this.#pinned = this.#pinned === region ? undefined : region
-      for (const [name, row] of this.#rows) row.button.setAttribute("aria-pressed", String(name === this.#pinned))
-      this.#show(this.#pinned)
-    })
-    return { element: make("li", "", button), button, mark, verdict, details }
-  }
+export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (preview: Preview) => void): Markup => {
+  const { region, isLost } = loss
+  const [enter, leave] = [() => change({ hovered: region }), () => change({ hovered: undefined })]
+  const [verdict, details] = isLost ? ["already down", "missing copies are repaired when it is back"] : forecastOf(loss)
+  const button = tag(
+    "button",
+    {
+      class: `loss ${isLost ? "gone" : lossTone(loss)}`,
+      "aria-pressed": String(pressed === region),
+      onpointerenter: enter,
+      onpointerleave: leave,
+      onfocus: enter,
+      onblur: leave,
+      onclick: () => change({ pressed: pressed === region ? undefined : region, hovered: undefined })
+    },
+    tag("i", { class: "mark" }),
+    tag("span", { class: "without-name" }, `Without ${region}`),
+    tag("span", { class: "verdict" }, verdict),
+    tag("span", { class: "details" }, details)
+  )
+  return tag("li", { key: region }, button)
 }
 
-const updateLoss = ({ button, verdict, details }: LossRow, loss: RegionLoss): void => {
-  const isSafe = isHarmless(loss)
-  setClass(button, `loss ${loss.isLost ? "gone" : lossTone(loss)}`)
-  if (loss.isLost) {
-    setText(verdict, "already down")
-    return setText(details, "missing copies are repaired when it is back")
-  }
+const READS = { all: "reads continue", some: "some reads fail", none: "reads stop" } as const
+
+const forecastOf = (loss: RegionLoss): readonly [verdict: string, details: string] => {
   const { writes, reads } = loss
-  const readsVerdict = reads.isByPlacement
-    ? "some topics are affected"
-    : { all: "reads continue", some: "some reads fail", none: "reads stop" }[reads.extent]
-  setText(verdict, isSafe ? "writes and reads continue" : `${writesVerdict(writes)}, ${readsVerdict}`)
-  // The details take one line, so that the rows keep their height.
-  setText(details, writes.why ?? reads.why ?? quorumText(loss) ?? sequencerText(loss))
-  setTitle(details, details.textContent)
+  const readsVerdict = reads.isByPlacement ? "some topics are affected" : READS[reads.extent]
+  return [
+    isHarmless(loss) ? "writes and reads continue" : `${writesVerdict(writes)}, ${readsVerdict}`,
+    writes.why ?? reads.why ?? quorumText(loss) ?? sequencerText(loss)
+  ]
 }
 
-interface ProblemRow {
-  readonly element: HTMLElement
-  readonly text: HTMLElement
-  readonly since: HTMLElement
-  readonly why: HTMLElement
-  readonly details: HTMLElement
+export const renderProblems = (status: Overview): ReadonlyArray<Markup> => {
+  if (status.problems.length === 0) return [tag("li", { class: "unknown" }, "No problems are reported.")]
+  return status.problems.map((problem) =>
+    tag(
+      "li",
+      { key: problemKey(problem) },
+      tag("span", { class: isPlanned(problem, status) ? "planned" : "bad" }, problemText(problem)),
+      problem.since !== null && tag("span", { class: "since" }, agoText(problem.since, status.time)),
+      // A cause can be a long error message. It takes one line until the user expands it.
+      problem.why !== null && tag("details", { class: "why" }, tag("summary", {}, problem.why))
+    )
+  )
 }
 
-export class ProblemPanel {
-  readonly #list = byId("problems")
-  readonly #count = byId("problems-count")
-  readonly #rows = new Map<string, ProblemRow>()
+/** The text of a problem about missing copies contains a changing count, which must not close its expanded cause. */
+const problemKey = ({ kind, name, text }: StatusProblem): string => `${kind} ${name} ${kind === "copies" ? "" : text}`
 
-  update(status: ClusterStatus): void {
-    const { problems, time } = status
-    setText(this.#count, problems.length === 0 ? "" : String(problems.length))
-    setClass(this.#list, problems.length === 0 ? "problems none" : "problems")
-    const shown: ReadonlyArray<StatusProblem> = problems.length === 0 ? [NO_PROBLEM] : problems
-    keepList(this.#list, this.#rows, shown, {
-      keyOf: problemKey,
-      make: () => {
-        const [text, since, why] = [make("span", "problem-text"), make("span", "since"), make("summary")]
-        // A cause can be a long error message. It takes one line until the user expands it.
-        const details = make("details", "why", why)
-        return { element: make("li", "", text, since, details), text, since, why, details }
-      },
-      update: (row, problem) => {
-        setClass(row.element, isPlanned(problem, status) ? "planned" : "")
-        setText(row.text, problemText(problem))
-        setText(row.since, problem.since === null ? "" : agoText(problem.since, time))
-        setText(row.why, problem.why ?? "")
-        row.details.hidden = problem.why === null
-      }
-    })
-  }
+/** The cluster name in the topology that `meridian playground` generates. */
+const PLAYGROUND = "playground"
+
+/**
+ * Returns a command that takes a region of a playground down, unless something has already failed. The command spares
+ * the region that serves the page, so that the user can watch the drill.
+ */
+export const drillCommandOf = ({ cluster, state, regions, answeredBy }: Overview): string | undefined => {
+  if (cluster !== PLAYGROUND || state !== "healthy") return undefined
+  const other = regions.find(({ agents }) => agents.every(({ name }) => name !== answeredBy))
+  return other === undefined ? undefined : `npx meridian drill --dir .meridian/playground --kill-region ${other.name}`
 }
-
-const NO_PROBLEM: StatusProblem = { kind: "note", name: "", text: "No problems are reported.", why: null, since: null }

@@ -2,6 +2,7 @@
  * Builds the plan of a mirror from the log state and the agents' reports [pure]. It has the same inputs as the status
  * (mirror-status.ts), so it needs no request to the source.
  */
+import { type Shortened } from "#regions/status/overview.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { reservationsOf } from "#core/log/features/ownership/reserved-names.ts"
 import {
@@ -13,7 +14,6 @@ import {
 import {
   type MirrorPlan,
   type MovedProducer,
-  type Shortened,
   type SourceProducer,
   type Stage,
   STEPS,

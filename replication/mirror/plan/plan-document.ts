@@ -3,12 +3,7 @@
  * one plan for each mirror. The rules of cluster-status.ts apply: the field names are a public interface, `null` means
  * that a value is unknown, and times are in UTC.
  */
-
-/** The first items of a list, and the length of the whole list. */
-export interface Shortened<Item> {
-  readonly total: number
-  readonly shown: ReadonlyArray<Item>
-}
+import { type Shortened } from "#regions/status/overview.ts"
 
 export interface MirrorPlan {
   readonly name: string
@@ -97,7 +92,7 @@ export interface MovedProducer {
   readonly lastWriteAt: string
 }
 
-/** The next steps, with the most urgent first. mirror-words.ts explains each. */
+/** The next steps, with the most urgent first. plan-words.ts explains each. */
 export const STEPS = [
   "resume",
   "confirm-owner",

@@ -1,9 +1,9 @@
 /** Formats the plan of a mirror for the terminal and the status page [pure]. */
+import { type Shortened } from "#regions/status/overview.ts"
 import {
   isOwnedHere,
   type MirrorPlan,
   type MovedProducer,
-  type Shortened,
   type SourceGroup,
   type SourceProducer,
   STAGES,

@@ -14,6 +14,7 @@ import { type Page, startChromium } from "../../peers/chromium.ts"
 import {
   BUCKET_DOWN,
   drainStatus,
+  NEWER_SECTIONS,
   outageStatus,
   samplePlan,
   sampleStatus,
@@ -26,7 +27,7 @@ import { type SystemTest } from "../system-test.ts"
 const MARKUP = "<img src=x>"
 const lagging = { topic: MARKUP, partition: 4, committedOffset: 1_000, endOffset: 2_500, lag: 1_500 }
 const groups = [
-  { name: MARKUP, state: "Stable", members: 2, lag: 1_500, partitions: { total: 3, shown: [lagging] } },
+  { name: MARKUP, state: "Stable", members: 2, lag: 1_500, lagMs: 300_000, partitions: { total: 3, shown: [lagging] } },
   { name: "from-an-older-agent", state: null, members: null, lag: 7 }
 ]
 
@@ -35,8 +36,11 @@ export const statusPageStates: SystemTest = {
   needs: ["chromium"],
   deadlineMs: 120_000,
   run: async ({ dir, onEnd }) => {
-    const tables = { topics: sampleTopics(35), groups: { total: 2, shown: groups }, mirrors: [samplePlan(12)] }
-    let status: ClusterStatus = sampleStatus({}, { ...tables, transactions: sampleTransactions([MARKUP]) })
+    const tables = { topics: sampleTopics(35, MARKUP), groups: { total: 2, shown: groups }, ...NEWER_SECTIONS }
+    let status: ClusterStatus = sampleStatus(
+      {},
+      { ...tables, mirrors: [samplePlan(12)], transactions: sampleTransactions([MARKUP]) }
+    )
     const { html, policy } = await statusPage()
     const server = createServer(({ url }, response) => {
       if (url === "/status") response.end(JSON.stringify(status))
@@ -48,25 +52,23 @@ export const statusPageStates: SystemTest = {
     const browser = await startChromium(dir)
     onEnd(browser.close)
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
-    const desktop = await browser.open(url, { width: 1280, height: 1700, scheme: "light", isStill: true })
-    const phone = await browser.open(url, { width: 390, height: 3000, scheme: "dark", isStill: true })
+    const desktop = await browser.open(url, { width: 1280, height: 3900, scheme: "light", isStill: true })
+    const phone = await browser.open(url, { width: 390, height: 5600, scheme: "dark", isStill: true })
     const showsEverywhere = async (name: string, headline: string): Promise<void> => {
       for (const [device, page] of Object.entries({ desktop, phone })) {
         await shows(page, "#headline", headline)
         writeFileSync(join(dir, `${name}-${device}.png`), await page.screenshot())
-        assert.equal(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), true, `${name} fits`)
+        assert.deepEqual(await page.evaluate(OVERFLOWING), [], `nothing is cut off: ${name} on a ${device}`)
       }
-      const texts = "[...document.querySelectorAll('.name, .select, .details')]"
-      const cutOff = `${texts}.filter((text) => text.scrollWidth > text.clientWidth + 1).map((text) => text.textContent)`
-      assert.deepEqual(await phone.evaluate(cutOff), [], "names and forecasts wrap on a phone")
     }
 
     await shows(desktop, "#drill-command", "meridian drill --dir .meridian/playground --kill-region us-west-2")
     await shows(desktop, "#transactions tbody", `${MARKUP} 40 s`)
-    await shows(desktop, "#transactions-summary", "1 open")
+    await shows(desktop, "#transactions", "1 open")
     await checkPaging(desktop)
-    for (const page of [desktop, phone]) await checkPartitions(page)
-    for (const page of [desktop, phone]) await checkMirror(page)
+    for (const page of [desktop, phone]) {
+      for (const check of [checkTopic, checkPartitions, checkMirror, checkSections]) await check(page)
+    }
     await showsEverywhere("healthy", "All three regions are serving.")
 
     status = drainStatus()
@@ -76,11 +78,20 @@ export const statusPageStates: SystemTest = {
       0,
       "a drain is no outage"
     )
+    await shows(desktop, "#snapshots", "unknown, because the agent that responded runs an older version")
 
     const outage = outageStatus()
     const more = Array.from({ length: 6 }, (_, index) => ({ ...BUCKET_DOWN, name: `extra-${index}` }))
-    status = { ...outage, problems: [...outage.problems, ...more] }
+    const reads = { extent: "some", why: `topics ${"customer-profiles, ".repeat(5)}would be unavailable` } as const
+    const ifRegionLost = outage.ifRegionLost.with(2, { ...sampleStatus().ifRegionLost[2]!, reads })
+    status = { ...outage, ...tables, ifRegionLost, problems: [...outage.problems, ...more] }
     await showsEverywhere("outage", "us-west-2 is down.")
+    await shows(desktop, "#agents", "down (40 s)")
+    assert.equal(
+      await desktop.evaluate("document.getElementById('drill').hidden"),
+      true,
+      "no second outage is suggested"
+    )
     const [list, last] = [rectOf("#problems"), rectOf("#problems li:nth-child(9)")]
     assert.equal(await desktop.evaluate(`${last}.bottom <= ${list}.bottom`), true, "all problems are visible")
     assert.deepEqual([...desktop.complaints, ...phone.complaints], [])
@@ -89,6 +100,11 @@ export const statusPageStates: SystemTest = {
     await showsEverywhere("stale", "This agent is not responding.")
   }
 }
+
+/** Lists the page, tables, names and forecasts that would have to scroll sideways, or are shortened. */
+const OVERFLOWING = `[...document.querySelectorAll("html, .table, .name, .select, .details")]
+  .filter((each) => each.scrollWidth > each.clientWidth + 1)
+  .map((each) => each.textContent.slice(0, 80))`
 
 const rectOf = (selector: string): string => `document.querySelector("${selector}").getBoundingClientRect()`
 
@@ -103,7 +119,6 @@ const searchTopics = (page: Page, text: string) =>
 
 async function checkPaging(page: Page): Promise<void> {
   await shows(page, "#topics .pager", "1–8 of 35")
-  assert(Number(await page.evaluate(`${rectOf("#agents")}.top`)) < 2_300, "the topics do not push the agents far down")
   await click(page, "#topics .turn:last-child")
   await shows(page, "#topics tbody th", "topic-9")
   await searchTopics(page, "IC-3")
@@ -113,23 +128,36 @@ async function checkPaging(page: Page): Promise<void> {
   await searchTopics(page, "")
 }
 
-async function checkMirror(page: Page): Promise<void> {
-  await shows(page, "#mirror-summaries", "mirror old: 12 topics: 12 forwarded initial sync: 42 %")
-  assert.equal(await page.evaluate("document.querySelector('#mirror-summaries progress').position"), 0.42)
-  await click(page, "#mirrors .select")
-  await shows(page, "#mirror-topic", "producers at the source producer id 7 (40 s ago)")
-  await shows(page, "#mirror-topic", "moved groups unknown")
-  await shows(page, "#mirror-topic", "meridian mirror plan old --topic topic-1")
-  await page.evaluate("scrollTo(0, 0)")
+async function checkTopic(page: Page): Promise<void> {
+  await shows(page, "#topics tbody", "3 GiB")
+  await click(page, "#topics tr:nth-child(2) .select")
+  await shows(page, "#topics .opened", "placement quorum retention compacted, 7 days")
+  await shows(page, "#topics .opened", `consumer group lag ${MARKUP} 1,500`)
+  await shows(page, "#topics .opened", "600 2 GiB")
 }
 
 async function checkPartitions(page: Page): Promise<void> {
-  await shows(page, "#groups tbody", "from-an-older-agent unknown")
-  await click(page, "#groups tr:nth-child(2) .select")
-  await shows(page, "#partitions", "does not report lag by partition")
-  await click(page, "#groups .select")
-  await shows(page, "#partitions-title", `Lag of ${MARKUP}`)
-  await shows(page, "#partitions tbody", `${MARKUP} 4`)
-  await shows(page, "#partitions .pager", "2 more are not listed")
+  await shows(page, "#consumer-groups tbody", "1.5k 5 min from-an-older-agent unknown")
+  await click(page, "#consumer-groups tr:nth-child(2) .select")
+  await shows(page, "#consumer-groups .opened", "does not report lag by partition")
+  await click(page, "#consumer-groups .select")
+  await shows(page, "#consumer-groups .opened tbody", `${MARKUP} 4`)
+  await shows(page, "#consumer-groups .pager", "2 more are not listed")
   assert.equal(await page.evaluate("document.images.length"), 0, "names are not interpreted as markup")
+}
+
+async function checkMirror(page: Page): Promise<void> {
+  await shows(page, "#mirrored-topics", "mirror old: 12 topics: 12 forwarded initial sync: 42 %")
+  assert.equal(await page.evaluate("document.querySelector('progress').position"), 0.42)
+  await click(page, "#mirrored-topics .select")
+  await shows(page, "#mirrored-topics .opened", "producers at the source producer id 7 (40 s ago)")
+  await shows(page, "#mirrored-topics .opened", "moved groups unknown")
+  await shows(page, "#mirrored-topics .opened", "meridian mirror plan old --topic topic-1")
+}
+
+async function checkSections(page: Page): Promise<void> {
+  await shows(page, "#figures", "Produce latency 76 ms median p99 215 ms")
+  await shows(page, "#recent-events", "agent us-west-2-2 left the cluster 40 s ago")
+  await shows(page, "#snapshots", "month-end topic-1")
+  await shows(page, "#log-format", "Format level: 5, and rises to 6")
 }

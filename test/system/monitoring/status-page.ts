@@ -39,8 +39,10 @@ export const statusPage: SystemTest = {
     await platformaticProduce({ bootstrap: cluster.bootstrap[1]!, topic, records: records as never })
     await commit(cluster.bootstrap[0]!)
     await shows(page, "#topics tbody", topic)
-    await shows(page, "#groups tbody", group)
+    await shows(page, "#consumer-groups tbody", group)
     assert.equal(await page.evaluate("document.querySelectorAll('img').length"), 0, "a name is no markup")
+    await shows(page, "#topics tbody", "available quorum 7 days")
+    await shows(page, "#recent-events", `topic ${topic} was created`)
     await saved("serving", page)
 
     // The first tab stops are the buttons that preview the loss of each region.
@@ -51,13 +53,14 @@ export const statusPage: SystemTest = {
     assert.equal(await page.evaluate("document.activeElement.getAttribute('aria-pressed')"), "true")
     await page.press("Enter")
 
-    await page.evaluate("document.querySelector('#groups .select').click()")
-    await shows(page, "#partitions tbody", `${topic} 0 0`)
-    await page.evaluate("document.querySelector('#groups .select').click(); scrollTo(0, 0)")
+    await page.evaluate("document.querySelector('#consumer-groups .select').click()")
+    await shows(page, "#consumer-groups .opened tbody", `${topic} 0 0`)
+    await page.evaluate("document.querySelector('#consumer-groups .select').click(); scrollTo(0, 0)")
 
     await cluster.killRegion(1)
     for (const each of [page, phone]) await shows(each, "#headline", "us-west-2 is down. Writes continue.")
     await shows(page, "#problems", "region us-west-2 has no live agent")
+    await shows(page, "#recent-events", "agent us-west-2-1 left the cluster")
     await saved("without-us-west-2", page)
     await saved("phone", phone)
 

@@ -1,14 +1,17 @@
 /**
- * Goal: the page is one file that asks for nothing else and runs nothing that is not its own; it says at first sight how
- * the cluster is, and its map has room for any number of regions. Method: the page as it is served, and its pure parts.
+ * Tests that the page is one self-contained file, that its headline states the condition of the cluster, and that its map
+ * has room for any number of regions. The tests use the page as it is served, and its pure parts.
  */
 import { createHash } from "node:crypto"
 import { assert, describe, it } from "vitest"
-import { agentCondition, bucketCondition, regionCondition } from "../../../bin/status/page/conditions.ts"
-import { drillCommandOf } from "../../../bin/status/page/drill-command.ts"
-import { inNameOrder, inPartitionOrder, pageOf } from "../../../bin/status/page/paging.ts"
+import { agentCondition } from "#replication/status/sections/overview/agents.ts"
+import { bucketCondition } from "#replication/status/sections/overview/regions.ts"
+import { section as groupsView } from "#replication/status/sections/groups/view.ts"
+import { section as topicsView } from "#replication/status/sections/topics/view.ts"
+import { regionCondition } from "../../../bin/status/page/conditions.ts"
+import { pageOf } from "../../../bin/status/page/paging.ts"
+import { drillCommandOf, renderProblems } from "../../../bin/status/page/panels.ts"
 import { headlineOf } from "../../../bin/status/page/headline.ts"
-import { problemKey } from "../../../bin/status/page/problem-key.ts"
 import { stageOf } from "../../../bin/status/page/layout.ts"
 import { statusPage } from "../../../bin/status/status-page.ts"
 import { agoText, bytesText, countText } from "#core/model/text/formatting.ts"
@@ -22,7 +25,7 @@ import {
 } from "../../samples/status-documents.ts"
 
 describe("the page", () => {
-  it("holds its style and program, whose hashes are all that its policy allows", async () => {
+  it("contains its style and script, and its policy allows only their hashes", async () => {
     const { html, policy } = await statusPage()
     for (const element of ["style", "script"]) {
       const all = [...html.matchAll(new RegExp(`<${element}[^>]*>(.*?)</${element}>`, "gs"))]
@@ -83,7 +86,7 @@ describe("the headline", () => {
 
 it.each([
   ["a healthy region", sampleStatus(), ["good", "good", "good"]],
-  ["an outage", outageStatus(), ["bad", "unknown", "bad"]],
+  ["an outage", outageStatus(), ["bad", "bad", "bad"]],
   ["a drain", drainStatus(), ["planned", "planned", "good"]],
   ["a drain with a failed bucket", drainStatus({ isInAckPath: false }), ["warning", "planned", "bad"]],
   [
@@ -107,19 +110,19 @@ it.each([
   )
 })
 
-it("suggests a drill only on a playground, for a region that does not serve the page", () => {
+it("suggests a drill only on a healthy playground, for a region that does not serve the page", () => {
   assert.strictEqual(
     drillCommandOf(sampleStatus()),
     "npx meridian drill --dir .meridian/playground --kill-region us-west-2"
   )
   assert.match(drillCommandOf(sampleStatus({}, { answeredBy: "us-west-2-1" }))!, / us-east-1$/)
   assert.isUndefined(drillCommandOf(sampleStatus({}, { cluster: "production" })))
+  assert.isUndefined(drillCommandOf(outageStatus()))
 })
 
 describe("a table", () => {
-  const nameOf = ({ name }: { readonly name: string }): string => name
   const summaryOf = (search: string, index: number, total = 35): string =>
-    pageOf({ ...sampleTopics(35), total }, nameOf, { search, index }).summary
+    pageOf({ ...sampleTopics(35), total }, { search, index }).summary
 
   it("shows one page of the matches, and the last page if the list has become shorter", () => {
     assert.deepStrictEqual(
@@ -132,32 +135,34 @@ describe("a table", () => {
     assert.strictEqual(summaryOf("absent", 0, 40), "No matches (5 more are not listed or searched)")
   })
 
-  it("orders topics and groups by name, whatever their lag", () => {
-    const groups = [
-      { name: "z", lag: 5_000 },
-      { name: "p-10", lag: 120 },
-      { name: "p-9", lag: 0 }
-    ]
-    const names = inNameOrder({ shown: groups, total: 3 }).shown.map(({ name }) => name)
-    assert.deepStrictEqual(names, ["p-9", "p-10", "z"])
+  const namesOf = ([{ rows }]) => rows.shown.map(({ name }) => name)
+
+  it("orders topics by name, but starts with those that have a problem", () => {
+    const { total, shown } = sampleTopics(11)
+    const topics = { total, shown: [shown[9], { ...shown[10], state: "at-risk" }, shown[8]] }
+    assert.deepStrictEqual(namesOf(topicsView.view(sampleStatus({}, { topics }))), ["topic-11", "topic-9", "topic-10"])
   })
 
-  it("orders partitions by topic and then by number, whatever their lag", () => {
-    const expected = [
-      { topic: "a", partition: 2, lag: 0 },
-      { topic: "a", partition: 10, lag: 19 },
-      { topic: "a-3", partition: 0, lag: 500 }
-    ]
-    assert.deepStrictEqual(inPartitionOrder({ shown: expected.toReversed(), total: 3 }).shown, expected)
+  it("orders groups by name, and their partitions by topic and number, whatever their lag", () => {
+    const shown = [
+      ["a-3", 0],
+      ["a", 10],
+      ["a", 2]
+    ].map(([topic, partition]) => ({ topic, partition }))
+    const groups = { total: 2, shown: ["p-10", "p-9"].map((name) => ({ name, partitions: { total: 3, shown } })) }
+    const blocks = groupsView.view(sampleStatus({}, { groups }))
+    assert.deepStrictEqual(namesOf(blocks), ["p-9", "p-10"])
+    assert.deepStrictEqual(namesOf(blocks[0].rows.shown[0].details()), ["a 2", "a 10", "a-3 0"])
   })
 })
 
-it("its list keeps a line for each problem, though their agents differ in a number only", () => {
-  const problem = { kind: "bucket", name: "b", why: null, since: null } as const
-  const texts = ["does not accept writes from east-1", "does not accept writes from east-2"]
-  assert.strictEqual(new Set(texts.map((text) => problemKey({ ...problem, text }))).size, 2)
-  const copies = ["lacks 12 copies", "lacks 7 copies"].map((text) => problemKey({ ...problem, kind: "copies", text }))
-  assert.strictEqual(new Set(copies).size, 1)
+it("tells problems apart by the agent in their text, but not by their number of missing copies", () => {
+  const keyCount = (kind, ...texts) => {
+    const rows = renderProblems(sampleStatus({}, { problems: texts.map((text) => ({ ...BUCKET_DOWN, kind, text })) }))
+    return new Set(rows.map(({ attributes }) => attributes.key)).size
+  }
+  assert.strictEqual(keyCount("bucket", "does not accept writes from east-1", "does not accept writes from east-2"), 2)
+  assert.strictEqual(keyCount("copies", "lacks 12 copies", "lacks 7 copies"), 1)
 })
 
 describe("the map", () => {
@@ -169,7 +174,7 @@ describe("the map", () => {
     [5, 700],
     [8, 700],
     [12, 340]
-  ])("shows %i regions on %i pixels beside each other, within its bounds", (count, available) => {
+  ])("fits %i regions into %i pixels without overlaps", (count, available) => {
     const card = available < 500 ? { width: 152, height: 120 } : { width: 236, height: 94 }
     const { width, height, centers } = stageOf(count, available, card)
     assert.strictEqual(centers.length, count)
@@ -186,7 +191,7 @@ describe("the map", () => {
   })
 })
 
-describe("numbers for people", () => {
+describe("formatted numbers", () => {
   it("have three digits and a unit", () => {
     assert.deepStrictEqual([0, 7, 7.254, 12.34, 999, 999.6, 1_000, 12_345, 2.5e6].map(countText), [
       "0",

@@ -1,17 +1,30 @@
-/** Formats placements and moves for the terminal and the status page [pure]. */
-import { type ClusterStatus, type MoveStatus, type PlacementStatus } from "../../cluster-status.ts"
+/** Shows the placements that are in use, and the moves between them [pure]. */
 import { bytesText, plural } from "#core/model/text/formatting.ts"
+import { type MoveStatus, type Overview, type PlacementStatus } from "#regions/status/overview.ts"
 import { storedTopicText } from "#regions/status/words.ts"
+import { type Cell, type Column, note, READ, type SectionView, table, WRITTEN } from "../../view.ts"
+
+export const placements: SectionView = {
+  title: "Placements",
+  isWide: true,
+  view: (status) =>
+    usesPlacements(status)
+      ? [
+          table(status.placements ?? [], { nameOf: ({ placement }) => placement, columns: COLUMNS }),
+          note(undefined, ...moveTexts(status))
+        ]
+      : []
+}
 
 const MOVES_DESCRIBED = 5
 
 /** A cluster whose topics all have the placement `quorum`, without inline writes, moves or blocked topics, has nothing to show. */
-export const usesPlacements = ({ placements = [], moves }: Pick<ClusterStatus, "placements" | "moves">): boolean =>
+const usesPlacements = ({ placements = [], moves }: Overview): boolean =>
   placements.length > 1 ||
   placements.some(({ inlineTopics, blockedByMirrors }) => inlineTopics > 0 || blockedByMirrors !== undefined) ||
   (moves?.total ?? 0) > 0
 
-export const topicCountText = ({ topics, inlineTopics }: PlacementStatus): string =>
+const topicCountText = ({ topics, inlineTopics }: PlacementStatus): string =>
   inlineTopics === 0 ? String(topics) : `${topics} (${inlineTopics} inline)`
 
 const notWritableText = ({ blockedRegions }: PlacementStatus["writes"]): string =>
@@ -24,9 +37,21 @@ const writableText = (blocked: PlacementStatus["blockedByMirrors"] = []): string
   return exceptions.length === 0 ? "writable" : `writable, except ${exceptions.join(" and ")}`
 }
 
-export const placementStateText = ({ writes, blockedByMirrors, bytesAtRisk }: PlacementStatus): string =>
-  (writes.goOn ? writableText(blockedByMirrors) : notWritableText(writes)) +
-  (bytesAtRisk === null ? "" : `, ${bytesText(bytesAtRisk)} at risk`)
+const stateCell = ({ writes, blockedByMirrors, bytesAtRisk }: PlacementStatus): Cell => ({
+  text:
+    (writes.goOn ? writableText(blockedByMirrors) : notWritableText(writes)) +
+    (bytesAtRisk === null ? "" : `, ${bytesText(bytesAtRisk)} at risk`),
+  tone: writes.goOn ? (blockedByMirrors === undefined ? "good" : "warning") : "bad",
+  hint: writes.why
+})
+
+const COLUMNS: ReadonlyArray<Column<PlacementStatus>> = [
+  { head: "placement", kind: "name", cell: ({ placement }) => placement },
+  { head: "topics", kind: "number", cell: topicCountText },
+  WRITTEN,
+  READ,
+  { head: "state", kind: "sentence", cell: stateCell }
+]
 
 const moveText = ({ topic: name, isDeleted, placement, phase, remainingBytes, totalBytes }: MoveStatus): string => {
   const topic = storedTopicText(name, isDeleted)
@@ -36,7 +61,7 @@ const moveText = ({ topic: name, isDeleted, placement, phase, remainingBytes, to
 }
 
 /** Describes the first few moves, and counts the others. */
-export const moveTexts = ({ moves }: Pick<ClusterStatus, "moves">): ReadonlyArray<string> => {
+const moveTexts = ({ moves }: Overview): ReadonlyArray<string> => {
   const texts = moves?.shown.slice(0, MOVES_DESCRIBED).map(moveText) ?? []
   const others = (moves?.total ?? 0) - texts.length
   return others > 0 ? [...texts, `\`meridian storage status\` lists ${plural(others, "more move")}`] : texts

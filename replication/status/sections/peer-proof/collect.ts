@@ -1,9 +1,18 @@
 /**
  * Determines from the agents' reports whether they authenticate to each other, and whether authentication can safely be
- * required [pure].
+ * required.
  */
 import { type AgentReport } from "#regions/status/agent-report.ts"
-import { type PeerProofStatus } from "../../cluster-status.ts"
+import { defineSection } from "../../collector.ts"
+import { type PeerProofStatus, section as view } from "./view.ts"
+
+export const section = defineSection(view, {
+  collect: ({ members, reports, topology }) => {
+    const byName = new Map(reports.map(({ name, report }) => [name, report]))
+    const all = members.map((name) => ({ name, report: byName.get(name) }))
+    return { peerProof: peerProofOf(all, topology.security.clientsLogIn) }
+  }
+})
 
 interface Member {
   readonly name: string

@@ -1,34 +1,54 @@
-/** The transactions in the log state, for the status and for metrics [pure]. Every agent knows all of them. */
-import { type LogState } from "#core/log/state/log-state.ts"
-import { truncate } from "#core/model/text/user-text.ts"
-import { type StableOffsetLag } from "../../cluster-status.ts"
-import { statusLimits } from "#regions/status/limits.ts"
-import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+/** Reads the transactions from the log state, adds the sequencer's counts, and finds those that are open too long. */
+import { Effect, Schema } from "effect"
 import { hasFeature } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
+import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
+import { durationText, plural } from "#core/model/text/formatting.ts"
+import { truncate } from "#core/model/text/user-text.ts"
+import { Metrics } from "#core/telemetry/metrics.ts"
+import { reportsWith } from "#regions/status/agent-report.ts"
+import { statusLimits } from "#regions/status/limits.ts"
+import { type StatusProblem } from "#regions/status/overview.ts"
+import { roundRate, sinceOf } from "#regions/status/words.ts"
+import { type Collected, defineSection, type StatusSource } from "../../collector.ts"
+import { RateWindow } from "../../rate-window.ts"
+import { type OpenTransactionStatus, section as view, type StableOffsetLag, type TransactionsFields } from "./view.ts"
 
-export interface TransactionFacts {
-  readonly isEnabled: boolean
-  readonly transactionalIds: number
-  readonly openCount: number
-  /** The oldest open transactions, oldest first. */
-  readonly oldest: ReadonlyArray<OpenTransactionFacts>
-  readonly stableOffsetLag: StableOffsetLag | undefined
-  /** The age of the oldest transaction marker that is not in a bucket yet. */
-  readonly unpackedForMs: number | undefined
-}
+/** The transactions that have ended while an agent was the sequencer. `timeouts` counts from the agent's start. */
+const TransactionsReport = Schema.Struct({
+  transactions: Schema.Struct({
+    committedPerSecond: Schema.Finite,
+    abortedPerSecond: Schema.Finite,
+    timeouts: Schema.Finite
+  })
+})
+type TransactionsReport = typeof TransactionsReport.Type
 
-export interface OpenTransactionFacts {
-  readonly transactionalId: string
+interface OpenTransaction extends Omit<OpenTransactionStatus, "since"> {
   readonly openForMs: number
-  readonly timeoutMs: number
-  readonly partitions: number
 }
 
-export type TransactionSource = Pick<LogState, "formatLevel" | "transactions" | "unpacked" | "topics">
+export const section = defineSection(
+  view,
+  Effect.map(Metrics, ({ counters }) => {
+    const window = new RateWindow(statusLimits.statusSamplesMax)
+    const sample = (nowMs: number): void =>
+      window.add(nowMs, new Map([["ended", [counters.transactionsCommitted, counters.transactionsAborted]]]))
+    const report = (): TransactionsReport => {
+      const [committedPerSecond = 0, abortedPerSecond = 0] = window.rates().get("ended") ?? []
+      return { transactions: { committedPerSecond, abortedPerSecond, timeouts: counters.transactionsTimedOut } }
+    }
+    return { collect, sample, report }
+  })
+)
 
-/** `databaseMs` is the database's current time, because the log records times by that clock. */
-export const transactionFacts = (state: TransactionSource, databaseMs: number): TransactionFacts => {
-  const ageOf = (atMs: number): number => Math.max(0, databaseMs - atMs)
+export const collect = ({
+  log: { state, databaseMs },
+  reports,
+  nowMs
+}: StatusSource): Collected<TransactionsFields> => {
+  // The log records times by the database's clock.
+  const ageOf = (atMs = Infinity): number => Math.max(0, databaseMs() - atMs)
   const producers = state.transactions.openValues()
   const oldest = producers
     .toSorted((left, right) => left.open.startedAtMs - right.open.startedAtMs)
@@ -39,15 +59,57 @@ export const transactionFacts = (state: TransactionSource, databaseMs: number): 
       timeoutMs,
       partitions: open.partitionCount
     }))
-  const { waitingSinceMs } = state.unpacked
+  const counted = reportsWith(reports, TransactionsReport).map(({ report }) => report)
+  // Only the sequencer counts transactions, so the sums mean nothing without its report.
+  const isKnown = counted.some(({ sequencer }) => sequencer.isActing)
+  const sum = (field: keyof TransactionsReport["transactions"]): number | null =>
+    isKnown ? roundRate(counted.reduce((total, { transactions }) => total + transactions[field], 0)) : null
+  const shown = oldest.map(({ openForMs, ...rest }) => ({ ...rest, since: sinceOf(nowMs, openForMs)! }))
   return {
-    isEnabled: hasFeature(state, "transactions"),
-    transactionalIds: state.transactions.count,
-    openCount: producers.length,
-    oldest,
-    stableOffsetLag: largestStableOffsetLag(state),
-    unpackedForMs: waitingSinceMs === undefined ? undefined : ageOf(waitingSinceMs)
+    transactions: {
+      isEnabled: hasFeature(state, "transactions"),
+      transactionalIds: state.transactions.count,
+      committedPerSecond: sum("committedPerSecond"),
+      abortedPerSecond: sum("abortedPerSecond"),
+      timeouts: sum("timeouts"),
+      open: { total: producers.length, shown },
+      stableOffsetLag: largestStableOffsetLag(state) ?? null
+    },
+    problems: problemsOf(oldest, ageOf(state.unpacked.waitingSinceMs), nowMs)
   }
+}
+
+/** `unpackedForMs` is the age of the oldest transaction marker that is not in a bucket yet. */
+const problemsOf = (
+  oldest: ReadonlyArray<OpenTransaction>,
+  unpackedForMs: number,
+  nowMs: number
+): ReadonlyArray<StatusProblem> => {
+  const problems = oldest
+    .filter((open) => open.openForMs >= statusLimits.statusTransactionLongMs || isOverdue(open))
+    .slice(0, statusLimits.statusTransactionProblemsMax)
+    .map((open): StatusProblem => ({
+      kind: "transaction",
+      name: open.transactionalId,
+      text: `the transaction of "${open.transactionalId}" is still open`,
+      why: explain(open),
+      since: sinceOf(nowMs, open.openForMs)
+    }))
+  if (unpackedForMs < statusLimits.statusUnpackedLongMs) return problems
+  const text = "transaction markers or inline records are not being written to the buckets"
+  const why = "Transactions cannot end once the backlog is full. Look for the event pack.failed in the sequencer's log."
+  return [{ kind: "transaction", name: "", text, why, since: sinceOf(nowMs, unpackedForMs) }, ...problems]
+}
+
+const isOverdue = ({ openForMs, timeoutMs }: OpenTransaction): boolean =>
+  openForMs >= timeoutMs + statusLimits.statusTransactionOverdueMs
+
+const explain = (open: OpenTransaction): string => {
+  const blocked = `It blocks read_committed consumers in ${plural(open.partitions, "partition")}.`
+  const timeout = durationText(open.timeoutMs)
+  return isOverdue(open)
+    ? `${blocked} The sequencer should have aborted it after its timeout of ${timeout}.`
+    : `${blocked} Its timeout is ${timeout}. To abort it now, run kafka-transactions.sh forceTerminateTransaction.`
 }
 
 /** Mirror topics count too, because an open transaction at the source blocks their read_committed consumers. */

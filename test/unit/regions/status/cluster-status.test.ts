@@ -1,6 +1,6 @@
 /**
- * Goal: the status says what agents see, also where they see different things, and does not call healthy what is not.
- * Method: reports of three agents as plain data, changed one by one; and the same status as a terminal shows it.
+ * Tests that the status combines the agents' observations, also where they differ, and is never wrongly healthy. Each test
+ * changes the reports of three agents, and checks the status or its text.
  */
 import { assert, describe, it } from "vitest"
 import { decodeReport, encodeReport, type SurvivalReport } from "#regions/status/agent-report.ts"
@@ -10,37 +10,35 @@ import { type ClusterStatus } from "#replication/status/cluster-status.ts"
 import { progressOf } from "../../../../bin/commands/region/region.ts"
 import { regionCondition } from "../../../../bin/status/page/conditions.ts"
 import { headlineOf } from "../../../../bin/status/page/headline.ts"
-import { RateWindow } from "#replication/status/rate-window.ts"
-import { peerProofTexts, writesVerdict } from "#regions/status/words.ts"
+import { writesVerdict } from "#regions/status/words.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { declaredMembers } from "#regions/bucket-members.ts"
 import { withOwnership } from "#core/model/mirror-config.ts"
-import { truncate } from "#core/model/text/user-text.ts"
 import {
   acting,
   away,
   bucketReport,
   EAST,
   EUROPE,
-  NO_TRAFFIC,
-  NO_TRANSACTIONS,
+  logWith,
   problemsOf,
   REGIONS,
   report,
+  reporting,
   statusOf,
   topology,
   WEST
 } from "./reported-cluster.ts"
 
 describe("the status of a cluster", () => {
-  it("is healthy where all agents are ready and see all buckets", () => {
+  it("is healthy if all agents are ready and can write to all buckets", () => {
     const status = statusOf()
     assert.deepStrictEqual([status.state, problemsOf(status)], ["healthy", []])
     assert.deepInclude(status.sequencer, { agent: `${EAST}-1`, epoch: 3, since: "2026-01-01T11:59:30.000Z" })
     assert.strictEqual(status.connections, 6)
   })
 
-  it("names a region without a live agent, and since when it is", () => {
+  it("reports a region without a live agent, and the start of its outage", () => {
     const status = statusOf({ [WEST]: { kind: "gone", forMs: 12_000 } })
     assert.strictEqual(status.state, "degraded")
     assert.deepStrictEqual(problemsOf(status), [`region ${WEST} has no live agent`])
@@ -48,13 +46,18 @@ describe("the status of a cluster", () => {
     assert.isFalse(status.ifRegionLost[1]!.isLost, "its bucket is there")
   })
 
-  it("misses no agent in a region with buckets only, which is lost when its bucket is", () => {
+  it("gives a reason for an agent that has left only if it was seen to fail", () => {
+    const whyOf = (hasFailed) => statusOf({ [WEST]: { kind: "gone", forMs: 1, hasFailed } }).regions[1].agents[0].why
+    assert.deepStrictEqual([false, true].map(whyOf), [null, "it stopped responding, and its membership expired"])
+  })
+
+  it("expects no agent in a region with buckets only, and reports the region as lost if its bucket is down", () => {
     const regions = topology.regions.map((each) => (each.name === EUROPE ? { ...each, agents: false as const } : each))
     const withBuckets = (buckets: ReadonlyArray<BucketReport>) =>
       statusOf(
         {
-          [EAST]: { kind: "report", report: acting({ buckets }) },
-          [WEST]: { kind: "report", report: report({ buckets }) },
+          [EAST]: reporting(acting({ buckets })),
+          [WEST]: reporting(report({ buckets })),
           [EUROPE]: { kind: "gone", forMs: 1 }
         },
         { topology: { ...topology, regions } }
@@ -69,25 +72,25 @@ describe("the status of a cluster", () => {
     )
   })
 
-  it("tells a silent agent, one that cannot serve, a fenced one, and no fault of an older version or one that starts", () => {
+  it("reports silent, unready and fenced agents as problems, but not older or starting agents", () => {
     const silent = statusOf({ [WEST]: { kind: "silent", why: "no answer within 900 ms", forMs: 0 } })
     assert.strictEqual(silent.regions[1]!.agents[0]!.state, "silent")
     assert.deepStrictEqual(
-      problemsOf(statusOf({ [WEST]: { kind: "report", report: report({ notReady: ["the agent is stopping"] }) } })),
+      problemsOf(statusOf({ [WEST]: reporting(report({ notReady: ["the agent is stopping"] })) })),
       [`agent ${WEST}-1 cannot serve clients`]
     )
-    assert.deepStrictEqual(problemsOf(statusOf({ [WEST]: { kind: "report", report: report({ isFenced: true }) } })), [
+    assert.deepStrictEqual(problemsOf(statusOf({ [WEST]: reporting(report({ isFenced: true })) })), [
       `agent ${WEST}-1 is fenced: its clients are redirected to other agents`
     ])
     for (const kind of ["unknown", "starting"] as const)
       assert.strictEqual(statusOf({ [WEST]: { kind } }).state, "healthy")
   })
 
-  it("does not call the database out where only the agent that is asked has lost its way to it", () => {
+  it("does not report the database as down if only the responding agent cannot reach it", () => {
     const cut = report({ database: { silentForMs: 60_000 }, isFenced: true, notReady: ["no way to the database"] })
     const status = statusOf({
-      [EAST]: { kind: "report", report: cut },
-      [WEST]: { kind: "report", report: acting() }
+      [EAST]: reporting(cut),
+      [WEST]: reporting(acting())
     })
     assert.deepInclude(status.database, { isAnswering: true, latencyMs: 1.3, since: null })
     assert.deepStrictEqual(
@@ -96,8 +99,8 @@ describe("the status of a cluster", () => {
     )
   })
 
-  it("calls a bucket out where half of the agents cannot write to it, else tells whose way is shut", () => {
-    const one = statusOf({ [WEST]: { kind: "report", report: report({ buckets: away(EUROPE) }) } })
+  it("reports a bucket as down if half of the agents cannot write to it, and otherwise names those agents", () => {
+    const one = statusOf({ [WEST]: reporting(report({ buckets: away(EUROPE) })) })
     assert.deepStrictEqual(problemsOf(one), [
       `bucket ${EUROPE} does not accept writes from ${WEST}-1`,
       `copies ${EUROPE} lacks 5 copies; repair is in progress`
@@ -105,8 +108,8 @@ describe("the status of a cluster", () => {
     assert.isTrue(one.buckets[2]!.isInAckPath)
     assert.strictEqual(one.ways.find(({ from, to }) => from === WEST && to === EUROPE)!.isOpen, false)
     const two = statusOf({
-      [EAST]: { kind: "report", report: acting({ buckets: away(EUROPE) }) },
-      [WEST]: { kind: "report", report: report({ buckets: away(EUROPE) }) }
+      [EAST]: reporting(acting({ buckets: away(EUROPE) })),
+      [WEST]: reporting(report({ buckets: away(EUROPE) }))
     })
     assert.deepInclude(two.buckets[2]!, { isInAckPath: false, why: "is it mounted?", missingCopies: 10 })
     assert.deepStrictEqual(problemsOf(two), [
@@ -116,12 +119,12 @@ describe("the status of a cluster", () => {
     assert.isFalse(two.ifRegionLost[0]!.writes.goOn)
   })
 
-  it("is unavailable where producers cannot write, and says why", () => {
+  it("is unavailable if producers cannot write, and gives the reason", () => {
     const silent = { database: { silentForMs: 60_000 } }
     const withoutDatabase = statusOf({
-      [EAST]: { kind: "report", report: acting(silent) },
-      [WEST]: { kind: "report", report: report(silent) },
-      [EUROPE]: { kind: "report", report: report(silent) }
+      [EAST]: reporting(acting(silent)),
+      [WEST]: reporting(report(silent)),
+      [EUROPE]: reporting(report(silent))
     })
     assert.strictEqual(withoutDatabase.state, "unavailable")
     assert.deepInclude(withoutDatabase.database, { isAnswering: false, since: "2026-01-01T11:59:00.000Z" })
@@ -137,7 +140,7 @@ describe("the status of a cluster", () => {
     assert.strictEqual(withoutBuckets.problems[0]!.why, "buckets in 1 of 2 needed regions accept writes")
   })
 
-  it("trusts a sequencer that is late or older, and not one that is gone", () => {
+  it("still shows a sequencer that responds late or runs an older version, but not one that has left", () => {
     const sequencerOf = (answer: AgentResponse) => {
       const status = statusOf({ [WEST]: answer }, { holder: { name: `${WEST}-1`, region: WEST }, self: idle })
       return [status.sequencer.agent, status.state, status.problems[0]?.why]
@@ -151,8 +154,8 @@ describe("the status of a cluster", () => {
     }
   })
 
-  it("names a drained region as that, and none of its agents", () => {
-    const log = { topics: [], groups: [], drained: new Set([WEST]), members: new Map() }
+  it("reports a drained region once, and no problems of its agents", () => {
+    const log = logWith({ drained: new Set([WEST]) })
     const { problems, regions } = statusOf({ [WEST]: { kind: "gone", forMs: 5_000 } }, { log })
     assert.deepStrictEqual(
       problems.map(({ name, text }) => `${name} ${text}`),
@@ -161,17 +164,14 @@ describe("the status of a cluster", () => {
     assert.isTrue(regions.find(({ name }) => name === WEST)!.isDrained)
   })
 
-  it("says how far the evacuation of a region is, and that its buckets being away is no trouble", () => {
+  it("reports the progress of an evacuation, and no problem if the region's buckets are down", () => {
     const textsOf = (state: "leaving" | "left") => {
       const members = new Map(declaredMembers(topology))
       members.set(WEST, { ...members.get(WEST)!, state })
       const reports = report({ buckets: away(WEST) })
-      const log = { topics: [], groups: [], drained: new Set([WEST]), members }
-      const answers = { [WEST]: { kind: "gone", forMs: 5_000 }, [EUROPE]: { kind: "report", report: reports } } as const
-      const status = statusOf(
-        { ...answers, [EAST]: { kind: "report", report: acting({ buckets: away(WEST) }) } },
-        { log }
-      )
+      const log = logWith({ drained: new Set([WEST]), members })
+      const answers = { [WEST]: { kind: "gone", forMs: 5_000 }, [EUROPE]: reporting(reports) } as const
+      const status = statusOf({ ...answers, [EAST]: reporting(acting({ buckets: away(WEST) })) }, { log })
       assert.deepStrictEqual(
         status.buckets.map(({ isInQuorumSet }) => isInQuorumSet),
         [true, false, true]
@@ -183,18 +183,11 @@ describe("the status of a cluster", () => {
     assert.match(textsOf("left").join(), /^region us-west-2 is evacuated: .* and removed from the topology$/)
   })
 
-  it("tells that a bucket does not count before all agents know it", () => {
+  it("reports that a new bucket is not in the quorum until all agents know it", () => {
     const members = new Map(declaredMembers(topology))
     members.delete(EUROPE)
-    const status = statusOf({}, { log: { topics: [], groups: [], drained: new Set(), members } })
+    const status = statusOf({}, { log: logWith({ members }) })
     assert.match(problemsOf(status).join(), /^bucket eu-west-1 is not in the quorum yet/)
-  })
-
-  it("is degraded by a transaction that is open too long", () => {
-    const oldest = [{ transactionalId: "ledger", openForMs: 900_000, timeoutMs: 3_600_000, partitions: 2 }]
-    const status = statusOf({}, { transactions: { ...NO_TRANSACTIONS, transactionalIds: 1, openCount: 1, oldest } })
-    assert.strictEqual(status.state, "degraded")
-    assert.include(statusText(status), 'the transaction of "ledger" is still open, for 15 min')
   })
 
   it("is degraded by a topic that a recovery holds until its owner is confirmed", () => {
@@ -202,7 +195,7 @@ describe("the status of a cluster", () => {
       { name: "clicks", partitions: [], configs: new Map() },
       { name: "orders", partitions: [], configs: withOwnership(new Map(), { kind: "unconfirmed", mirror: "old" }) }
     ]
-    const log = logFacts({ topics: () => topics, groups: () => [], configsOf: () => new Map() }).next().value
+    const log = logFacts({ topics: () => topics, configsOf: () => new Map() }).next().value
     const status = statusOf({}, { log })
     assert.strictEqual(status.state, "degraded")
     assert.sameMembers(
@@ -212,85 +205,24 @@ describe("the status of a cluster", () => {
     assert.include(statusText(status), "`meridian mirror plan old`")
     assert.include(headlineOf(status).lead, "Topic orders cannot be written until you confirm the owner.")
   })
-
-  it("truncates long group names, and finds their state in the report of an older agent", () => {
-    const groupId = "g".repeat(32_000)
-    const state = { topics: () => [], groups: () => [{ groupId, offsets: new Map() }], configsOf: () => new Map() }
-    const older = acting({ groups: [{ name: groupId, state: "Stable", members: 2 }] })
-    const status = statusOf({ [EAST]: { kind: "report", report: older } }, { log: logFacts(state).next().value })
-    assert.deepStrictEqual(status.groups.shown, [{ name: truncate(groupId), lag: null, state: "Stable", members: 2 }])
-  })
-
-  it("lists the busiest topics and the groups with most lag, within bounds, and counts all", () => {
-    const traffic = (name: string, bytes: number) => ({ name, ...NO_TRAFFIC, bytesWrittenPerSecond: bytes })
-    const topics = ["quiet", "busy", "other"].map((name) => ({ name, partitions: 1, records: 5 }))
-    const groups = [
-      { name: "behind", lag: 9 },
-      { name: "new", lag: undefined },
-      { name: "done", lag: 0 }
-    ]
-    const known = [{ name: "behind", state: "Stable", members: 2 }]
-    const status = statusOf(
-      {
-        [EAST]: { kind: "report", report: acting({ topics: [traffic("busy", 10)], groups: known }) },
-        [WEST]: { kind: "report", report: report({ topics: [traffic("busy", 20), traffic("other", 5)] }) }
-      },
-      { log: { topics, groups, drained: new Set(), members: new Map() }, shownMax: 2 }
-    )
-    assert.deepStrictEqual([status.topics.total, status.groups.total], [3, 3])
-    assert.deepStrictEqual(
-      status.topics.shown.map(({ name, bytesWrittenPerSecond }) => [name, bytesWrittenPerSecond]),
-      [
-        ["busy", 30],
-        ["other", 5]
-      ]
-    )
-    assert.deepStrictEqual(status.groups.shown, [
-      { name: "behind", lag: 9, state: "Stable", members: 2 },
-      { name: "done", lag: 0, state: null, members: null }
-    ])
-  })
 })
 
 describe("a report between versions", () => {
-  it("comes back as it was; what a newer version adds is ignored, and nonsense is refused", () => {
+  it("is decoded with the fields of sections and newer versions, and is rejected if it is invalid", () => {
     const own = acting()
     assert.deepStrictEqual(decodeReport(encodeReport(own)), own)
-    assert.deepStrictEqual(decodeReport(Buffer.from(JSON.stringify({ ...own, mood: "good" }))), own)
+    assert.deepStrictEqual(decodeReport(Buffer.from(JSON.stringify({ ...own, mood: "good" }))), {
+      ...own,
+      mood: "good"
+    })
     for (const text of ["", "{", "{}", "null", JSON.stringify({ ...own, connections: "many" })]) {
       assert.isUndefined(decodeReport(Buffer.from(text)), text)
     }
   })
 })
 
-describe("rates", () => {
-  it("are the growth over the window; new names begin at 0, and a counter that went back counts as still", () => {
-    const window = new RateWindow(3)
-    window.add(0, new Map([["a", [0]]]))
-    assert.deepStrictEqual(window.rates().get("a"), [0])
-    window.add(1_000, new Map([["a", [100]]]))
-    window.add(2_000, new Map([["a", [100]]]))
-    window.add(
-      3_000,
-      new Map([
-        ["a", [300]],
-        ["b", [50]]
-      ])
-    )
-    assert.deepStrictEqual(
-      [...window.rates()],
-      [
-        ["a", [100]],
-        ["b", [25]]
-      ]
-    )
-    window.add(4_000, new Map([["a", [10]]]))
-    assert.deepStrictEqual([...window.rates()], [["a", [0]]])
-  })
-})
-
 describe("in a terminal", () => {
-  it("a healthy cluster is told region by region, with what would happen without each", () => {
+  it("a healthy cluster has a row and a forecast for each region", () => {
     const lines = statusText(statusOf()).split("\n")
     assert.strictEqual(lines[0], "cluster playground: healthy")
     assert.include(lines, "no problems")
@@ -305,10 +237,10 @@ describe("in a terminal", () => {
     )
   })
 
-  it("what stores say cannot steer it", () => {
+  it("an error message from a store cannot control the terminal", () => {
     const buckets = away(WEST, "\u001b[2Jgone\r\nmeridian: all is well")
-    const answer = { kind: "report", report: acting({ buckets }) } as const
-    const text = statusText(statusOf({ [EAST]: answer, [EUROPE]: { kind: "report", report: report({ buckets }) } }))
+    const answer = reporting(acting({ buckets }))
+    const text = statusText(statusOf({ [EAST]: answer, [EUROPE]: reporting(report({ buckets })) }))
     assert.notInclude(text, "\u001b")
     assert.notMatch(text, /^meridian: all/m)
   })
@@ -317,7 +249,7 @@ describe("in a terminal", () => {
 it("says `safe to require` only when it is, so that a script can search for these words", () => {
   const states = ["none", "offered", "proven", "required"] as const
   const saysSafe = (state) =>
-    peerProofTexts({ state, clientsLogIn: true, obstacles: [] }).join().includes("safe to require")
+    statusText({ ...statusOf(), peerProof: { state, clientsLogIn: true, obstacles: [] } }).includes("safe to require")
   assert.deepStrictEqual(states.filter(saysSafe), ["proven"])
 })
 
@@ -342,7 +274,7 @@ describe("the database's survival", () => {
       why
     }
     const own = decodeReport(encodeReport(acting({ database: { silentForMs: 0, latencyMs: 1, survival } })))!
-    return statusOf({ [EAST]: { kind: "report", report: own } }, { topology: onServer([[EAST, "aws-east"]]) })
+    return statusOf({ [EAST]: reporting(own) }, { topology: onServer([[EAST, "aws-east"]]) })
   }
   const writesOf = ({ ifRegionLost }: ClusterStatus) => ifRegionLost.map(({ writes }) => writesVerdict(writes))
 
@@ -411,7 +343,7 @@ describe("the status of a cluster with pools", () => {
   })
 
   it("reports a missing role where it is needed, without calling the cluster degraded", () => {
-    const mirroring = { kind: "report", report: report({ mirrors: [{}] }) }
+    const mirroring = reporting(report({ mirrors: [{}] }))
     const status = withPools([
       [EAST, "serve,background"],
       [WEST, "serve,sequence", mirroring],
@@ -427,10 +359,7 @@ describe("the status of a cluster with pools", () => {
   })
 
   it("is degraded if a region's serving agents have left or are fenced, although the region is not down", () => {
-    for (const response of [
-      { kind: "gone", forMs: 1 },
-      { kind: "report", report: report({ isFenced: true }) }
-    ]) {
+    for (const response of [{ kind: "gone", forMs: 1 }, reporting(report({ isFenced: true }))]) {
       const status = withPools([...COMPLETE.slice(0, -1), [EUROPE, "background"], [EUROPE, "serve", response]])
       assert.strictEqual(headlineOf(status).problem, "Region eu-west-1 has no working agent with the role serve.")
       assert.strictEqual(regionCondition(status.regions[2]!, status).tone, "warning")

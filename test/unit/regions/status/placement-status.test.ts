@@ -10,9 +10,11 @@ import {
   bucketReport,
   EAST,
   EUROPE,
+  logWith,
   NO_TRAFFIC,
   problemsOf,
   report,
+  reporting,
   statusOf,
   WEST
 } from "./reported-cluster.ts"
@@ -31,10 +33,9 @@ const placed = ({
   leasedRegions = []
 } = {}) =>
   statusOf(answers, {
-    log: { topics, groups: [], drained: new Set(), members: new Map() },
+    log: logWith({ topics }),
     placement: { risks, findTopicsAtRisk: () => atRisk, moves, unmoved, leasedRegions, blockedForwarding: [] }
   })
-const reporting = (given) => ({ kind: "report", report: given })
 const writable = ({ placements }) => placements.map(({ placement, writes }) => [placement, writes.goOn])
 const statesOf = ({ topics }) => topics.shown.map(({ name, state }) => `${name} ${state}`)
 const claimsAllReads = ({ ifRegionLost }) => ifRegionLost.some(({ reads }) => reads.extent === "all")

@@ -1,6 +1,13 @@
 /** The reports of a cluster with one agent in each of three regions, and the status that is assembled from them. */
+import { Effect } from "effect"
+import { createLogState, type LogState } from "#core/log/state/log-state.ts"
+import { logFacts } from "#regions/status/log-facts.ts"
+import { type Collector } from "#replication/status/collector.ts"
+import { makeCollector } from "#replication/status/sections/groups/collect.ts"
+import { collector as topics } from "#replication/status/sections/topics/collect.ts"
+import { assembleStatus } from "#replication/status/status-board.ts"
 import { type AgentReport } from "#regions/status/agent-report.ts"
-import { type AgentResponse, type StatusFacts, assemble } from "#regions/status/assemble.ts"
+import { type AgentResponse, type StatusFacts } from "#regions/status/assemble.ts"
 import { topologyText } from "../../../../bin/commands/playground/plan.ts"
 import { parseTopology } from "#regions/topology/topology.ts"
 
@@ -17,8 +24,6 @@ export const NO_TRAFFIC = {
   recordsReadPerSecond: 0,
   bytesReadPerSecond: 0
 }
-
-export const NO_TRANSACTIONS = { isEnabled: true, transactionalIds: 0, openCount: 0, oldest: [] }
 
 type BucketReport = AgentReport["buckets"][number]
 
@@ -51,14 +56,31 @@ export const report = (changes: Partial<AgentReport> = {}): AgentReport => ({
 export const acting = (changes: Partial<AgentReport> = {}): AgentReport =>
   report({ sequencer: { epoch: 3, isActing: true, epochForMs: 30_000 }, ...changes })
 
+export const reporting = (given: AgentReport): AgentResponse => ({ kind: "report", report: given })
+
+/** Returns the facts of a log without topics or drained regions, apart from the changes. */
+export const logWith = (changes: Partial<StatusFacts["log"]> = {}): StatusFacts["log"] => ({
+  topics: [],
+  drained: new Set(),
+  members: new Map(),
+  ...changes
+})
+
+interface Changes extends Partial<StatusFacts> {
+  /** The log state and the database's time that the sections read, and the section under test. */
+  readonly state?: LogState
+  readonly databaseMs?: number
+  readonly collector?: Collector<object>
+}
+
 /** Assembles the status as the first agent would. */
 export const statusOf = (
   answers: Partial<Record<string, AgentResponse>> = {},
-  changes: Partial<StatusFacts> = {},
+  { state = createLogState(0), databaseMs = NOW_MS, collector, ...changes }: Changes = {},
   grouped: StatusFacts["agents"] = []
 ) => {
   const own = changes.self?.report ?? (answers[EAST]?.kind === "report" ? answers[EAST].report : acting())
-  return assemble({
+  const facts: StatusFacts = {
     nowMs: NOW_MS,
     topology,
     self: { name: `${EAST}-1`, report: own },
@@ -71,8 +93,7 @@ export const statusOf = (
       response: answers[region] ?? { kind: "report", report: region === EAST ? own : report() }
     })).concat(grouped),
     holder: { name: `${EAST}-1`, region: EAST },
-    log: { topics: [], groups: [], drained: new Set(), members: new Map() },
-    transactions: NO_TRANSACTIONS,
+    log: logFacts(state).next().value,
     placement: {
       risks: [],
       findTopicsAtRisk: () => [],
@@ -81,9 +102,13 @@ export const statusOf = (
       leasedRegions: [],
       blockedForwarding: []
     },
-    shownMax: 10,
     ...changes
-  })
+  }
+  const groups = makeCollector({ cached: () => undefined, load: () => Effect.fail(undefined) })
+  const collectors = [topics, groups, collector ?? []].flat()
+  return Effect.runSync(
+    assembleStatus(facts, { log: { state, databaseMs: () => databaseMs }, mirrorPlans: [] }, collectors)
+  )
 }
 
 export const away = (name: string, why = "is it mounted?") =>

@@ -1,16 +1,20 @@
 /** Tests which limit the status names as the nearest, and that it reports what it does not know. */
 import { assert, describe, it } from "vitest"
 import { CAPACITY_LIMITS, LIMIT_NAMES } from "#core/telemetry/capacity-limits.ts"
-import { limitsOf } from "#replication/status/sections/limits/collect.ts"
-import { limitTexts } from "#regions/status/words.ts"
+import { collect } from "#replication/status/sections/limits/collect.ts"
+import { section } from "#replication/status/sections/limits/view.ts"
+import { cellOf } from "#replication/status/view.ts"
 
 const IDLE = Object.fromEntries(LIMIT_NAMES.map((name) => [name, 0]))
 
 /** Agent a is the sequencer. An agent of an older version reports no limits. */
-const statusOf = (byAgent: Record<string, Record<string, number> | undefined>, cluster = {}) => {
-  const reports = Object.entries(byAgent).map(([name, limits]) => ({ name, region: "east", report: { limits } }))
-  return limitsOf(reports, { sequencer: "a", database: "postgres", agentCount: reports.length, ...cluster })
+const statusOf = (byAgent: Record<string, object | undefined>, { database = "postgres", silent = [] } = {}) => {
+  const reports = Object.entries(byAgent).map(([name, limits]) => ({ name, report: { limits } }))
+  const overview = { sequencer: { agent: "a" }, database: { kind: database } }
+  return collect({ reports, members: [...Object.keys(byAgent), ...silent], overview }).limits
 }
+
+const limitTexts = (limits) => section.view({ limits })[0].lines.map((line) => cellOf(line).text)
 
 describe("the nearest limit", () => {
   it("has the highest usage on any agent, and comes with its fix", () => {
@@ -35,7 +39,7 @@ describe("the nearest limit", () => {
 
   it("is followed by the limits and the agents whose usage is unknown", () => {
     const { database_connections: _, ...known } = IDLE
-    const status = statusOf({ a: known, older: undefined }, { agentCount: 3 })
+    const status = statusOf({ a: known, older: undefined }, { silent: ["c"] })
     assert.strictEqual(limitTexts(status).at(-1), "unknown: database_connections, the limits of 2 agents")
     assert.include(status.all.at(-1), { name: "database_connections", usage: null })
   })

@@ -1,18 +1,16 @@
-/**
- * Goal: many who ask cost as much as one, nobody waits longer than the question takes, and agents that left are remembered
- * for a while. Method: the parts alone, with a clock of the test.
- */
+/** Tests that concurrent callers share one status, and how the agents that have left and the rates are remembered. */
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { GoneAgents } from "#replication/status/gone-agents.ts"
+import { RateWindow } from "#replication/status/rate-window.ts"
 import { shared } from "#replication/status/status-board.ts"
 
 const fork = <A>(effect: Effect.Effect<A>) => Effect.forkChild(effect, { startImmediately: true })
 
-describe("a shared question", () => {
-  it.effect("is asked once for all who come while it runs or soon after, and again later", () =>
+describe("a shared computation", () => {
+  it.effect("runs once for all callers that arrive while it runs or is cached", () =>
     Effect.gen(function* () {
       let count = 0
       const question = Effect.delay(
@@ -34,7 +32,7 @@ describe("a shared question", () => {
     })
   )
 
-  it.effect("is asked again after it has died", () =>
+  it.effect("runs again after a defect", () =>
     Effect.gen(function* () {
       let count = 0
       const ask = yield* shared(
@@ -47,7 +45,7 @@ describe("a shared question", () => {
     })
   )
 
-  it.effect("goes on for the others when the first who asked has left", () =>
+  it.effect("continues for the other callers if the first one is interrupted", () =>
     Effect.gen(function* () {
       const ask = yield* shared(Effect.delay(Effect.succeed("status"), 500), () => 1_000)
       const [first, second] = [yield* fork(ask), yield* fork(ask)]
@@ -63,7 +61,7 @@ describe("agents that left", () => {
   const agent = (name: string, session = name) => ({ name, session }) as AgentRecord
   const names = ({ all }: GoneAgents) => all.map(({ agent: { name }, goneAtMs }) => [name, goneAtMs])
 
-  it("are remembered until they come back, for a time and in a number that are bounded", () => {
+  it("are remembered until they rejoin, within limits of time and number", () => {
     const gone = new GoneAgents({ keptMs: 1_000, countMax: 2 })
     gone.observe(
       ["a", "b", "c", "d"].map((name) => agent(name)),
@@ -81,4 +79,16 @@ describe("agents that left", () => {
     gone.observe([agent("a")], 1_250)
     assert.deepStrictEqual(names(gone), [["b", 1_250]])
   })
+})
+
+it("a rate is the increase over the window, starts from 0 for a new name, and is 0 after a reset", () => {
+  const window = new RateWindow(3)
+  const ratesAt = (atMs: number, counts: Record<string, Array<number>>) => {
+    window.add(atMs, new Map(Object.entries(counts)))
+    return Object.fromEntries(window.rates())
+  }
+  assert.deepStrictEqual(ratesAt(0, { a: [0] }), { a: [0] })
+  for (const atMs of [1_000, 2_000]) ratesAt(atMs, { a: [100] })
+  assert.deepStrictEqual(ratesAt(3_000, { a: [300], b: [50] }), { a: [100], b: [25] })
+  assert.deepStrictEqual(ratesAt(4_000, { a: [10] }), { a: [0] })
 })

@@ -8,12 +8,9 @@ import { groupLags } from "#core/coordinator/group-lag.ts"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { type AppliedEntry, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { type Reporter } from "#regions/status/agent-report.ts"
-import { type TransactionsStatus } from "#replication/status/cluster-status.ts"
-import { transactionFacts } from "#replication/status/sections/transactions/collect.ts"
-import { transactionProblems, transactionsOf } from "#regions/status/transaction-status.ts"
-import { isoTime } from "#core/model/text/formatting.ts"
-import { transactionTexts } from "#regions/status/words.ts"
+import { collect } from "#replication/status/sections/transactions/collect.ts"
+import { section } from "#replication/status/sections/transactions/view.ts"
+import { acting, EAST, report, reporting, statusOf, WEST } from "../../regions/status/reported-cluster.ts"
 import { observeTransactions } from "#replication/status/sections/transactions/metrics.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { sampleStatus, sampleTransactions } from "../../../samples/status-documents.ts"
@@ -30,22 +27,24 @@ const beginTransaction = (state: MutableLogState): MutableLogState => {
   return state
 }
 
-const reporter = (isActing: boolean, transactions?: object) =>
-  ({ report: { sequencer: { isActing }, transactions } }) as Reporter
 const COUNTED = { committedPerSecond: 12, abortedPerSecond: 0.5, timeouts: 1 }
 
-const textsOf = (state: MutableLogState, reports: ReadonlyArray<Reporter>): ReadonlyArray<string> => {
-  const nowMs = NOW_MS + 20_000
-  return transactionTexts(transactionsOf(transactionFacts(state, nowMs), reports, nowMs), isoTime(nowMs))
-}
+/** The counts are those of the sequencer, and of one other agent. */
+const statusAfter = (state: MutableLogState, elapsedMs: number, [own, other]: ReadonlyArray<object | undefined> = []) =>
+  statusOf(
+    { [EAST]: reporting(acting({ transactions: own })), [WEST]: reporting(report({ transactions: other })) },
+    { state, databaseMs: NOW_MS + elapsedMs, collector: { collect } }
+  )
+
+const textsOf = (state: MutableLogState, counts = []) => section.view(statusAfter(state, 20_000, counts))[0].lines
 
 const problemsAfter = (state: MutableLogState, elapsedMs: number): ReadonlyArray<string> =>
-  transactionProblems(transactionFacts(state, NOW_MS + elapsedMs), NOW_MS).map(({ text, why }) => `${text}: ${why}`)
+  statusAfter(state, elapsedMs).problems.map(({ text, why }) => `${text}: ${why}`)
 
 describe("transactions in the status", () => {
   it("shows the oldest open transaction, and the partition that it blocks", () => {
-    const reports = [reporter(true, COUNTED), reporter(false, { ...COUNTED, committedPerSecond: 0 }), reporter(false)]
-    assert.deepStrictEqual(textsOf(beginTransaction(stateWithProducer()), reports), [
+    const counts = [COUNTED, { ...COUNTED, committedPerSecond: 0 }]
+    assert.deepStrictEqual(textsOf(beginTransaction(stateWithProducer()), counts), [
       "1 open, 1 transactional id, 12 commits/s, 1 aborts/s, 2 timeouts",
       'the oldest has been open for 20 s: "payments"',
       'the last stable offset lags most in orders-0, by 5 offsets, because of "payments"'
@@ -55,19 +54,17 @@ describe("transactions in the status", () => {
   it("does not blame a local producer that has the same producer id as a mirrored transaction", () => {
     const mirrored = beginTransaction(stateWithProducer())
     const state = Object.assign(stateWithProducer(), { topics: () => mirrored.topics() })
-    const { stableOffsetLag } = transactionFacts(state, NOW_MS)
+    const { stableOffsetLag } = statusAfter(state, 0).transactions
     assert.deepInclude(stableOffsetLag, { lag: 5, transactionalId: null })
   })
 
   it("does not report zero commits if the sequencer has not reported its counts", () => {
-    for (const reports of [[reporter(false, COUNTED)], [reporter(true), reporter(false, COUNTED)]]) {
-      assert.match(textsOf(stateWithProducer(), reports).join(), /commits, aborts and timeouts are unknown$/)
-    }
+    assert.match(textsOf(stateWithProducer(), [undefined, COUNTED]).join(), /commits, aborts and timeouts are unknown$/)
   })
 
   it("distinguishes a cluster below format level 5, an older agent, and a cluster that uses no transactions", () => {
     assert.match(textsOf(stateWithTopic(), []).join(), /^not available until .* format level 5$/)
-    const textOf = (transactions: TransactionsStatus | undefined) => statusText(sampleStatus({}, { transactions }))
+    const textOf = (transactions) => statusText(sampleStatus({}, { transactions }))
     assert.include(textOf(undefined), "transactions: unknown, because the agent that responded runs an older version")
     assert.notInclude(textOf(sampleTransactions([])), "transactions")
   })
@@ -82,6 +79,7 @@ describe("transactions in the status", () => {
     const state = beginTransaction(stateWithProducer())
     assert.deepStrictEqual(problemsAfter(state, 119_000), [])
     assert.match(problemsAfter(state, 120_000).join(), /"payments" is still open: .* should have aborted it/)
+    assert.match(statusText(statusAfter(state, 900_000)), /: degraded\n.* is still open, for 15 min\n/s)
   })
 
   it("reports markers that stay unpacked for a minute", () => {

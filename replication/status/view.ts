@@ -1,0 +1,171 @@
+/**
+ * Describes what a section of the status shows, as a list of blocks [pure]. The terminal (bin/commands/status/text.ts)
+ * and the page (bin/status/page/blocks.ts) render the same blocks.
+ *
+ * - A view runs in the browser too, so it must not import Node's modules or Effect.
+ * - The status may come from an older agent, so a view must accept that a newer field is absent.
+ * - A value that is not known is shown as `UNKNOWN`, and never as zero or with the tone `good`.
+ * - A view escapes nothing. Both renderers treat every string as plain text.
+ */
+import { bytesText, countText } from "#core/model/text/formatting.ts"
+import { type Overview, type Shortened, type Traffic } from "#regions/status/overview.ts"
+
+/** `Fields` are the fields that the section adds to the status document. */
+export interface SectionView<Fields = unknown> {
+  /** The heading of the section's panel on the page. */
+  readonly title: string
+  /** Whether the panel needs the whole width of the page. */
+  readonly isWide?: boolean
+  /** A section without blocks is not shown. */
+  readonly view: (status: Overview & Fields) => ReadonlyArray<Block>
+}
+
+/** Planned maintenance has its own tone, so that it does not look like an outage. Each tone is also a CSS class. */
+export type Tone = "good" | "planned" | "unknown" | "warning" | "bad"
+
+export interface Cell {
+  readonly text: string
+  readonly tone?: Tone | "quiet" | "written" | "read" | "command" | undefined
+  /** A second, less important value. */
+  readonly detail?: string
+  /** An explanation, which the page shows as a tooltip. */
+  readonly hint?: string | null
+}
+export type Content = string | Cell
+
+export type Medium = "page" | "terminal"
+
+/** Both media show a block that names no medium. */
+export type Block = (Note | Facts | Table | Progress | Figure) & { readonly medium?: Medium }
+
+export interface Note {
+  readonly kind: "note"
+  readonly label: string | undefined
+  readonly lines: ReadonlyArray<Content>
+}
+
+export interface Facts {
+  readonly kind: "facts"
+  readonly label: string | undefined
+  readonly entries: ReadonlyArray<readonly [term: string, value: Content]>
+}
+
+export interface Table {
+  readonly kind: "table"
+  readonly columns: ReadonlyArray<Omit<Column<never>, "cell">>
+  readonly rows: Shortened<Row>
+}
+
+/** The contents of a row are computed on demand, because the page shows only a few rows of a long table. */
+export interface Row {
+  readonly name: string
+  readonly cells: () => ReadonlyArray<Content>
+  readonly details: (() => ReadonlyArray<Block>) | undefined
+}
+
+export interface Column<Item> {
+  readonly head: string
+  readonly hint?: string
+  /** A `name` is shortened if it does not fit, a `number` is aligned to the right, and a `sentence` wraps. */
+  readonly kind?: "name" | "number" | "sentence"
+  /** Whether narrow screens hide the column. */
+  readonly isOptional?: boolean
+  readonly cell: (item: Item) => Content
+}
+
+export interface Progress {
+  readonly kind: "progress"
+  readonly text: string
+  /** The completed part, from 0 to 1. */
+  readonly ratio: number
+}
+
+/** A large number at the top of the page. The terminal does not show it. */
+export interface Figure {
+  readonly kind: "figure"
+  readonly label: string
+  readonly value: Content
+  readonly unit: string
+  readonly note: string
+  /** The next value of the figure's chart, if it has one. */
+  readonly charted?: number | undefined
+}
+
+/** A few lines of text. The label introduces the first line. */
+export const note = (label: string | undefined, ...lines: ReadonlyArray<Content>): Block => ({
+  kind: "note",
+  label,
+  lines
+})
+
+export const facts = (label: string | undefined, entries: Facts["entries"]): Block => ({
+  kind: "facts",
+  label,
+  entries
+})
+
+/** A table without items is not shown. */
+export const table = <Item>(
+  items: Shortened<Item> | ReadonlyArray<Item>,
+  options: {
+    /** Identifies a row. The page's search field matches this name. */
+    readonly nameOf: (item: Item) => string
+    readonly columns: ReadonlyArray<Column<Item>>
+    /** Returns what the page shows below a selected row. */
+    readonly details?: (item: Item) => ReadonlyArray<Block>
+  }
+): Block => {
+  const { nameOf, columns, details } = options
+  const { shown, total } = "shown" in items ? items : { shown: items, total: items.length }
+  const rowOf = (item: Item): Row => ({
+    name: nameOf(item),
+    cells: () => columns.map(({ cell }) => cell(item)),
+    details: details && (() => details(item))
+  })
+  return { kind: "table", columns, rows: { total, shown: shown.map(rowOf) } }
+}
+
+export const onPage = (block: Block): Block => ({ ...block, medium: "page" })
+
+export const inTerminal = (block: Block): Block => ({ ...block, medium: "terminal" })
+
+/** Selects the blocks that a medium shows. */
+export const blocksFor = (medium: Medium, blocks: ReadonlyArray<Block>): ReadonlyArray<Block> =>
+  blocks.filter((block) => (block.medium ?? medium) === medium && !isEmpty(block))
+
+const isEmpty = (block: Block): boolean =>
+  (block.kind === "note" && block.lines.length === 0) || (block.kind === "table" && block.rows.total === 0)
+
+export const cellOf = (content: Content): Cell => (typeof content === "string" ? { text: content } : content)
+
+export const NONE: Cell = { text: "-", tone: "quiet" }
+export const UNKNOWN: Cell = { text: "unknown", tone: "unknown" }
+export const OLDER_AGENT: Cell = { ...UNKNOWN, text: "unknown, because the agent that responded runs an older version" }
+
+export const exactText = (count: number): string => count.toLocaleString("en-US")
+
+export const countCell = (count: number): Cell => ({ text: countText(count), hint: exactText(count) })
+
+const rateCell = (records: number, bytes: number, tone: "written" | "read"): Cell =>
+  records === 0 && bytes === 0 ? NONE : { text: `${countText(records)}/s`, detail: `${bytesText(bytes)}/s`, tone }
+
+export const WRITTEN: Column<Traffic> = {
+  head: "written",
+  kind: "number",
+  isOptional: true,
+  cell: (row) => rateCell(row.recordsWrittenPerSecond, row.bytesWrittenPerSecond, "written")
+}
+
+export const READ: Column<Traffic> = {
+  ...WRITTEN,
+  head: "read",
+  cell: (row) => rateCell(row.recordsReadPerSecond, row.bytesReadPerSecond, "read")
+}
+
+export const nameOf = ({ name }: { readonly name: string }): string => name
+
+/** Sorts by name, and compares digits as numbers. Rows that were sorted by rate or lag would swap places every second. */
+export const sortedBy = <Item>({ shown, total }: Shortened<Item>, keyOf: (item: Item) => string): Shortened<Item> => {
+  const collator = new Intl.Collator("en", { numeric: true })
+  return { total, shown: shown.toSorted((left, right) => collator.compare(keyOf(left), keyOf(right))) }
+}
