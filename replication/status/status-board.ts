@@ -186,7 +186,9 @@ const queryGoneAgents = Effect.fnUntraced(function* (board: Board) {
       // Prefer the time at which the agent stopped responding, because its membership expired a little later.
       const sinceMs = board.silentSinceMs.get(agent.session) ?? goneAtMs
       const forMs = (yield* monotonicMs) - Math.min(sinceMs, goneAtMs)
-      return factsOf(agent)({ kind: "gone", forMs, hasFailed: sinceMs < goneAtMs })
+      // A silence that was seen long before the departure proves nothing, because the agent may have recovered since.
+      const hasFailed = sinceMs < goneAtMs && goneAtMs - sinceMs <= 2 * board.topology.settings.membershipTtlMs
+      return factsOf(agent)({ kind: "gone", forMs, hasFailed })
     }),
     AT_ONCE
   )

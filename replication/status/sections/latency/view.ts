@@ -39,7 +39,7 @@ interface RegionLatency extends Latency {
 const LABEL = "produce latency"
 
 export const section: SectionView<LatencyFields> = {
-  title: "Produce latency",
+  title: "Produce latency by region",
   view: ({ produceLatency: latency }) => {
     if (latency === undefined)
       return [figureOf({ requestsPerSecond: null, p50Ms: null, p99Ms: null }), note(LABEL, OLDER_AGENT)]
