@@ -1,4 +1,5 @@
 /** The interface of a benchmark, and the statistics and printing helpers that all benchmarks share. */
+import { fork } from "node:child_process"
 import { randomFillSync } from "node:crypto"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { type ThroughputOptions } from "./throughput/flags.ts"
@@ -86,3 +87,21 @@ export const threadCpuMs = (): number => {
   const { user, system } = process.threadCpuUsage()
   return (user + system) / 1_000
 }
+
+/** The CPU time that this process has used. Unlike wall time, it does not grow on a busy machine. */
+export const processCpuMs = (): number => {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1_000
+}
+
+/** Runs a measurement in a new process, which sends its figures as a message. */
+export const measureInProcess = (
+  program: string,
+  args: readonly string[],
+  execArgv = ["--expose-gc"]
+): Promise<Figures> =>
+  new Promise((resolve, reject) => {
+    const child = fork(program, args, { execArgv })
+    child.on("message", (message) => resolve(message as Figures))
+    child.on("close", (code) => reject(new Error(`the measurement exited with code ${code}`)))
+  })

@@ -14,7 +14,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
-import { killAll } from "../peers/child-process.ts"
+import { runAndExit } from "../peers/child-process.ts"
 import { startCluster } from "../system/harness.ts"
 import { type Against, Requirements } from "../system/requirements.ts"
 import { type Count, countLine, countLines, runBench, totalOf } from "./bench.ts"
@@ -107,13 +107,4 @@ function patternOf(text: string): RegExp {
   }
 }
 
-try {
-  process.exitCode = await main()
-} catch (error) {
-  console.error(error instanceof Error ? error.message : error)
-  process.exitCode = 2
-} finally {
-  killAll()
-}
-// A client that left a socket open must not keep the run alive.
-process.exit()
+await runAndExit(main)

@@ -8,9 +8,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as tcp from "#backends/network/tcp.ts"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
-import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -63,16 +60,6 @@ const hostileBatch = (random: FuzzRandom): Buffer => {
   return batch
 }
 
-const produce = async (client: KafkaClient, name: string, records: Buffer) => {
-  const answer = await client.request(Produce, 9, {
-    transactionalId: null,
-    acks: -1,
-    timeoutMs: 10_000,
-    topicData: [{ name, partitionData: [{ index: 0, records }] }]
-  })
-  return answer.responses[0]!.partitionResponses[0]!
-}
-
 /** Everything from the offset to the end, each record looked at. Answers the next offset. */
 const readAll = async (
   client: KafkaClient,
@@ -83,13 +70,7 @@ const readAll = async (
   const cursor = new RecordCursor()
   let offset = from
   while (true) {
-    const answer = await client.request(Fetch, 12, {
-      maxWaitMs: 0,
-      minBytes: 0,
-      maxBytes: 1_000_000,
-      topics: [{ topic, partitions: [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 1_000_000 }] }]
-    })
-    const found = answer.responses[0]!.partitions[0]!
+    const found = await client.fetch(topic, { offset })
     assert.strictEqual(found.errorCode, errorCodes.NONE, `fetch of ${topic} at ${offset}`)
     if (found.records === null || found.records.length === 0) {
       assert.strictEqual(offset, found.highWatermark, "what was committed is served")
@@ -112,11 +93,7 @@ const readAll = async (
 const lookUpByTime = async (client: KafkaClient, name: string, random: FuzzRandom): Promise<void> => {
   const timestamps = [-3, 0, 1, 1_700_000_000_000, random.next() * 2 ** 18]
   for (const timestamp of timestamps) {
-    const answer = await client.request(ListOffsets, 7, {
-      replicaId: -1,
-      topics: [{ name, partitions: [{ partitionIndex: 0, timestamp }] }]
-    })
-    const found = answer.topics[0]!.partitions[0]!
+    const found = await client.listOffset(name, timestamp)
     assert.strictEqual(found.errorCode, errorCodes.NONE, `look-up of ${timestamp} in ${name}`)
     if (timestamp >= 0 && found.offset >= 0) assert.isAtLeast(found.timestamp, timestamp)
   }
@@ -125,7 +102,7 @@ const lookUpByTime = async (client: KafkaClient, name: string, random: FuzzRando
 interface Sent {
   readonly isGood: boolean
   readonly batch: Buffer
-  readonly answer: Awaited<ReturnType<typeof produce>>
+  readonly answer: Awaited<ReturnType<KafkaClient["produce"]>>
 }
 
 const sendRound = async (
@@ -138,7 +115,7 @@ const sendRound = async (
     const group = Array.from({ length: PIPELINED }, async (_, index) => {
       const isGood = index % 10 === 0
       const batch = isGood ? good() : hostileBatch(random)
-      return { isGood, batch, answer: await produce(clients[isGood ? 0 : 1], topic, batch) }
+      return { isGood, batch, answer: await clients[isGood ? 0 : 1].produce(topic, batch) }
     })
     sent.push(...(await Promise.all(group)))
   }

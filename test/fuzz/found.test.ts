@@ -11,13 +11,12 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
 import { FindCoordinator } from "#core/protocol/api/10-find-coordinator.ts"
-import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { decodeResponse, encodeRequest } from "#core/protocol/frame.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { KafkaClient } from "../integration/kafka-client.ts"
+import { connected } from "../integration/connected-clients.ts"
 import { FUZZ_TOPICS } from "./corpus.ts"
 import { type FuzzAgent, startFuzzAgent } from "./fuzz-agent.ts"
 import { FuzzRandom } from "./fuzz-random.ts"
@@ -38,10 +37,7 @@ const withClient = (body: (client: KafkaClient, agent: FuzzAgent) => Promise<voi
     Effect.gen(function* () {
       const settings = { "socket.request.max.bytes": 4 * 1_048_576 }
       const agent = yield* startFuzzAgent({ random: new FuzzRandom(1), network: tcp.layer, topics: TOPICS, settings })
-      const client = yield* Effect.acquireRelease(
-        Effect.promise(() => KafkaClient.connect(agent.port)),
-        (connected) => Effect.sync(() => connected.close())
-      )
+      const client = yield* connected(agent.port)
       yield* Effect.promise(() => body(client, agent))
       assert.deepStrictEqual(agent.events, [])
       assert.strictEqual(agent.counters.requestsDefective, 0)
@@ -50,13 +46,7 @@ const withClient = (body: (client: KafkaClient, agent: FuzzAgent) => Promise<voi
 
 const produce = async (client: KafkaClient, name: string, timestampMs: number): Promise<number> => {
   const records = buildBatch({ records: [{ key: null, value: Buffer.from("v") }], timestampMs })
-  const answer = await client.request(Produce, 9, {
-    transactionalId: null,
-    acks: -1,
-    timeoutMs: 10_000,
-    topicData: [{ name, partitionData: [{ index: 0, records }] }]
-  })
-  return answer.responses[0]!.partitionResponses[0]!.errorCode
+  return (await client.produce(name, records)).errorCode
 }
 
 /** The answer's frame, of a request whose bytes are the caller's own. */
@@ -76,9 +66,8 @@ describe("found by fuzzing", () => {
   it.live("a timestamp beyond 2^51 in a LogAppendTime topic lost the whole segment with everybody's batches", () =>
     withClient(async (client) => {
       assert.strictEqual(await produce(client, "append", 2 ** 52), errorCodes.NONE)
-      const partitions = [{ partitionIndex: 0, timestamp: -3 }]
-      const answer = await client.request(ListOffsets, 7, { replicaId: -1, topics: [{ name: "append", partitions }] })
-      assert.approximately(answer.topics[0]!.partitions[0]!.timestamp, Date.now(), 60_000)
+      const newest = await client.listOffset("append", -3)
+      assert.approximately(newest.timestamp, Date.now(), 60_000)
     })
   )
 
@@ -87,9 +76,8 @@ describe("found by fuzzing", () => {
       for (const timestampMs of [-(2 ** 52), 2 ** 52]) {
         assert.strictEqual(await produce(client, "any-time", timestampMs), errorCodes.NONE)
       }
-      const partitions = [{ partitionIndex: 0, timestamp: -3 }]
-      const answer = await client.request(ListOffsets, 7, { replicaId: -1, topics: [{ name: "any-time", partitions }] })
-      assert.deepInclude(answer.topics[0]!.partitions[0]!, { timestamp: 2 ** 52, offset: 1 })
+      const newest = await client.listOffset("any-time", -3)
+      assert.deepInclude(newest, { timestamp: 2 ** 52, offset: 1 })
     })
   )
 

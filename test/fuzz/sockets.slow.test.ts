@@ -10,8 +10,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import * as tcp from "#backends/network/tcp.ts"
 import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { KafkaClient } from "../integration/kafka-client.ts"
@@ -151,22 +149,10 @@ const goodClient = async (port: number, mayStop: () => boolean): Promise<number>
   const records = buildBatch({ records: [{ key: null, value: Buffer.from("good") }], timestampMs: Date.now() })
   let served = 0
   for (; served === 0 || !mayStop(); served++) {
-    const produced = await client.request(Produce, 9, {
-      transactionalId: null,
-      acks: -1,
-      timeoutMs: 10_000,
-      topicData: [{ name: "plain", partitionData: [{ index: 0, records }] }]
-    })
-    const { errorCode, baseOffset } = produced.responses[0]!.partitionResponses[0]!
+    const { errorCode, baseOffset } = await client.produce("plain", records)
     assert.strictEqual(errorCode, errorCodes.NONE)
-    const partitions = [{ partition: 0, fetchOffset: baseOffset, partitionMaxBytes: 1_000 }]
-    const fetched = await client.request(Fetch, 12, {
-      maxWaitMs: 0,
-      minBytes: 1,
-      maxBytes: 1_000,
-      topics: [{ topic: "plain", partitions }]
-    })
-    assert.isAbove(fetched.responses[0]!.partitions[0]!.records!.length, 0)
+    const fetched = await client.fetch("plain", { offset: baseOffset, partitionMaxBytes: 1_000 })
+    assert.isAbove(fetched.records!.length, 0)
   }
   client.close()
   return served

@@ -6,8 +6,6 @@
  * Bytes are decoded as latin1, which loses nothing.
  */
 import { strict as assert } from "node:assert"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
-import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
 import { DescribeGroups } from "#core/protocol/api/15-describe-groups.ts"
@@ -120,32 +118,23 @@ async function configsOf(client: KafkaClient, resourceType: number, resourceName
 
 async function readPartition(client: KafkaClient, name: string, partition: number): Promise<PartitionContents> {
   const offsetAt = async (timestamp: number) => {
-    const topics = [{ name, partitions: [{ partitionIndex: partition, timestamp }] }]
-    const answer = await client.request(ListOffsets, 7, { replicaId: -1, isolationLevel: 0, topics })
-    const [found] = answer.topics[0]!.partitions
-    assert.equal(found!.errorCode, errorCodes.NONE, `offsets of ${name}/${partition}`)
-    return found!
+    const found = await client.listOffset(name, timestamp, partition)
+    assert.equal(found.errorCode, errorCodes.NONE, `offsets of ${name}/${partition}`)
+    return found
   }
   const newest = await offsetAt(MAX_TIMESTAMP)
   const logStartOffset = (await offsetAt(EARLIEST)).offset
   const records: Array<RecordContents> = []
   for (let offset = logStartOffset; ;) {
-    const answer = await client.request(Fetch, 12, {
-      replicaId: -1,
-      maxWaitMs: 0,
-      minBytes: 1,
-      topics: [{ topic: name, partitions: [{ partition, fetchOffset: offset, partitionMaxBytes: 10_000_000 }] }],
-      forgottenTopicsData: []
-    })
-    const [fetched] = answer.responses[0]!.partitions
-    assert.equal(fetched!.errorCode, errorCodes.NONE, `records of ${name}/${partition} from ${offset}`)
-    const read = recordsIn(fetched!.records).filter((record) => record[0] >= offset)
+    const fetched = await client.fetch(name, { offset, partition })
+    assert.equal(fetched.errorCode, errorCodes.NONE, `records of ${name}/${partition} from ${offset}`)
+    const read = recordsIn(fetched.records).filter((record) => record[0] >= offset)
     records.push(...read)
     if (read.length > 0) offset = read.at(-1)![0] + 1
-    else if (offset === fetched!.highWatermark) {
+    else if (offset === fetched.highWatermark) {
       const producers = await producersOf(client, name, partition)
       return { logStartOffset, highWatermark: offset, newest: [newest.offset, newest.timestamp], producers, records }
-    } else assert.fail(`${name}/${partition} has nothing at ${offset}, and goes to ${fetched!.highWatermark}`)
+    } else assert.fail(`${name}/${partition} has nothing at ${offset}, and goes to ${fetched.highWatermark}`)
   }
 }
 

@@ -1,7 +1,6 @@
 /**
  * Clients of an in-process cluster (cluster.ts) that write one partition and read its tail, for tests and benchmarks.
  */
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -29,13 +28,7 @@ export const createTopic = async (agents: ReadonlyArray<TestAgent>, name: string
 export const produceAll = async (agent: TestAgent, topic: string, batches: Iterable<Buffer>): Promise<void> => {
   const client = await KafkaClient.connect(agent.port)
   for (const records of batches) {
-    const answer = await client.request(Produce, 9, {
-      transactionalId: null,
-      acks: -1,
-      timeoutMs: 30_000,
-      topicData: [{ name: topic, partitionData: [{ index: 0, records }] }]
-    })
-    const { errorCode } = answer.responses[0]!.partitionResponses[0]!
+    const { errorCode } = await client.produce(topic, records)
     assert(errorCode === 0, `a produce request was answered with ${errorCode}`)
   }
   client.close()

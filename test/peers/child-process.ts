@@ -292,3 +292,17 @@ for (const [signal, code] of [
 ] as const) {
   process.on(signal, () => process.exit(code))
 }
+
+/** Runs the main function of a test runner, stops all programs that it has started, and exits with its result. */
+export async function runAndExit(main: () => Promise<number>): Promise<never> {
+  try {
+    process.exitCode = await main()
+  } catch (error) {
+    console.error(error instanceof Error ? error.message : error)
+    process.exitCode = 2
+  } finally {
+    killAll()
+  }
+  // A client that left a socket open must not keep the run alive.
+  return process.exit()
+}

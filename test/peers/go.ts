@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { peerCache } from "./apache-kafka/installation.ts"
 import { isInstalled, run } from "./child-process.ts"
 
-const BUILD_DEADLINE_MS = 300_000
+const BUILD_DEADLINE_MS = 600_000
 
 /** Returns the reason why Go 1.`minorMin` or newer is not available, or undefined if it is. */
 export async function goMissing(minorMin: number): Promise<string | undefined> {

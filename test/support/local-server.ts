@@ -22,7 +22,7 @@ type Stoppable = { readonly stop: () => unknown } | { readonly close: () => unkn
 
 /** Starts a server, such as a database or a proxy, and stops it when the scope closes. */
 export const scopedServer = <A extends Stoppable>(start: () => Promise<A>): Effect.Effect<A, never, Scope.Scope> =>
-  Effect.acquireRelease(Effect.promise(start), (server: Stoppable) =>
+  Effect.acquireRelease(Effect.promise(start), (server) =>
     Effect.promise(async () => await ("stop" in server ? server.stop() : server.close()))
   )
 

@@ -19,7 +19,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
 import { recordTime } from "../runner/file-times.ts"
-import { killAll } from "../peers/child-process.ts"
+import { killAll, runAndExit } from "../peers/child-process.ts"
 import { startInBackground } from "./background.ts"
 import { benchmarkSmoke, loadVerification, someBenchmarks } from "./benchmark-smoke.ts"
 import { checkBufferUse, logFilesIn } from "./buffer-bugs.ts"
@@ -431,13 +431,4 @@ function readOptions(): Options {
   return { against, keep, list, listJson: values["list-json"], exact, isCi: values.ci, names: positionals }
 }
 
-try {
-  process.exitCode = await main()
-} catch (error) {
-  console.error(error instanceof Error ? error.message : error)
-  process.exitCode = 2
-} finally {
-  killAll()
-}
-// A client that left a socket open must not keep the run alive.
-process.exit()
+await runAndExit(main)

@@ -8,7 +8,6 @@
  * Method: everything but the database is real. Each part has its own process, and memory is read after a garbage
  * collection. Run it with `node test/bench/groups/offsets.bench.ts [--quick]`.
  */
-import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { Effect } from "effect"
 import { checkpointSlices, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
@@ -17,7 +16,16 @@ import { encodeEntry } from "#core/log/format/entry.ts"
 import { applyRow, createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { decide } from "#core/log/sequencer/decide.ts"
 import { agentOf, makeWorld } from "../../unit/log/log-harness.ts"
-import { type Figures, isMet, median, printTable, quantile, rounded } from "../benchmark.ts"
+import {
+  type Figures,
+  isMet,
+  measureInProcess,
+  median,
+  printTable,
+  processCpuMs,
+  quantile,
+  rounded
+} from "../benchmark.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
 import { load } from "./groups.bench.ts"
 import { type CommitOffsets } from "#core/log/features/groups/feature.ts"
@@ -27,12 +35,6 @@ const partitionsPerTopic = 100
 const topicCount = 100
 const topicIds = Array.from({ length: topicCount }, (_, n) => `70${n.toString(16).padStart(30, "0")}`)
 
-/** Returns the CPU time of this process so far. Unlike wall time, it does not grow on a busy machine. */
-function processorMs(): number {
-  const { user, system } = process.cpuUsage()
-  return (user + system) / 1_000
-}
-
 interface Timed {
   readonly decideMs: number
   readonly encodeMs: number
@@ -41,14 +43,14 @@ interface Timed {
 }
 
 function settle(state: MutableLogState, commands: ReadonlyArray<Command>, nowMs: number): Timed {
-  const begunMs = processorMs()
+  const begunMs = processCpuMs()
   const { effects, results } = decide(state, commands, { nowMs })
-  const decidedMs = processorMs()
+  const decidedMs = processCpuMs()
   const entry = encodeEntry(effects)
-  const encodedMs = processorMs()
+  const encodedMs = processCpuMs()
   const nonce = randomBytes(16).toString("hex")
   applyRow(state, { shard: 0, seq: state.seq + 1, epoch: 0, nonce, prevNonce: state.nonce, isKept: false, entry })
-  const appliedMs = processorMs()
+  const appliedMs = processCpuMs()
   for (const answer of results) {
     if ("result" in answer && answer.result === "full") throw new Error("there is no room for so much")
   }
@@ -136,24 +138,24 @@ function checkpointCosts(groups: number, offsets: number, rounds: number): Figur
   const figures: Array<Record<"captureMs" | "longestSliceMs" | "totalMs" | "restoreMs" | "bytes" | "nextMs", number>> =
     []
   for (let round = 1; round <= rounds; round += 1) {
-    const begunMs = processorMs()
+    const begunMs = processCpuMs()
     const slices = checkpointSlices(state)
-    const captureMs = processorMs() - begunMs
+    const captureMs = processCpuMs() - begunMs
     // The first commits after the capture must copy the captured state before they change it.
     const next = commitAll(state, 250, offsets, round)[0]!
     let longestSliceMs = 0
     let totalMs = 0
     for (;;) {
-      const beforeMs = processorMs()
+      const beforeMs = processCpuMs()
       const slice = slices.next()
-      const sliceMs = processorMs() - beforeMs
+      const sliceMs = processCpuMs() - beforeMs
       totalMs += sliceMs
       longestSliceMs = Math.max(longestSliceMs, sliceMs)
       if (slice.done !== true) continue
       const { chunks } = slice.value
-      const restoringMs = processorMs()
+      const restoringMs = processCpuMs()
       restoreLogState(createLogState(0), chunks)
-      const restoreMs = processorMs() - restoringMs
+      const restoreMs = processCpuMs() - restoringMs
       const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
       figures.push({ captureMs, longestSliceMs, totalMs, restoreMs, bytes, nextMs: next.decideMs + next.applyMs })
       break
@@ -186,7 +188,7 @@ async function loadOf(insertMs: number, seconds: number): Promise<Figures> {
     const latenciesMs: number[] = []
     const firstSeq = log.state.seq
     const begunMs = performance.now()
-    const begunProcessorMs = processorMs()
+    const begunProcessorMs = processCpuMs()
     const consumer = Effect.fnUntraced(function* (group: number) {
       yield* Effect.sleep(Math.random() * 1_000)
       for (let round = 1; round <= seconds; round += 1) {
@@ -207,7 +209,7 @@ async function loadOf(insertMs: number, seconds: number): Promise<Figures> {
       entriesPerSecond: rounded(((log.state.seq - firstSeq) / lastedMs) * 1_000, 1),
       p50Ms: rounded(quantile(latenciesMs, 0.5)),
       p99Ms: rounded(quantile(latenciesMs, 0.99)),
-      processorPercent: rounded(((processorMs() - begunProcessorMs) / lastedMs) * 100, 1)
+      processorPercent: rounded(((processCpuMs() - begunProcessorMs) / lastedMs) * 100, 1)
     }
   })
   return await Effect.runPromise(Effect.scoped(program))
@@ -227,13 +229,11 @@ const PARTS: Readonly<Record<string, (isQuick: boolean) => Figures | Promise<Fig
 }
 
 const inProcess = (part: string, isQuick: boolean): Promise<Figures> =>
-  new Promise((resolve, reject) => {
-    const child = fork(import.meta.filename, ["--part", part, ...(isQuick ? ["--quick"] : [])], {
-      execArgv: ["--expose-gc", "--disable-warning=ExperimentalWarning"]
-    })
-    child.on("message", (message) => resolve(message as Figures))
-    child.on("close", (code) => reject(new Error(`the measurement ended: ${code}`)))
-  })
+  measureInProcess(
+    import.meta.filename,
+    ["--part", part, ...(isQuick ? ["--quick"] : [])],
+    ["--expose-gc", "--disable-warning=ExperimentalWarning"]
+  )
 
 export async function run(options: { readonly quick?: boolean } = {}): Promise<Figures> {
   const figures: Record<string, Figures> = {}

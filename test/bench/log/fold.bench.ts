@@ -9,7 +9,6 @@
  * Method: everything but the database is real. Each measurement has its own process, and memory is read after a garbage
  * collection. Run it with `node test/bench/log/fold.bench.ts [--quick]`.
  */
-import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { Effect } from "effect"
 import * as memoryStore from "#backends/metadata/memory.ts"
@@ -22,7 +21,7 @@ import { decide } from "#core/log/sequencer/decide.ts"
 import { makeIndexFlusher } from "#core/log/upkeep/index-flusher.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type Figures, median, printTable, rounded } from "../benchmark.ts"
+import { type Figures, measureInProcess, median, printTable, rounded } from "../benchmark.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
 
 const partitionCount = 10_000
@@ -234,13 +233,8 @@ async function windowCosts(partitions: number): Promise<Figures> {
   }
 }
 
-function inProcess(...args: ReadonlyArray<string>): Promise<Figures> {
-  return new Promise((resolve, reject) => {
-    const child = fork(import.meta.filename, ["--child", ...args], { execArgv: ["--expose-gc"] })
-    child.on("message", (message) => resolve(message as Figures))
-    child.on("close", (code) => reject(new Error(`the measurement ended: ${code}`)))
-  })
-}
+const inProcess = (...args: ReadonlyArray<string>): Promise<Figures> =>
+  measureInProcess(import.meta.filename, ["--child", ...args])
 
 export async function run(options: { readonly quick?: boolean } = {}): Promise<Figures> {
   const rounds = options.quick === true ? "3" : "15"

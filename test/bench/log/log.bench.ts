@@ -30,7 +30,7 @@ import { applyRow, createLogState, type MutableLogState } from "#core/log/state/
 import { decide } from "#core/log/sequencer/decide.ts"
 import { DEFAULT_PROFILE } from "../../samples/profiles.ts"
 import { closedBlockServer, passingWriteCheck, unpublishedMetrics } from "../../fakes/stand-in-layers.ts"
-import { type Figures, printTable, quantile, rounded } from "../benchmark.ts"
+import { type Figures, measureInProcess, printTable, quantile, rounded } from "../benchmark.ts"
 import { commitOf, createTopic, PARTITIONS, RECORDS_PER_BATCH, TOPIC } from "./commit-commands.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 
@@ -252,13 +252,6 @@ const memoryPerRun = (segments: number): Figures => {
   }
 }
 
-const memoryInProcess = (segments: number): Promise<Figures> =>
-  new Promise((resolve, reject) => {
-    const child = fork(import.meta.filename, ["--memory", String(segments)], { execArgv: ["--expose-gc"] })
-    child.on("message", (message) => resolve(message as Figures))
-    child.on("close", (code) => reject(new Error(`the measurement ended: ${code}`)))
-  })
-
 export const run = async (options: { readonly quick?: boolean } = {}): Promise<Figures> => {
   const dir = mkdtempSync(join(tmpdir(), "meridian-bench-log-"))
   try {
@@ -270,7 +263,7 @@ export const run = async (options: { readonly quick?: boolean } = {}): Promise<F
       rows.push([String(runs), ...Object.values(costs).map(String)])
     }
     printTable(rows)
-    const memory = await memoryInProcess(options.quick === true ? 500 : 5_000)
+    const memory = await measureInProcess(import.meta.filename, ["--memory", options.quick === true ? "500" : "5000"])
     printTable([Object.keys(memory), Object.values(memory).map(String)])
     return { pure, memory, commits: await throughput(dir, options.quick === true) }
   } finally {

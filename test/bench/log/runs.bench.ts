@@ -7,7 +7,6 @@
  * in a process of its own, with an agent's V8 flags. Times are CPU time of the main thread, including garbage
  * collection, so other load on the machine affects them little.
  */
-import { fork } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { setTimeout as delay } from "node:timers/promises"
 import { checkpointSlices, decodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
@@ -20,7 +19,7 @@ import { applyRow, checkedEntry, createLogState, type MutableLogState } from "#c
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { NODE_FLAGS } from "../../../bin/launcher/process-settings.mjs"
 import { collectGarbage } from "../../support/collect-garbage.ts"
-import { type Figures, printTable, rounded, threadCpuMs } from "../benchmark.ts"
+import { type Figures, measureInProcess, printTable, rounded, threadCpuMs } from "../benchmark.ts"
 
 interface Case {
   readonly topics: number
@@ -160,14 +159,6 @@ async function measure(shape: Case): Promise<Figures> {
   }
 }
 
-function inProcess(shape: Case): Promise<Figures> {
-  return new Promise((resolve, reject) => {
-    const child = fork(import.meta.filename, ["--child", JSON.stringify(shape)], { execArgv: NODE_FLAGS })
-    child.on("message", (message) => resolve(message as Figures))
-    child.on("close", (code) => reject(new Error(`the measurement exited with code ${code}`)))
-  })
-}
-
 export async function run({ quick = false }: { readonly quick?: boolean } = {}): Promise<Figures> {
   const usual: Case = { topics: 100, partitions: 10_000, windowRuns: 200_000, batchesPerRun: 1, producers: 3 }
   const large: Case = { ...usual, partitions: 100_000 }
@@ -183,7 +174,8 @@ export async function run({ quick = false }: { readonly quick?: boolean } = {}):
         "100,000, large windows": { ...large, windowRuns: 1_500_000 }
       }
   const figures: Record<string, Figures> = {}
-  for (const [name, shape] of Object.entries(cases)) figures[name] = await inProcess(shape)
+  for (const [name, shape] of Object.entries(cases))
+    figures[name] = await measureInProcess(import.meta.filename, ["--child", JSON.stringify(shape)], NODE_FLAGS)
   printTable([
     ["log state", ...Object.keys(Object.values(figures)[0]!)],
     ...Object.entries(figures).map(([name, row]) => [name, ...Object.values(row).map(String)])

@@ -11,6 +11,7 @@ import { Effect } from "effect"
 import * as fs from "#backends/object/directory/store.ts"
 import { decodeFooter } from "#core/segment/segment-format.ts"
 import { SegmentBuilder, type SealedSegment } from "#core/segment/segment-builder.ts"
+import { processCpuMs } from "../benchmark.ts"
 
 const SEGMENT_ID = "0123456789abcdef0123456789abcdef"
 const SUMMARY = { offsetCount: 10, maxTimestampMs: 1, producerId: -1, producerEpoch: -1, baseSequence: -1 }
@@ -19,11 +20,6 @@ const ROUNDS = 15
 const topicIdOf = (partition: number): string => (partition % 20).toString(16).padStart(32, "0")
 
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6
-
-const cpuMs = (): number => {
-  const { user, system } = process.cpuUsage()
-  return (user + system) / 1_000
-}
 
 const median = (values: ReadonlyArray<number>): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
 
@@ -90,12 +86,12 @@ const putFigures = Effect.fnUntraced(function* (
 ) {
   const puts = 200
   const startedMs = nowMs()
-  const startedCpuMs = cpuMs()
+  const startedCpuMs = processCpuMs()
   for (let index = 0; index < puts; index++) yield* store.put(`${name}/${index}`, sealed.chunks)
   const wallMs = ((nowMs() - startedMs) / puts).toFixed(3)
   const chunks = String(sealed.chunks.length).padStart(6)
   console.log(
-    `put ${name.padEnd(28)} ${chunks} chunks  ${wallMs} ms, CPU ${((cpuMs() - startedCpuMs) / puts).toFixed(3)} ms`
+    `put ${name.padEnd(28)} ${chunks} chunks  ${wallMs} ms, CPU ${((processCpuMs() - startedCpuMs) / puts).toFixed(3)} ms`
   )
 })
 

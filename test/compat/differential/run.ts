@@ -15,7 +15,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
-import { killAll } from "../../peers/child-process.ts"
+import { runAndExit } from "../../peers/child-process.ts"
 import { replayPair } from "./pair.ts"
 import { type Replayed, replay } from "./replay.ts"
 
@@ -79,12 +79,4 @@ function reportOf({ failures, unused, notServed, ...run }: Replayed): readonly s
   ]
 }
 
-try {
-  process.exitCode = await main()
-} catch (error) {
-  console.error(error instanceof Error ? error.message : error)
-  process.exitCode = 2
-} finally {
-  killAll()
-}
-process.exit()
+await runAndExit(main)

@@ -11,6 +11,7 @@ import { type ReadOnce, readAll } from "#backends/object/directory/get.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
+import { thrownBy } from "../../support/thrown-by.ts"
 
 const errno = (code: string): Error => Object.assign(new Error(code), { code })
 
@@ -33,15 +34,6 @@ const failureOf = (work: Promise<unknown>) =>
       (error: unknown) => error
     )
   )
-
-const thrownBy = (work: () => unknown): unknown => {
-  try {
-    work()
-    return undefined
-  } catch (error) {
-    return error
-  }
-}
 
 describe("writing all bytes", () => {
   for (let seed = 1; seed <= 20; seed++) {

@@ -23,7 +23,7 @@ import { UUID_ZERO } from "#core/model/uuid.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { KafkaClient } from "../kafka-client.ts"
-import { PromisedClient, recordsOf, withRegions } from "../promised-client.ts"
+import { recordsOf, withRegions } from "../connected-clients.ts"
 
 type NewTopic = RequestInput<typeof CreateTopics>["topics"][number]
 
@@ -49,11 +49,11 @@ const assignedTo = (name: string, ...brokerIds: ReadonlyArray<number>): NewTopic
 const resultsOf = (answers: ReadonlyArray<{ readonly name: string | null; readonly errorCode: number }>) =>
   answers.map(({ name, errorCode }) => [name, errorCode])
 
-const create = async (client: PromisedClient, topics: ReadonlyArray<NewTopic>, validateOnly = false) =>
+const create = async (client: KafkaClient, topics: ReadonlyArray<NewTopic>, validateOnly = false) =>
   resultsOf((await client.request(CreateTopics, 7, { topics, timeoutMs, validateOnly })).topics)
 
 /** By a linearizable question: Metadata may be as old as an agent's last look at the log. */
-const isThere = async (client: PromisedClient, name: string): Promise<boolean> => {
+const isThere = async (client: KafkaClient, name: string): Promise<boolean> => {
   const { errorCode } = await client.listOffset(name, -1)
   assert.strictEqual((await client.describe(name)).errorCode, errorCode)
   if (errorCode !== errorCodes.NONE) assert.strictEqual(errorCode, errorCodes.UNKNOWN_TOPIC_OR_PARTITION)
@@ -241,7 +241,7 @@ describe("deleting topics", () => {
         const topicId = await east.createTopic("t")
         assert.isTrue(await isThere(eu, "t"))
         const waiting = eu.fetch("t", { maxWaitMs: 25_000 })
-        const second = new PromisedClient(await KafkaClient.connect(cluster.agents[2]!.port))
+        const second = await KafkaClient.connect(cluster.agents[2]!.port)
         // In a session that has seen the topic: the answer is the same if the topic is gone before the request arrives.
         const { sessionId } = await second.request(Fetch, 13, { ...fetchOf([partitionById(topicId)]), sessionEpoch: 0 })
         assert.notStrictEqual(sessionId, 0)
@@ -253,7 +253,7 @@ describe("deleting topics", () => {
         assert.deepInclude(answered, { topicId })
         assert.strictEqual(answered!.partitions[0]!.errorCode, errorCodes.UNKNOWN_TOPIC_OR_PARTITION)
         assert.isBelow(nowMs() - startedMs, 10_000)
-        second.client.close()
+        second.close()
       })
     )
   )
@@ -430,14 +430,14 @@ const partitionById = (topicId: string) => ({
   partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000_000 }]
 })
 
-const fetchById = async (client: PromisedClient, topicId: string): Promise<number> => {
+const fetchById = async (client: KafkaClient, topicId: string): Promise<number> => {
   const answer = await client.request(Fetch, 13, fetchOf([partitionById(topicId)]))
   assert.strictEqual(answer.errorCode, errorCodes.NONE)
   assert.strictEqual(answer.responses[0]!.topicId, topicId)
   return answer.responses[0]!.partitions[0]!.errorCode
 }
 
-const produceById = async (client: PromisedClient, topicId: string): Promise<number> => {
+const produceById = async (client: KafkaClient, topicId: string): Promise<number> => {
   const { responses } = await client.request(Produce, 13, {
     transactionalId: null,
     acks: -1,

@@ -19,7 +19,8 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
-import { connected, type PromisedClient, withRegions } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { connected, withRegions } from "../connected-clients.ts"
 
 const TOPIC = 2
 const BROKER = 4
@@ -34,7 +35,7 @@ const batchOf = (bytes: number, key: string | null = null): Buffer =>
   })
 
 const change = async (
-  client: PromisedClient,
+  client: KafkaClient,
   resource: { readonly type: number; readonly name: string },
   ...configs: ReadonlyArray<readonly [operation: number, name: string, value?: string]>
 ): Promise<number> => {
@@ -51,7 +52,7 @@ const change = async (
   return responses[0]!.errorCode
 }
 
-const valueOf = async (client: PromisedClient, topic: string, name: string): Promise<string | null | undefined> => {
+const valueOf = async (client: KafkaClient, topic: string, name: string): Promise<string | null | undefined> => {
   const resources = [{ resourceType: TOPIC, resourceName: topic, configurationKeys: [name] }]
   return (await client.request(DescribeConfigs, 4, { resources })).results[0]!.configs[0]?.value
 }
@@ -173,7 +174,7 @@ describe("configs that are changed while agents run", () => {
 })
 
 describe("quotas of clients", () => {
-  const limit = async (client: PromisedClient, rates: Readonly<Record<string, number | null>>): Promise<void> => {
+  const limit = async (client: KafkaClient, rates: Readonly<Record<string, number | null>>): Promise<void> => {
     const ops = Object.entries(rates).map(([key, value]) => ({ key, value: value ?? 0, remove: value === null }))
     const entity = [{ entityType: "client-id", entityName: null }]
     const { entries } = await client.request(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
@@ -185,7 +186,7 @@ describe("quotas of clients", () => {
       withRegions(async (clients) => {
         const [east, , eu] = clients
         await east.createTopic("t")
-        const produce = async (client: PromisedClient, bytes: number): Promise<number> => {
+        const produce = async (client: KafkaClient, bytes: number): Promise<number> => {
           const { responses, throttleTimeMs } = await client.request(Produce, 9, {
             transactionalId: null,
             acks: -1,

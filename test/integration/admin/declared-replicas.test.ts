@@ -7,18 +7,19 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { CreatePartitions } from "#core/protocol/api/37-create-partitions.ts"
 import { withLimits } from "../../support/limits.ts"
 import { startCluster } from "../cluster.ts"
-import { connected, type PromisedClient } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 
 type Lists = ReadonlyArray<ReadonlyArray<number>>
 
-const create = async (client: PromisedClient, name: string, lists: Lists): Promise<number> => {
+const create = async (client: KafkaClient, name: string, lists: Lists): Promise<number> => {
   const assignments = lists.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds }))
   const topics = [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }]
   return (await client.request(CreateTopics, 7, { topics, timeoutMs: 30_000, validateOnly: false })).topics[0]!
     .errorCode
 }
 
-const shown = async (client: PromisedClient, name: string) => (await client.describe(name)).partitions
+const shown = async (client: KafkaClient, name: string) => (await client.describe(name)).partitions
 
 describe("a declared replica assignment", () => {
   it.live("is shown wherever it contains the client's leader, and the oldest gives way at the limit", () =>

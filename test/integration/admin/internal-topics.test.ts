@@ -12,14 +12,15 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
-import { type PromisedClient, withRegions } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { withRegions } from "../connected-clients.ts"
 
 const OFFSETS = "__consumer_offsets"
 const TRANSACTIONS = "__transaction_state"
 const batch = buildBatch({ records: [{ key: Buffer.from("k"), value: Buffer.from("v") }], timestampMs: Date.now() })
 
 /** Asked as clients ask that may have topics created: name, error, internal, partitions. */
-const told = async (client: PromisedClient, names: ReadonlyArray<string> | null) => {
+const told = async (client: KafkaClient, names: ReadonlyArray<string> | null) => {
   const topics = names === null ? null : names.map((name) => ({ name, topicId: UUID_ZERO }))
   const answer = await client.request(Metadata, 12, { topics, allowAutoTopicCreation: true })
   return answer.topics.map((topic) => [topic.name, topic.errorCode, topic.isInternal, topic.partitions.length])

@@ -8,9 +8,10 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { until, untilEffect } from "../../support/until.ts"
 import { settingsOf, startAgent, startCluster } from "../cluster.ts"
-import { connected, type PromisedClient } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 
-const declare = async (client: PromisedClient, name: string, replicationFactor: number): Promise<number> => {
+const declare = async (client: KafkaClient, name: string, replicationFactor: number): Promise<number> => {
   const topic = { name, numPartitions: 3, replicationFactor, assignments: [], configs: [] }
   const { topics } = await client.request(CreateTopics, 7, { topics: [topic], timeoutMs: 30_000, validateOnly: false })
   assert.strictEqual(topics[0]!.errorCode, 0)
@@ -18,7 +19,7 @@ const declare = async (client: PromisedClient, name: string, replicationFactor: 
 }
 
 /** Of each partition: replicas, those in sync, and those that are offline. Both APIs must say the same. */
-const shown = async (client: PromisedClient, name: string): Promise<ReadonlyArray<ReadonlyArray<number>>> => {
+const shown = async (client: KafkaClient, name: string): Promise<ReadonlyArray<ReadonlyArray<number>>> => {
   const { partitions } = await client.describe(name)
   const request = { topics: [{ name }], responsePartitionLimit: 100, cursor: null }
   const described = (await client.request(DescribeTopicPartitions, 0, request)).topics[0]!.partitions

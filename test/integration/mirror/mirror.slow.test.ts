@@ -5,7 +5,6 @@
  * against the source by raw fetches.
  */
 import { assert, describe, it } from "vitest"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { until } from "../../support/until.ts"
 import { KafkaClient } from "../kafka-client.ts"
 import { apply, endsOf, mirrorOf, startWith, untilCopied, writeDocument } from "./mirrored-playgrounds.ts"
@@ -16,17 +15,10 @@ const RECORDS = 3_000
 /** All bytes of a partition, without the epochs of leaders, which are each cluster's own. */
 const bytesOf = async (port, topic, partition) => {
   const client = await KafkaClient.connect(port)
-  const chunks = []
+  const chunks: Array<Buffer> = []
   let fetchOffset = 0
   while (true) {
-    const partitions = [{ partition, fetchOffset, partitionMaxBytes: 1 << 20 }]
-    const request = { maxWaitMs: 0, minBytes: 0, maxBytes: 1 << 20, isolationLevel: 0, sessionId: 0, sessionEpoch: -1 }
-    const answer = await client.request(Fetch, 11, {
-      ...request,
-      topics: [{ topic, partitions }],
-      forgottenTopicsData: []
-    })
-    const { records, errorCode } = answer.responses[0].partitions[0]
+    const { records, errorCode } = await client.fetch(topic, { partition, offset: fetchOffset })
     assert.strictEqual(errorCode, 0)
     if (records === null || records.length === 0) break
     for (let at = 0; at < records.length; at += 12 + records.readInt32BE(at + 8)) {

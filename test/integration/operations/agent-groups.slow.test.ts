@@ -12,7 +12,7 @@ import { runMeridian } from "../../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
 import { KafkaClient } from "../kafka-client.ts"
-import { PromisedClient, recordsOf } from "../promised-client.ts"
+import { recordsOf } from "../connected-clients.ts"
 import { HOST, start } from "../started-playground.ts"
 
 const TOPIC = "orders"
@@ -61,8 +61,8 @@ describe("a read-only agent group", () => {
     // A client of us-east-1 now uses the guest listener of an agent of the agent group, although production is near.
     stop("us-east-1-analytics")
     await produce("second")
-    const guest = new PromisedClient(await KafkaClient.connect(westPort + 16))
-    onTestFinished(() => guest.client.close())
+    const guest = await KafkaClient.connect(westPort + 16)
+    onTestFinished(() => guest.close())
     const isServed = async () => recordsOf((await guest.fetch(TOPIC)).records).length === 2
     await until("the guest reads both records", isServed)
 

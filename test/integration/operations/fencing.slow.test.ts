@@ -9,8 +9,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Duration, Effect } from "effect"
 import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { make as makeMemoryMetadata } from "#backends/metadata/memory.ts"
@@ -24,6 +22,7 @@ import { untilStepped } from "../../support/until.ts"
 import * as faultyMetadata from "../../fakes/faulty-metadata-store.ts"
 import { REGIONS, settingsOf, startAgent, startCluster, type TestAgent } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const SETTINGS = { "membership.ttl.ms": 1_000 }
 
@@ -52,12 +51,6 @@ const SHORT = {
   redirectMs: 600_000
 }
 
-const connect = ({ port }: Pick<TestAgent, "port">) =>
-  Effect.acquireRelease(
-    Effect.promise(() => KafkaClient.connect(port)),
-    (client) => Effect.sync(() => client.close())
-  )
-
 /** Ports of the agents that a client is told, and of the leader of the topic's partition. */
 const toldBy = (client: KafkaClient) =>
   Effect.promise(async () => {
@@ -82,13 +75,7 @@ const untilTold = Effect.fnUntraced(function* (clients: ReadonlyArray<KafkaClien
 const produce = (client: KafkaClient) =>
   Effect.promise(async () => {
     const records = buildBatch({ records: [{ key: null, value: Buffer.from("a") }], timestampMs: Date.now() })
-    const answer = await client.request(Produce, 9, {
-      transactionalId: null,
-      acks: -1,
-      timeoutMs: 30_000,
-      topicData: [{ name: "orders", partitionData: [{ index: 0, records }] }]
-    })
-    return answer.responses[0]!.partitionResponses[0]!.errorCode
+    return (await client.produce("orders", records)).errorCode
   })
 
 const untilAccepted = (client: KafkaClient) =>
@@ -115,32 +102,7 @@ const untilLeaderIsNot = (client: KafkaClient, { port, region }: TestAgent) =>
     Effect.map(toldBy(client), ({ leader }) => leader !== port)
   )
 
-const fetch = (client: KafkaClient) =>
-  Effect.promise(async () => {
-    const partitions = [
-      {
-        partition: 0,
-        currentLeaderEpoch: -1,
-        fetchOffset: 0n,
-        lastFetchedEpoch: -1,
-        logStartOffset: -1,
-        partitionMaxBytes: 1_000
-      }
-    ]
-    const answer = await client.request(Fetch, 12, {
-      replicaId: -1,
-      maxWaitMs: 0,
-      minBytes: 1,
-      maxBytes: 1_000_000,
-      isolationLevel: 0,
-      sessionId: 0,
-      sessionEpoch: -1,
-      topics: [{ topic: "orders", partitions: partitions.map((each) => ({ ...each, fetchOffset: 0 })) }],
-      forgottenTopicsData: [],
-      rackId: ""
-    })
-    return answer.responses[0]!.partitions[0]!.errorCode
-  })
+const fetch = (client: KafkaClient) => Effect.promise(async () => (await client.fetch("orders")).errorCode)
 
 /** A cluster, and in its first region one more agent, whose way to the buckets the plan cuts. */
 const startWithOther = Effect.gen(function* () {
@@ -152,7 +114,7 @@ const startWithOther = Effect.gen(function* () {
   const stores = cluster.stores.map((bucket) => ({ ...bucket, store: makeFaulty(bucket.store, plan) }))
   const settings = settingsOf(SETTINGS)
   const other = yield* startAgent({ name: "other", region: near.region, settings, metadata: cluster.metadata, stores })
-  const clients = { near: yield* connect(near), other: yield* connect(other) }
+  const clients = { near: yield* connected(near.port), other: yield* connected(other.port) }
   yield* untilTold([clients.near, clients.other], [near, other])
   assert.strictEqual(yield* produce(clients.other), errorCodes.NONE)
   return { cluster, near, other, plan, clients }
@@ -259,7 +221,7 @@ describe("an agent that does not reach its buckets", () => {
             })
           }
           const [home] = yield* Effect.forEach(REGIONS, start)
-          const client = yield* connect(home!)
+          const client = yield* connected(home!.port)
           yield* untilAllRegions(client)
           assert.strictEqual((yield* toldBy(client)).leader, home!.port)
           assert.strictEqual(yield* produce(client), errorCodes.NONE)
@@ -274,7 +236,7 @@ describe("an agent that does not reach its buckets", () => {
           )
           assert.isBelow(Duration.toMillis(told), 4_000, "clients wait for what leads them away")
           const { leader } = yield* toldBy(client)
-          const away = yield* connect({ port: leader! })
+          const away = yield* connected(leader!)
           yield* untilAccepted(away)
           assert.strictEqual((yield* toldBy(away)).leader, leader)
           heal()
@@ -303,7 +265,7 @@ describe("a database that all agents lose, and that one finds again later than t
         const own = faultyMetadata.make(metadata, faults)
         return startAgent({ name: region, region, settings, metadata: own, stores, hasGuests: true })
       })
-      const [late, ...others] = yield* Effect.forEach(agents, connect)
+      const [late, ...others] = yield* Effect.forEach(agents, ({ port }) => connected(port))
       for (const client of [late!, ...others]) {
         yield* untilAllRegions(client)
         assert.strictEqual(yield* produce(client), errorCodes.NONE)
@@ -330,7 +292,7 @@ describe("a region that is drained", () => {
       yield* withLimits(SHORT)
       const { agents } = yield* startCluster({ settings: SETTINGS, hasGuests: true })
       const home = agents[0]!
-      const client = yield* connect(home)
+      const client = yield* connected(home.port)
       yield* untilAllRegions(client)
       const set = (drained: ReadonlyArray<string>) =>
         changeConfigs(
@@ -342,7 +304,7 @@ describe("a region that is drained", () => {
         assert.strictEqual((yield* set([home.region])).errorCode, errorCodes.NONE)
         yield* untilLeaderIsNot(client, home)
         assert.strictEqual(yield* produce(client), errorCodes.NOT_LEADER_OR_FOLLOWER)
-        const away = yield* connect({ port: (yield* toldBy(client)).leader! })
+        const away = yield* connected((yield* toldBy(client)).leader!)
         yield* untilAccepted(away)
         // Its membership ends, so that agents of older versions name others too.
         yield* untilStepped(
@@ -369,7 +331,7 @@ describe("a region that is drained", () => {
       const stores = region === REGIONS[0] ? near : cut
       return startAgent({ name: region, region, settings, metadata, stores, hasGuests: true })
     })
-    const client = yield* connect(home!)
+    const client = yield* connected(home!.port)
     yield* untilAllRegions(client)
     const drain = changeConfigs({ log: home!.log }, REGIONS_RESOURCE, () => new Map([[home!.region, "drained"]]))
     return { home: home!, other: other!, client, plan, drain }
@@ -396,13 +358,13 @@ describe("a region that is drained", () => {
       const { home, other, client, plan, drain } = yield* startWithOthersToCut
       yield* drain
       yield* untilLeaderIsNot(client, home)
-      const guest = yield* connect(other)
+      const guest = yield* connected(other.port)
       assert.strictEqual((yield* toldBy(guest)).leader, other.port)
       const heal = plan.add({ fault: { kind: "hang", when: "before" } })
       // The third region may be named before it steps aside too.
       const isServedElsewhere = Effect.gen(function* () {
         const { leader } = yield* toldBy(guest)
-        return leader !== other.port && (yield* produce(yield* connect({ port: leader! }))) === errorCodes.NONE
+        return leader !== other.port && (yield* produce(yield* connected(leader!))) === errorCodes.NONE
       })
       yield* untilStepped("another region serves the guest", isServedElsewhere)
       assert.strictEqual(yield* produce(client), errorCodes.NONE)

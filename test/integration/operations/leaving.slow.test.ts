@@ -7,8 +7,6 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import * as memoryMetadata from "#backends/metadata/memory.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { Heartbeat } from "#core/protocol/api/12-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -16,16 +14,11 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
-import { settingsOf, startCluster, startStoppable, type TestAgent } from "../cluster.ts"
+import { settingsOf, startCluster, startStoppable } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const SETTINGS = { "membership.ttl.ms": 1_000 }
-
-const connect = ({ port }: TestAgent) =>
-  Effect.acquireRelease(
-    Effect.promise(() => KafkaClient.connect(port)),
-    (client) => Effect.sync(() => client.close())
-  )
 
 const namedBy = async (client: KafkaClient): Promise<ReadonlyArray<number>> => {
   const topics = [{ name: "orders", topicId: UUID_ZERO }]
@@ -35,28 +28,12 @@ const namedBy = async (client: KafkaClient): Promise<ReadonlyArray<number>> => {
 
 const produce = async (client: KafkaClient): Promise<number> => {
   const records = buildBatch({ records: [{ key: null, value: Buffer.from("a") }], timestampMs: Date.now() })
-  const topicData = [{ name: "orders", partitionData: [{ index: 0, records }] }]
-  const answer = await client.request(Produce, 9, { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData })
-  return answer.responses[0]!.partitionResponses[0]!.errorCode
+  return (await client.produce("orders", records)).errorCode
 }
 
 /** A long poll at the end of the log. */
-const poll = async (client: KafkaClient, fetchOffset: number): Promise<number> => {
-  const place = { partition: 0, currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 }
-  const answer = await client.request(Fetch, 12, {
-    replicaId: -1,
-    maxWaitMs: 30_000,
-    minBytes: 1,
-    maxBytes: 1_000_000,
-    isolationLevel: 0,
-    sessionId: 0,
-    sessionEpoch: -1,
-    topics: [{ topic: "orders", partitions: [{ ...place, fetchOffset, partitionMaxBytes: 1_000 }] }],
-    forgottenTopicsData: [],
-    rackId: ""
-  })
-  return answer.responses[0]!.partitions[0]!.errorCode
-}
+const poll = async (client: KafkaClient, offset: number): Promise<number> =>
+  (await client.fetch("orders", { offset, maxWaitMs: 30_000 })).errorCode
 
 const beat = async (client: KafkaClient): Promise<number> =>
   (await client.request(Heartbeat, 3, { groupId: "g", generationId: 1, memberId: "m" })).errorCode
@@ -70,10 +47,10 @@ describe("an agent that is stopped", () => {
       const settings = settingsOf(SETTINGS)
       const { agent, stop } = yield* startStoppable({ name: "other", region: near.region, settings, metadata, stores })
       const [first, poller, member, neighbour] = [
-        yield* connect(agent),
-        yield* connect(agent),
-        yield* connect(agent),
-        yield* connect(near)
+        yield* connected(agent.port),
+        yield* connected(agent.port),
+        yield* connected(agent.port),
+        yield* connected(near.port)
       ]
       const both = [near.port, agent.port].toSorted((left, right) => left - right)
       for (const client of [first, neighbour]) {
@@ -113,7 +90,7 @@ describe("an agent that is stopped", () => {
       const settings = settingsOf({ ...SETTINGS, "flush.interval.ms": 300 })
       const { agent, stop } = yield* startStoppable({ name: "alone", region: "far", settings, metadata, stores })
       assert.isNotEmpty(agents)
-      const client = yield* connect(agent)
+      const client = yield* connected(agent.port)
       yield* Effect.promise(() => namedBy(client))
       assert.strictEqual(yield* Effect.promise(() => produce(client)), errorCodes.NONE)
       const produced = produce(client)

@@ -24,16 +24,8 @@ import { checkPort } from "../../../bin/process/port-check.ts"
 import { startByNpm, startMeridian } from "../../unit/bin/meridian-process.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
+import { isAlive } from "../../../bin/process/is-alive.ts"
 import { HOST, areFree, freeBase, portsOf, start, startBy } from "../started-playground.ts"
-
-const isAlive = (pid: number): boolean => {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch {
-    return false
-  }
-}
 
 const withClient = <A>(port: number, use: (client: Connection) => Effect.Effect<A, unknown>): Promise<A> =>
   Effect.runPromise(

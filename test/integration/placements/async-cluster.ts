@@ -11,7 +11,7 @@ import { withLimits } from "../../support/limits.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
-import { batchesOf, connected, recordsOf } from "../promised-client.ts"
+import { batchesOf, connected, recordsOf } from "../connected-clients.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 
 export const [EAST, WEST, EUROPE] = REGIONS

@@ -13,7 +13,7 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
-import { connected } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const [EAST, WEST] = REGIONS
 const { NONE, NOT_LEADER_OR_FOLLOWER } = errorCodes

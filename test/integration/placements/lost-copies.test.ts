@@ -16,7 +16,7 @@ import { abandonText } from "../../../bin/commands/region/abandon-text.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
-import { connected } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 import { flushAll } from "../rewritten-cluster.ts"
 
 const WAITS = "NOT_ENOUGH_REPLICAS_AFTER_APPEND"

@@ -12,7 +12,7 @@ import { LogCollector } from "../../support/log-collector.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
-import { connected } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const PLACEMENT = "meridian.placement"
 const DEFAULT = "meridian.default.placement"

@@ -10,7 +10,7 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { untilEffect } from "../../support/until.ts"
 import { startCluster } from "../cluster.ts"
-import { connected } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 import { flushAll, readyToRewrite } from "../rewritten-cluster.ts"
 
 it.live("a compacted partition without a last record ends with a control record from Fetch v11 on", () =>

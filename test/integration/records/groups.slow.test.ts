@@ -2,7 +2,7 @@
 // Method: three agents in one process, kafkajs and @platformatic/kafka as they come, a raw client for what they do not show.
 import { Consumer as PlatformaticConsumer, stringDeserializers } from "@platformatic/kafka"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { Kafka, logLevel } from "kafkajs"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { OffsetFetch } from "#core/protocol/api/09-offset-fetch.ts"
@@ -18,21 +18,15 @@ import { ConsumerGroupDescribe } from "#core/protocol/api/69-consumer-group-desc
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { until } from "../../support/until.ts"
-import { startCluster, type TestAgent } from "../cluster.ts"
+import { startCluster } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
-import { PromisedClient } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const PARTITIONS = 4
 const RECORDS = 200
 const settings = { "group.initial.rebalance.delay.ms": 100, "group.min.session.timeout.ms": 500 }
 
-const connect = (agent: TestAgent): Effect.Effect<PromisedClient, never, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.promise(async () => new PromisedClient(await KafkaClient.connect(agent.port))),
-    ({ client }) => Effect.sync(() => client.close())
-  )
-
-const fill = async (client: PromisedClient, topic: string): Promise<void> => {
+const fill = async (client: KafkaClient, topic: string): Promise<void> => {
   await client.createTopic(topic, { partitions: PARTITIONS })
   for (let partition = 0; partition < PARTITIONS; partition++) {
     const records = Array.from({ length: RECORDS / PARTITIONS }, (_, index) => ({
@@ -44,14 +38,14 @@ const fill = async (client: PromisedClient, topic: string): Promise<void> => {
 }
 
 interface Member {
-  readonly client: PromisedClient
+  readonly client: KafkaClient
   readonly memberId: string
   readonly generationId: number
 }
 
 const protocols = [{ name: "range", metadata: Buffer.from("00") }]
 
-const join = async (client: PromisedClient, groupId: string, memberId = "") => {
+const join = async (client: KafkaClient, groupId: string, memberId = "") => {
   const body = { groupId, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000, protocolType: "test", protocols }
   const first = await client.request(JoinGroup, 9, { ...body, memberId })
   if (first.errorCode !== errorCodes.MEMBER_ID_REQUIRED) return first
@@ -59,7 +53,7 @@ const join = async (client: PromisedClient, groupId: string, memberId = "") => {
 }
 
 /** A group of one, stable. */
-const joinAlone = async (client: PromisedClient, groupId: string): Promise<Member> => {
+const joinAlone = async (client: KafkaClient, groupId: string): Promise<Member> => {
   const { memberId, generationId, errorCode } = await join(client, groupId)
   assert.strictEqual(errorCode, errorCodes.NONE)
   const synced = await client.request(SyncGroup, 5, {
@@ -78,7 +72,7 @@ const joinAlone = async (client: PromisedClient, groupId: string): Promise<Membe
 const beat = async ({ client, memberId, generationId }: Member, groupId: string): Promise<number> =>
   (await client.request(Heartbeat, 4, { groupId, generationId, memberId })).errorCode
 
-const commit = async (client: PromisedClient, groupId: string, topic: string, offset: number, member?: Member) => {
+const commit = async (client: KafkaClient, groupId: string, topic: string, offset: number, member?: Member) => {
   const partitions = [{ partitionIndex: 0, committedOffset: offset, committedMetadata: `at ${offset}` }]
   const answer = await client.request(OffsetCommit, 9, {
     groupId,
@@ -89,7 +83,7 @@ const commit = async (client: PromisedClient, groupId: string, topic: string, of
   return answer.topics[0]!.partitions[0]!.errorCode
 }
 
-const committed = async (client: PromisedClient, groupId: string, topic: string) => {
+const committed = async (client: KafkaClient, groupId: string, topic: string) => {
   const groups = [{ groupId, topics: [{ name: topic, partitionIndexes: [0] }] }]
   const answer = await client.request(OffsetFetch, 9, { groups })
   return answer.groups[0]!.topics[0]!.partitions[0]!
@@ -99,7 +93,7 @@ describe("consumer groups", () => {
   it.live("of kafkajs share a topic over agents of two regions, and go on where they were", () =>
     Effect.gen(function* () {
       const { agents } = yield* startCluster({ settings })
-      const client = yield* connect(agents[0]!)
+      const client = yield* connected(agents[0]!.port)
       yield* Effect.promise(() => fill(client, "shared"))
       yield* Effect.promise(async () => {
         const seen: Array<string> = []
@@ -152,7 +146,7 @@ describe("consumer groups", () => {
   it.live("of @platformatic/kafka read every record once", () =>
     Effect.gen(function* () {
       const { agents } = yield* startCluster({ settings })
-      const client = yield* connect(agents[0]!)
+      const client = yield* connected(agents[0]!.port)
       yield* Effect.promise(() => fill(client, "stream"))
       yield* Effect.promise(async () => {
         const consumer = new PlatformaticConsumer({
@@ -189,7 +183,7 @@ describe("consumer groups", () => {
   it.live("are answered by every agent, wherever the coordinator is", () =>
     Effect.gen(function* () {
       const { agents } = yield* startCluster({ settings })
-      const clients = yield* Effect.forEach(agents, connect)
+      const clients = yield* Effect.forEach(agents, ({ port }) => connected(port))
       yield* Effect.promise(async () => {
         await clients[0]!.createTopic("t")
         for (const [index, client] of clients.entries()) {
@@ -223,7 +217,7 @@ describe("consumer groups", () => {
       const { agents } = yield* startCluster({
         settings: { ...settings, "group.consumer.assignment.interval.ms": 0 }
       })
-      const clients = yield* Effect.forEach(agents, connect)
+      const clients = yield* Effect.forEach(agents, ({ port }) => connected(port))
       yield* Effect.promise(async () => {
         const topicId = await clients[0]!.createTopic("new", { partitions: 2 })
         const heartbeat = async (client: number, memberEpoch: number, partitions: ReadonlyArray<number> | null) => {
@@ -261,7 +255,7 @@ describe("consumer groups", () => {
   it.live("have one coordinator for each listener, which alone lists them", () =>
     Effect.gen(function* () {
       const { agents } = yield* startCluster({ settings, agentsPerRegion: 2 })
-      const clients = yield* Effect.forEach(agents, connect)
+      const clients = yield* Effect.forEach(agents, ({ port }) => connected(port))
       yield* Effect.promise(async () => {
         const isAcquainted = () => agents.every(({ neighbourCount }) => neighbourCount() === 2)
         await until("agents of a region know each other", isAcquainted)

@@ -9,7 +9,7 @@ import { withLimits } from "../../support/limits.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
-import { connected, recordsOf } from "../promised-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 
 const INLINE = { "meridian.inline": "true" }
 const [TOPIC, BROKER] = [2, 4]

@@ -8,7 +8,8 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildBatch, type NewBatch } from "#core/records/build-batch.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
-import { batchesOf, type PromisedClient, recordsOf, withRegions } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { batchesOf, recordsOf, withRegions } from "../connected-clients.ts"
 
 const CODECS = { uncompressed: CODEC_NONE, gzip: CODEC_GZIP, snappy: CODEC_SNAPPY, lz4: CODEC_LZ4, zstd: CODEC_ZSTD }
 const SEQUENCE_MAX = 2_147_483_647
@@ -25,20 +26,20 @@ const batchOf = (values: ReadonlyArray<string>, more: Partial<NewBatch> = {}): B
   })
 
 /** Everything in partition 0, as soon as it is there. */
-const readAll = async (client: PromisedClient, topic: string): Promise<Buffer | null> => {
+const readAll = async (client: KafkaClient, topic: string): Promise<Buffer | null> => {
   await client.listOffset(topic, LATEST)
   const { errorCode, records } = await client.fetch(topic)
   assert.strictEqual(errorCode, errorCodes.NONE)
   return records
 }
 
-const valuesOf = async (client: PromisedClient, topic: string): Promise<ReadonlyArray<string>> =>
+const valuesOf = async (client: KafkaClient, topic: string): Promise<ReadonlyArray<string>> =>
   recordsOf(await readAll(client, topic)).map(({ offset, value }) => `${offset}:${value}`)
 
 describe("idempotent producers", () => {
   /** Answers of one record each, as `error` or `at offset`. */
   const sender =
-    (client: PromisedClient, producerId: number) =>
+    (client: KafkaClient, producerId: number) =>
     async (epoch: number, sequence: number, count = 1) => {
       const values = Array.from({ length: count }, (_, index) => `${epoch}/${sequence}+${index}`)
       const records = batchOf(values, { producerId, producerEpoch: epoch, baseSequence: sequence })

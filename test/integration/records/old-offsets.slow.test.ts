@@ -15,7 +15,8 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { startCluster, type TestCluster } from "../cluster.ts"
-import { connected, type PromisedClient, recordsOf, type SeenRecord } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { connected, recordsOf, type SeenRecord } from "../connected-clients.ts"
 
 type Store = MetadataStore["Service"]
 
@@ -71,7 +72,7 @@ const flushIndex = Effect.fnUntraced(function* ({ agents, metadata }: TestCluste
   yield* Effect.forEach(agents, ({ log }) => log.barrier)
 })
 
-const produceOne = (client: PromisedClient, n: number, timestampMs = START_MS + n * 1_000) =>
+const produceOne = (client: KafkaClient, n: number, timestampMs = START_MS + n * 1_000) =>
   Effect.promise(async () => {
     const records = buildBatch({ records: [{ key: null, value: Buffer.from(`value ${n}`) }], timestampMs })
     const { errorCode, baseOffset } = await client.produce("t", records)
@@ -84,7 +85,7 @@ const partitionOf = (cluster: TestCluster, agent: number): PartitionState =>
 
 interface Story {
   readonly cluster: TestCluster
-  readonly clients: ReadonlyArray<PromisedClient>
+  readonly clients: ReadonlyArray<KafkaClient>
   readonly database: Meddling
 }
 
@@ -104,7 +105,7 @@ const withOldRecords = Effect.gen(function* () {
 })
 
 /** As a consumer does it: from the offset on, until the end. */
-const readFrom = async (client: PromisedClient, from: number, end = 20): Promise<ReadonlyArray<SeenRecord>> => {
+const readFrom = async (client: KafkaClient, from: number, end = 20): Promise<ReadonlyArray<SeenRecord>> => {
   const seen: Array<SeenRecord> = []
   for (let offset = from; offset < end; offset = seen.at(-1)!.offset + 1) {
     const { errorCode, records, highWatermark } = await client.fetch("t", { offset })
@@ -214,7 +215,7 @@ describe("records in index pages", () => {
 })
 
 describe("index pages that cannot be had", () => {
-  const expectRefused = (client: PromisedClient, offset: number) =>
+  const expectRefused = (client: KafkaClient, offset: number) =>
     Effect.promise(async () => {
       const { errorCode, records } = await client.fetch("t", { offset })
       assert.strictEqual(errorCode, errorCodes.KAFKA_STORAGE_ERROR)

@@ -2,7 +2,6 @@
 // Method: three agents in one process (cluster.ts), a raw client (kafka-client.ts), faults as data.
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber, type Scope } from "effect"
-import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
@@ -16,14 +15,9 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { untilStepped } from "../../support/until.ts"
-import { startCluster, type TestAgent, type TestCluster } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
-
-const connect = (agent: TestAgent) =>
-  Effect.acquireRelease(
-    Effect.promise(() => KafkaClient.connect(agent.port)),
-    (client) => Effect.sync(() => client.close())
-  )
+import { startCluster, type TestCluster } from "../cluster.ts"
+import { type FetchOptions, KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 
 const batchOf = (values: ReadonlyArray<string>, more: Partial<Parameters<typeof buildBatch>[0]> = {}) =>
   buildBatch({
@@ -42,60 +36,11 @@ const createTopic = (client: KafkaClient, name: string) =>
     return answer.topics[0]!
   })
 
-const produce = (
-  client: KafkaClient,
-  topic: string,
-  records: Buffer,
-  options: { partition?: number; acks?: number } = {}
-) =>
-  Effect.promise(async () => {
-    const answer = await client.request(Produce, 9, {
-      transactionalId: null,
-      acks: options.acks ?? -1,
-      timeoutMs: 30_000,
-      topicData: [{ name: topic, partitionData: [{ index: options.partition ?? 0, records }] }]
-    })
-    return answer.responses[0]!.partitionResponses[0]!
-  })
-
-interface FetchOptions {
-  readonly offset: number
-  readonly maxWaitMs?: number
-  readonly minBytes?: number
-  readonly partitionMaxBytes?: number
-  readonly maxBytes?: number
-}
+const produce = (client: KafkaClient, topic: string, records: Buffer, { partition = 0, acks = -1 } = {}) =>
+  Effect.promise(() => client.produce(topic, records, partition, { acks }))
 
 const fetch = (client: KafkaClient, topic: string, options: FetchOptions) =>
-  Effect.promise(async () => {
-    const answer = await client.request(Fetch, 12, {
-      replicaId: -1,
-      maxWaitMs: options.maxWaitMs ?? 0,
-      minBytes: options.minBytes ?? 1,
-      maxBytes: options.maxBytes ?? 50_000_000,
-      isolationLevel: 0,
-      sessionId: 0,
-      sessionEpoch: -1,
-      topics: [
-        {
-          topic,
-          partitions: [
-            {
-              partition: 0,
-              currentLeaderEpoch: -1,
-              fetchOffset: options.offset,
-              lastFetchedEpoch: -1,
-              logStartOffset: -1,
-              partitionMaxBytes: options.partitionMaxBytes ?? 1_000_000
-            }
-          ]
-        }
-      ],
-      forgottenTopicsData: [],
-      rackId: ""
-    })
-    return answer.responses[0]!.partitions[0]!
-  })
+  Effect.promise(() => client.fetch(topic, { partitionMaxBytes: 1_000_000, ...options }))
 
 /** What a consumer would see: offset and value of each record. */
 const recordsOf = (records: Buffer | null): Array<string> => {
@@ -129,7 +74,7 @@ const withCluster = <A>(
 ) =>
   Effect.gen(function* () {
     const cluster = yield* startCluster({ settings })
-    const clients = yield* Effect.forEach(cluster.agents, connect)
+    const clients = yield* Effect.forEach(cluster.agents, ({ port }) => connected(port))
     return yield* body(cluster, clients)
   })
 
@@ -407,7 +352,7 @@ describe("produce checks", () => {
           timeoutMs: 1_000,
           topicData: [{ name: "t", partitionData: [{ index: 0, records }] }]
         })
-        const quiet = yield* connect(cluster.agents[0]!)
+        const quiet = yield* connected(cluster.agents[0]!.port)
         quiet.send(Produce, 9, body(batchOf(["a"])))
         assert.strictEqual((yield* latest(quiet, "t")).offset, 1, "the next answer is the next request's")
         const closed = new Promise<void>((resolve) => quiet.socket.once("close", () => resolve()))

@@ -9,13 +9,7 @@ import { CreateTopics } from "#core/protocol/api/19-create-topics.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { startCluster } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
-
-const connect = (port: number) =>
-  Effect.acquireRelease(
-    Effect.promise(() => KafkaClient.connect(port)),
-    (client) => Effect.sync(() => client.close())
-  )
+import { connected } from "../connected-clients.ts"
 
 const bodyOf = (topic: string, text: string) => ({
   transactionalId: null,
@@ -42,8 +36,8 @@ describe("order of pipelined produce requests", () => {
       // The tail, which barriers read, is slow; the poll, which reads rows, is not.
       const metadata = { ...memory, tail: (shard: number) => Effect.delay(memory.tail(shard), 60) }
       const { agents } = yield* startCluster({ metadata, settings: { "auto.create.topics.enable": false } })
-      const maker = yield* connect(agents[0]!.port)
-      const producer = yield* connect(agents[1]!.port)
+      const maker = yield* connected(agents[0]!.port)
+      const producer = yield* connected(agents[1]!.port)
       for (let round = 0; round < 5; round++) {
         const topic = `t${round}`
         const made = maker.request(CreateTopics, 7, {

@@ -9,7 +9,7 @@ import { withLimits } from "../../support/limits.ts"
 import { makeLossyClient } from "../../peers/lossy-kafkajs.ts"
 import { until } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
-import { connected, recordsOf } from "../promised-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 import { configureTopic } from "../requests.ts"
 import { flushAll, readyToRewrite } from "../rewritten-cluster.ts"
 
@@ -119,7 +119,7 @@ describe("a true retry", () => {
         const records = [{ key: Buffer.from(FIRST.key), value: Buffer.from("newer") }]
         await client.produce(topic, buildBatch({ records, timestampMs: Date.now() }))
         await Effect.runPromise(flushAll(cluster))
-        await configureTopic(client.client, topic, { "cleanup.policy": "compact", "max.compaction.lag.ms": 1 })
+        await configureTopic(client, topic, { "cleanup.policy": "compact", "max.compaction.lag.ms": 1 })
         await until("the partition is compacted", async () => (await stored()).length === left + 1)
       })
       assert.equal(await send(await connect(), FIRST, left === 0 ? FIRST : { ...FIRST, key: "other" }), 0)

@@ -6,16 +6,13 @@ import { serverLimits } from "#core/server/limits.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { steppedClock } from "../../support/stepped-clock.ts"
 import { startCluster, type TestAgent } from "../cluster.ts"
-import { KafkaClient } from "../kafka-client.ts"
+import { connected } from "../connected-clients.ts"
 import { consumeAll, createTopic, fetchOf, produceAll } from "../region-reads.ts"
 
 /** Reads the beginning of an answer, and nothing more; ends with the answer's length. */
 const fetchAndStall = (agent: TestAgent): Effect.Effect<number, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const client = yield* Effect.acquireRelease(
-      Effect.promise(() => KafkaClient.connect(agent.port)),
-      (opened) => Effect.sync(() => opened.close())
-    )
+    const client = yield* connected(agent.port)
     const { socket } = client
     socket.removeAllListeners("data")
     const begun = new Promise<Buffer>((resolve) => {

@@ -25,7 +25,6 @@ import { LogCollector } from "../../support/log-collector.ts"
 import { until } from "../../support/until.ts"
 import { REGIONS, settingsOf, startAgent, startCluster, type TestAgent, type TestCluster } from "../cluster.ts"
 import { KafkaClient } from "../kafka-client.ts"
-import { PromisedClient } from "../promised-client.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 
 const { NONE, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED: DENIED } = errorCodes
@@ -54,13 +53,13 @@ beforeAll(async () => {
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)), 60_000)
 
 /** By default at an agent that does not coordinate groups. */
-const as = async (user: string, agent: TestAgent = cluster.agents[1]!): Promise<PromisedClient> => {
+const as = async (user: string, agent: TestAgent = cluster.agents[1]!): Promise<KafkaClient> => {
   const client = await KafkaClient.connectTls(agent.ports.SSL!, {
     ca: TEST_AUTHORITY.certificate.cert,
     ...TEST_AUTHORITY.sign(user)
   })
   onTestFinished(() => client.close())
-  return new PromisedClient(client)
+  return client
 }
 
 const creationOf = (line: string) => {
@@ -68,7 +67,7 @@ const creationOf = (line: string) => {
   return { ...coded, resourcePatternType: coded.patternType }
 }
 
-const create = async (admin: PromisedClient, ...lines: ReadonlyArray<string>): Promise<void> => {
+const create = async (admin: KafkaClient, ...lines: ReadonlyArray<string>): Promise<void> => {
   const { results } = await admin.request(CreateAcls, 3, { creations: lines.map(creationOf) })
   assert.isEmpty(results.filter(({ errorCode }) => errorCode !== NONE))
 }
@@ -83,12 +82,12 @@ const allOf = (user: string) => ({
   permissionType: 1
 })
 
-const withdraw = async (admin: PromisedClient, user: string) =>
+const withdraw = async (admin: KafkaClient, user: string) =>
   (await admin.request(DeleteAcls, 3, { filters: [allOf(user)] })).filterResults[0]!
 
 const batch = () => buildBatch({ records: [{ key: null, value: Buffer.from("v") }], timestampMs: Date.now() })
 
-const fetchIn = (client: PromisedClient, sessionId: number, sessionEpoch: number, ...names: ReadonlyArray<string>) => {
+const fetchIn = (client: KafkaClient, sessionId: number, sessionEpoch: number, ...names: ReadonlyArray<string>) => {
   const topics = names.map((topic) => ({
     topic,
     partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }]
@@ -149,7 +148,7 @@ describe("a hidden topic", () => {
     const [admin, ann, bob] = [await as("admin"), await as("ann"), await as("bob")]
     await admin.createTopic("cached")
     await create(admin, "Allow ann Describe Topic cached")
-    const listed = async (client: PromisedClient) =>
+    const listed = async (client: KafkaClient) =>
       (await client.request(Metadata, 12, { topics: null })).topics.map(({ name }) => name)
     assert.include(await listed(admin), "cached")
     assert.deepStrictEqual([await listed(ann), await listed(bob)], [["cached"], []])

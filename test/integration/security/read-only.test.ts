@@ -17,7 +17,7 @@ import { buildBatch } from "#core/records/build-batch.ts"
 import { bodiesOf, FUZZ_TOPICS } from "../../fuzz/corpus.ts"
 import { untilEffect } from "../../support/until.ts"
 import { settingsOf, startAgent, startCluster } from "../cluster.ts"
-import { connected, recordsOf } from "../promised-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 
 const CAUSE = "agent group analytics is read-only: send this request to the production agents"
 

@@ -14,7 +14,6 @@ import { aclOf } from "../../samples/acls.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
 import { KafkaClient } from "../kafka-client.ts"
-import { PromisedClient } from "../promised-client.ts"
 import { HOST, start } from "../started-playground.ts"
 
 const OPEN = `cluster: playground
@@ -35,7 +34,7 @@ it("reports a rollback that switches ACLs off, and audits `users set --config`",
   onTestFinished(() => client.close())
   const acl = encodeAcl(aclOf("Allow app Read Topic payments"))
   const creations = [{ ...acl, resourcePatternType: acl.patternType }]
-  const { results } = await new PromisedClient(client).request(CreateAcls, 3, { creations })
+  const { results } = await client.request(CreateAcls, 3, { creations })
   assert.strictEqual(results[0].errorCode, errorCodes.NONE)
   await until("the secured playground is healthy", async () => (await status()).state === "healthy")
   assert.strictEqual(statSync(join(dir, "metadata.db")).mode & 0o777, 0o600)

@@ -8,7 +8,7 @@ import { changeLimits } from "../../support/limits.ts"
 import { LogCollector } from "../../support/log-collector.ts"
 import { untilEffect } from "../../support/until.ts"
 import { REGIONS, startCluster } from "../cluster.ts"
-import { connected, recordsOf } from "../promised-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 
 const RECORDS = 20
 

@@ -8,7 +8,7 @@ import { MiB } from "#core/model/byte-units.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { REGIONS, settingsOf, startAgent, type TestCluster } from "../cluster.ts"
-import { connected } from "../promised-client.ts"
+import { connected } from "../connected-clients.ts"
 import { flushAll, merged, readyToRewrite } from "../rewritten-cluster.ts"
 
 const [HOME, , FAR] = REGIONS

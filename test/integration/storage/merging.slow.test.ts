@@ -17,7 +17,8 @@ import { withLimits } from "../../support/limits.ts"
 import { digest } from "../../support/log-digest.ts"
 import { untilEffect } from "../../support/until.ts"
 import { REGIONS, startCluster, type TestCluster } from "../cluster.ts"
-import { batchesOf, connected, type PromisedClient, recordsOf } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { batchesOf, connected, recordsOf } from "../connected-clients.ts"
 import { flushAll, merged, readyToRewrite } from "../rewritten-cluster.ts"
 
 const START_MS = 1_790_000_000_000
@@ -57,7 +58,7 @@ const written = Effect.fnUntraced(function* (
 })
 
 /** All batches, and the answers to searches by time. */
-const seenBy = (client: PromisedClient) =>
+const seenBy = (client: KafkaClient) =>
   Effect.promise(async () => {
     const seen: Array<unknown> = []
     for (const partition of PARTITIONS) {

@@ -16,7 +16,7 @@ import { withLimits } from "../../support/limits.ts"
 import { makeRestorableDatabase } from "../../fakes/restorable-database.ts"
 import { untilEffect } from "../../support/until.ts"
 import { REGIONS, startCluster, type TestCluster } from "../cluster.ts"
-import { batchesOf, connected, recordsOf } from "../promised-client.ts"
+import { batchesOf, connected, recordsOf } from "../connected-clients.ts"
 import { flushAll, merged, readyToRewrite } from "../rewritten-cluster.ts"
 
 const RECORDS = 6

@@ -11,7 +11,7 @@ import { FaultPlan, make as makeFaulty } from "../../fakes/faulty-object-store.t
 import { withLimits } from "../../support/limits.ts"
 import { untilEffect } from "../../support/until.ts"
 import { settingsOf, startAgent } from "../cluster.ts"
-import { connected, recordsOf } from "../promised-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 import { flushAll } from "../rewritten-cluster.ts"
 
 const ZONES = ["az4", "az5", "az6"]

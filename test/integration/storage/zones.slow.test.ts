@@ -19,7 +19,8 @@ import { type Knobs } from "../../simulation/knobs.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { untilEffect } from "../../support/until.ts"
 import { settingsOf, startAgent } from "../cluster.ts"
-import { connected, type PromisedClient, recordsOf } from "../promised-client.ts"
+import { type KafkaClient } from "../kafka-client.ts"
+import { connected, recordsOf } from "../connected-clients.ts"
 
 const ZONES = ["z1", "z2", "z3"]
 const REGIONAL = "regional"
@@ -74,14 +75,14 @@ const keysIn = (stores: ReadonlyArray<Bucket>, name: string) =>
 const isWithin = (some: ReadonlySet<string>, all: ReadonlySet<string>): boolean =>
   [...some].every((key) => all.has(key))
 
-const produceOne = (client: PromisedClient, n: number) =>
+const produceOne = (client: KafkaClient, n: number) =>
   Effect.promise(async () => {
     const records = buildBatch({ records: [{ key: null, value: Buffer.from(`value ${n}`) }], timestampMs: 1_000 + n })
     const { errorCode, baseOffset } = await client.produce("t", records)
     assert.deepStrictEqual({ errorCode, baseOffset }, { errorCode: errorCodes.NONE, baseOffset: n })
   })
 
-const checkAll = (client: PromisedClient, end: number) =>
+const checkAll = (client: KafkaClient, end: number) =>
   Effect.promise(async () => {
     for (let offset = 0; offset < end;) {
       const { errorCode, records } = await client.fetch("t", { offset })
@@ -112,7 +113,7 @@ describe("three zones and a regional bucket", () => {
       })
       let produced = 0
       /** Time goes on for the log with what is committed. */
-      const produceUntil = (what: string, client: PromisedClient, isDone: Effect.Effect<boolean, unknown>) =>
+      const produceUntil = (what: string, client: KafkaClient, isDone: Effect.Effect<boolean, unknown>) =>
         untilEffect(
           what,
           Effect.andThen(

@@ -8,7 +8,6 @@ import { Effect } from "effect"
 import { assert, it, onTestFinished } from "vitest"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
 import { connect } from "#core/client/connection.ts"
-import { Produce } from "#core/protocol/api/00-produce.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
@@ -40,14 +39,7 @@ const topicsVisibleTo = (port: number, { user, password, mechanism }: Required<O
 /** Returns the new record's offset, or the name of the error. */
 const append = async (client: KafkaClient, name: string): Promise<number | string> => {
   const records = buildBatch({ records: [{ key: Buffer.from("key"), value: null }], timestampMs: Date.now() })
-  const topicData = [{ name, partitionData: [{ index: 0, records }] }]
-  const { responses } = await client.request(Produce, 9, {
-    transactionalId: null,
-    acks: -1,
-    timeoutMs: 60_000,
-    topicData
-  })
-  const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
+  const { errorCode, baseOffset } = await client.produce(name, records)
   return errorCode === errorCodes.NONE ? baseOffset : errorName(errorCode)
 }
 

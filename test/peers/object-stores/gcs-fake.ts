@@ -4,7 +4,6 @@
  *
  * Source: cloud.google.com/storage/docs/json_api/v1. Errors have the form that fake-gcs-server and Google use.
  */
-import { crc32c } from "#core/records/crc32c.ts"
 import {
   crcText,
   type FakeAnswer,

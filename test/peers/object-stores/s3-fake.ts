@@ -14,7 +14,6 @@
 import { createHash } from "node:crypto"
 import { join } from "node:path"
 import { setImmediate as nextTurn } from "node:timers/promises"
-import { crc32c } from "#core/records/crc32c.ts"
 import {
   crcText,
   type FakeAnswer,

@@ -28,8 +28,9 @@ import {
   type Options,
   type VersionRange
 } from "#core/protocol/schema.ts"
-import { decodedForm, messagesOf, randomMessage, seededRandom } from "../../unit/protocol/random-message.ts"
+import { decodedForm, messagesOf, randomMessage } from "../../unit/protocol/random-message.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 interface UpstreamField {
   readonly name: string

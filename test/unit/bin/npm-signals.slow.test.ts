@@ -9,6 +9,7 @@ import { join } from "node:path"
 import { assert, describe, it, onTestFinished } from "vitest"
 import { until } from "../../support/until.ts"
 import { repository } from "../../support/repository.ts"
+import { isAlive } from "../../../bin/process/is-alive.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
 
 const COUNTER = `
@@ -36,14 +37,6 @@ interface Npm {
   readonly npm: ChildProcess
   readonly ended: Promise<unknown>
   readonly child: () => { readonly pid: number; readonly count: number }
-}
-
-const isAlive = (pid: number): boolean => {
-  try {
-    return process.kill(pid, 0)
-  } catch {
-    return false
-  }
 }
 
 const run = async (script: keyof typeof SCRIPTS): Promise<Npm> => {

@@ -3,7 +3,6 @@
  * whatever the other side does. Method: a scripted server in memory that answers when the test says so, with a test
  * clock; at the end one server on the loopback for the real connector.
  */
-import { once } from "node:events"
 import { createServer } from "node:net"
 import { assert, describe, it } from "@effect/vitest"
 import { Effect, Exit, Fiber, Layer, Scope } from "effect"

@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
-import { seededRandom } from "../protocol/random-message.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const random = seededRandom(417)
 const id = (): string => Array.from({ length: 32 }, () => Math.floor(random() * 16).toString(16)).join("")

@@ -19,10 +19,11 @@ import { encodeRequest, encodeResponse } from "#core/protocol/frame.ts"
 import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type Message } from "#core/protocol/schema.ts"
-import { decodedForm, messagesOf, randomMessage, seededRandom } from "../protocol/random-message.ts"
+import { decodedForm, messagesOf, randomMessage } from "../protocol/random-message.ts"
 import { CLIENT, CLUSTER } from "./peer-world.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { scaled } from "../../support/random-runs.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const SEED = 1_311
 const ROUNDS = scaled(10)

@@ -15,8 +15,9 @@ import {
 } from "#core/protocol/consumer-protocol.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Message } from "#core/protocol/schema.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 import { readEmbeddedGoldens } from "./golden-messages.ts"
-import { decodedForm, randomMessage, seededRandom } from "./random-message.ts"
+import { decodedForm, randomMessage } from "./random-message.ts"
 import { failure } from "./failure.ts"
 
 const SEED = 68_004

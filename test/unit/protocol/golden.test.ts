@@ -13,6 +13,7 @@ import { readGoldens } from "./golden-messages.ts"
 import { decodedForm } from "./random-message.ts"
 import { decodeRequest, kafkaRegistry } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
+import { thrownBy } from "../../support/thrown-by.ts"
 
 const goldens = readGoldens()
 const MODES = ["default", "null", "extreme", "random", "more", "full"]
@@ -82,7 +83,7 @@ describe("goldens of Kafka's Java classes", () => {
     it(`${api.name}: every cut of a body is refused, and only with ProtocolError`, () => {
       for (const { message, version, body, title } of own) {
         for (let length = 0; length < body.length; length++) {
-          const error = caught(() => decodeBody(message, version, body.subarray(0, length)))
+          const error = thrownBy(() => decodeBody(message, version, body.subarray(0, length)))
           const isRefused = error instanceof ProtocolError && ["truncated", "malformed"].includes(error.reason)
           if (!isRefused) assert.fail(`${title} cut to ${length} of ${body.length} bytes: ${String(error)}`)
         }
@@ -94,7 +95,7 @@ describe("goldens of Kafka's Java classes", () => {
         if (!isServed(api, version)) continue
         const frame = Buffer.concat([header, body])
         for (let length = 0; length < frame.length; length++) {
-          const error = caught(() => decodeRequest(frame.subarray(0, length)))
+          const error = thrownBy(() => decodeRequest(frame.subarray(0, length)))
           if (!(error instanceof ProtocolError))
             assert.fail(`${title} cut to ${length} of ${frame.length}: ${String(error)}`)
         }
@@ -108,7 +109,7 @@ describe("goldens of Kafka's Java classes", () => {
           assert.deepStrictEqual(decodeBody(message, version, longer), decodeBody(message, version, body))
           continue
         }
-        const error = caught(() => decodeBody(message, version, longer))
+        const error = thrownBy(() => decodeBody(message, version, longer))
         assert.instanceOf(error, ProtocolError)
         assert.equal((error as ProtocolError).reason, "trailing-bytes")
         assert.equal((error as ProtocolError).offset, body.length)
@@ -116,12 +117,3 @@ describe("goldens of Kafka's Java classes", () => {
     })
   }
 })
-
-const caught = (run: () => unknown): unknown => {
-  try {
-    run()
-  } catch (error) {
-    return error
-  }
-  return undefined
-}

@@ -12,10 +12,10 @@ import { decodeBody, encodeBody } from "#core/protocol/message-codec.ts"
 import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type Message } from "#core/protocol/schema.ts"
 import { readGoldens } from "./golden-messages.ts"
-import { seededRandom } from "./random-message.ts"
 import { scaled } from "../../support/random-runs.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 
 const SEED = 90_210
 const STRIDE = scaled(1) > 1 ? 1 : 3

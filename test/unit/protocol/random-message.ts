@@ -16,17 +16,6 @@ import {
 /** A generator of numbers in [0, 1). `seededRandom` uses the mulberry32 algorithm. */
 export type Random = () => number
 
-export const seededRandom = (seed: number): Random => {
-  let state = seed >>> 0
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0
-    let mixed = state
-    mixed = Math.imul(mixed ^ (mixed >>> 15), mixed | 1)
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 4_294_967_296
-  }
-}
-
 const below = (random: Random, end: number): number => Math.floor(random() * end)
 const oneOf = <T>(random: Random, values: ReadonlyArray<T>): T => values[below(random, values.length)]!
 

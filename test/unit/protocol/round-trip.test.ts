@@ -34,10 +34,11 @@ import {
   uint32,
   uuid
 } from "#core/protocol/schema.ts"
-import { decodedForm, messagesOf, randomMessage, seededRandom } from "./random-message.ts"
+import { decodedForm, messagesOf, randomMessage } from "./random-message.ts"
 import { decodeRequest } from "../../samples/kafka-requests.ts"
 import { servedApis } from "#core/agent/kafka-dispatcher.ts"
 import { scaled } from "../../support/random-runs.ts"
+import { seededRandom } from "../../support/seeded-random.ts"
 import { failure } from "./failure.ts"
 
 const SEED = 741_852

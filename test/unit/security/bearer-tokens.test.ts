@@ -2,7 +2,6 @@
  * Goal: only the identity provider's tokens for this cluster pass, also while its keys change and while it is away.
  * Method: a provider on loopback or in a file, with keys that are made here.
  */
-import { once } from "node:events"
 import { writeFileSync } from "node:fs"
 import { createServer } from "node:http"
 import { Effect, Logger } from "effect"

@@ -4,16 +4,11 @@ import { assert, describe, it } from "vitest"
 import { FrameReader } from "#core/server/frame-reader.ts"
 import { serverLimits } from "#core/server/limits.ts"
 import { watchBuffers } from "../../support/watch-buffers.ts"
+import { framed } from "./memory-transport.ts"
 
 const random = (seed: number) => () => {
   seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0
   return seed / 2 ** 32
-}
-
-const framed = (body: Buffer) => {
-  const prefix = Buffer.alloc(4)
-  prefix.writeInt32BE(body.length)
-  return Buffer.concat([prefix, body])
 }
 
 const collect = (options: { admit?: (bytes: number) => boolean; frameBytesMax?: number; isPooled?: boolean } = {}) => {

@@ -20,7 +20,7 @@ const makeWorld = Effect.gen(function* () {
   )
   const room = new DatabaseSpace()
   const { store } = instrument(inner, room.ended)
-  yield* Effect.forkScoped(room.watch(inner, 1).pipe(Effect.provide(logs.layer)))
+  yield* room.startWatching(inner, 1).pipe(Effect.provide(logs.layer))
   const note = (value: number) => Effect.ignore(store.noteProgress({ name: "x", value }))
   return { logs, full, fullWhy: room.fullWhy, note, tail: store.tail(0) }
 })
