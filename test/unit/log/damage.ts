@@ -36,7 +36,7 @@ export const itRefusesDamage = (subject: string, bytes: Uint8Array, decode: (byt
   it("a changed byte under a valid checksum causes no error other than EntryError", () => {
     let refused = 0
     for (let at = 1; at < bytes.length - 4; at += 1) {
-      for (const mask of [0x01, 0x02, 0x10, 0x40, 0x55, 0x7f, 0x80, 0xff]) {
+      for (const mask of [0x01, 0x10, 0x55, 0x7f, 0x80, 0xaa, 0xc3, 0xff]) {
         try {
           decode(resealed(flipped(bytes, at, mask)))
         } catch (error) {
