@@ -122,6 +122,8 @@ async function openPage(port: number, url: string, options: PageOptions): Promis
     },
     screenshot: async (shownHeight) => {
       const clip = shownHeight === undefined ? undefined : { x: 0, y: 0, width, height: shownHeight, scale: 1 }
+      // A tab in the background may never paint the frame that the capture waits for.
+      await send("Page.bringToFront")
       // Do not capture beyond the viewport. Chromium would briefly resize the window, which changes the page's layout.
       const { data } = (await send("Page.captureScreenshot", { clip })) as { readonly data: string }
       return Buffer.from(data, "base64")

@@ -33,7 +33,7 @@ const browser = await startChromium(dir)
 resources.defer(browser.close)
 
 const url = `http://127.0.0.1:${cluster.httpPort}/`
-const page = await browser.open(url, { width: 1180, height: 1800, scheme: "light", isStill: true })
+const page = await browser.open(url, { width: 1180, height: 1500, scheme: "light", isStill: true })
 await shows(page, "#consumer-groups", "Stable")
 await sleep(PHASE_MS)
 requestOutage(cluster.dir, {
@@ -50,9 +50,8 @@ await shows(page, "#problems", `bucket ${REGION}`)
 // Soft shadows compress badly, and the picture needs no room for a scrollbar.
 await page.evaluate("document.documentElement.style.cssText = '--shadow: none; scrollbar-gutter: auto'")
 await sleep(1_000)
-// The picture ends below the consumer groups and the events.
-const height =
-  Number(await page.evaluate("document.getElementById('recent-events').getBoundingClientRect().bottom")) + 18
+// The picture ends below the topics.
+const height = Number(await page.evaluate("document.getElementById('topics').getBoundingClientRect().bottom")) + 18
 const png = await page.screenshot(height)
 mkdirSync(dirname(FILE), { recursive: true })
 writeFileSync(FILE, png)

@@ -104,7 +104,8 @@ const renderTable = (table: Table, place: Place): Markup => {
       choose({ selected: selected ? undefined : new Place(row.name, place.redraw) })
     )
   })
-  const pager = [tag("span", {}, page.summary), turn("Previous", -1, page.index === 0), turn("Next", 1, page.isLast)]
+  const turns =
+    page.index === 0 && page.isLast ? [] : [turn("Previous", -1, page.index === 0), turn("Next", 1, page.isLast)]
   return tag(
     "div",
     { class: "listing", key },
@@ -114,7 +115,7 @@ const renderTable = (table: Table, place: Place): Markup => {
       { class: "table" },
       tag("table", { "aria-label": place.title }, tag("thead", {}, tag("tr", {}, ...heads)), tag("tbody", {}, ...body))
     ),
-    !isComplete && tag("div", { class: "pager" }, ...pager)
+    !isComplete && tag("div", { class: "pager" }, tag("span", {}, page.summary), ...turns)
   )
 }
 

@@ -10,7 +10,7 @@ import { byId, type Child, patch, tag } from "./dom.ts"
 import { renderFigure } from "./figures.ts"
 import { type Headline, headlineOf } from "./headline.ts"
 import { drawMap } from "./map.ts"
-import { drillCommandOf, type Preview, renderLoss, renderProblems } from "./panels.ts"
+import { type Preview, renderLoss, renderProblems, suggestionOf } from "./panels.ts"
 
 const INTERVAL_MS = 1_000
 const TIMEOUT_MS = 5_000
@@ -85,9 +85,8 @@ const show = (status: ClusterStatus): void => {
   )
   patch(byId("problems"), renderProblems(status))
   setText("problems-count", String(status.problems.length || ""))
-  const drillCommand = drillCommandOf(status)
-  byId("drill").hidden = drillCommand === undefined
-  setText("drill-command", drillCommand ?? "")
+  const { advice = "", command = "" } = suggestionOf(status) ?? {}
+  patch(byId("suggestion"), command === "" ? [] : [tag("p", {}, advice), tag("code", { class: "command" }, command)])
   setText("source", `Reported by ${status.answeredBy}. Every agent serves this page for the whole cluster.`)
   redraw()
 }

@@ -1,4 +1,4 @@
-/** The panels beside the map: the effects of losing one more region, the current problems, and the suggested drill. */
+/** The panels beside the map: the effects of losing one more region, the current problems, and a suggested command. */
 import { agoText } from "#core/model/text/formatting.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "#regions/status/overview.ts"
 import { lossTone, problemText, quorumText, sequencerText, writesVerdict } from "#regions/status/words.ts"
@@ -67,11 +67,16 @@ const problemKey = ({ kind, name, text }: StatusProblem): string => `${kind} ${n
 const PLAYGROUND = "playground"
 
 /**
- * Returns a command that takes a region of a playground down, unless something has already failed. The command spares
- * the region that serves the page, so that the user can watch the drill.
+ * Suggests a command on a playground. A drill is suggested only while nothing has failed. It spares the region that
+ * serves the page, so that the user can watch it.
  */
-export const drillCommandOf = ({ cluster, state, regions, answeredBy }: Overview): string | undefined => {
-  if (cluster !== PLAYGROUND || state !== "healthy") return undefined
-  const other = regions.find(({ agents }) => agents.every(({ name }) => name !== answeredBy))
-  return other === undefined ? undefined : `npx meridian drill --dir .meridian/playground --kill-region ${other.name}`
+export const suggestionOf = (status: Overview): { readonly advice: string; readonly command: string } | undefined => {
+  const other = status.regions.find(({ agents }) => agents.every(({ name }) => name !== status.answeredBy))
+  if (status.cluster !== PLAYGROUND || other === undefined) return undefined
+  return status.state === "healthy"
+    ? {
+        advice: "Take a region down for a minute. Adjust --dir if your playground is in another directory.",
+        command: `npx meridian drill --dir .meridian/playground --kill-region ${other.name}`
+      }
+    : { advice: "Follow the recovery in a terminal.", command: "npx meridian status --watch" }
 }

@@ -52,8 +52,8 @@ export const statusPageStates: SystemTest = {
     const browser = await startChromium(dir)
     onEnd(browser.close)
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
-    const desktop = await browser.open(url, { width: 1280, height: 3900, scheme: "light", isStill: true })
-    const phone = await browser.open(url, { width: 390, height: 5600, scheme: "dark", isStill: true })
+    const desktop = await browser.open(url, { width: 1280, height: 1700, scheme: "light", isStill: true })
+    const phone = await browser.open(url, { width: 390, height: 3000, scheme: "dark", isStill: true })
     const showsEverywhere = async (name: string, headline: string): Promise<void> => {
       for (const [device, page] of Object.entries({ desktop, phone })) {
         await shows(page, "#headline", headline)
@@ -62,7 +62,7 @@ export const statusPageStates: SystemTest = {
       }
     }
 
-    await shows(desktop, "#drill-command", "meridian drill --dir .meridian/playground --kill-region us-west-2")
+    await shows(desktop, "#suggestion", "meridian drill --dir .meridian/playground --kill-region us-west-2")
     await shows(desktop, "#transactions tbody", `${MARKUP} 40 s`)
     await shows(desktop, "#transactions", "1 open")
     await checkPaging(desktop)
@@ -87,11 +87,7 @@ export const statusPageStates: SystemTest = {
     status = { ...outage, ...tables, ifRegionLost, problems: [...outage.problems, ...more] }
     await showsEverywhere("outage", "us-west-2 is down.")
     await shows(desktop, "#agents", "down (40 s)")
-    assert.equal(
-      await desktop.evaluate("document.getElementById('drill').hidden"),
-      true,
-      "no second outage is suggested"
-    )
+    await shows(desktop, "#suggestion", "meridian status --watch")
     const [list, last] = [rectOf("#problems"), rectOf("#problems li:nth-child(9)")]
     assert.equal(await desktop.evaluate(`${last}.bottom <= ${list}.bottom`), true, "all problems are visible")
     assert.deepEqual([...desktop.complaints, ...phone.complaints], [])

@@ -10,7 +10,7 @@ import { section as groupsView } from "#replication/status/sections/groups/view.
 import { section as topicsView } from "#replication/status/sections/topics/view.ts"
 import { regionCondition } from "../../../bin/status/page/conditions.ts"
 import { pageOf } from "../../../bin/status/page/paging.ts"
-import { drillCommandOf, renderProblems } from "../../../bin/status/page/panels.ts"
+import { renderProblems, suggestionOf } from "../../../bin/status/page/panels.ts"
 import { headlineOf } from "../../../bin/status/page/headline.ts"
 import { stageOf } from "../../../bin/status/page/layout.ts"
 import { statusPage } from "../../../bin/status/status-page.ts"
@@ -111,13 +111,10 @@ it.each([
 })
 
 it("suggests a drill only on a healthy playground, for a region that does not serve the page", () => {
-  assert.strictEqual(
-    drillCommandOf(sampleStatus()),
-    "npx meridian drill --dir .meridian/playground --kill-region us-west-2"
-  )
-  assert.match(drillCommandOf(sampleStatus({}, { answeredBy: "us-west-2-1" }))!, / us-east-1$/)
-  assert.isUndefined(drillCommandOf(sampleStatus({}, { cluster: "production" })))
-  assert.isUndefined(drillCommandOf(outageStatus()))
+  assert.match(suggestionOf(sampleStatus()).command, /^npx meridian drill .* --kill-region us-west-2$/)
+  assert.match(suggestionOf(sampleStatus({}, { answeredBy: "us-west-2-1" })).command, / us-east-1$/)
+  assert.notInclude(suggestionOf(outageStatus()).command, "drill")
+  assert.isUndefined(suggestionOf(sampleStatus({}, { cluster: "production" })))
 })
 
 describe("a table", () => {
